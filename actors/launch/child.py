@@ -56,7 +56,7 @@ class Child:
     @property
     def name(self) -> str:
         """What the operator reads."""
-        whole = f"{self.introduction.kind} {self.introduction.server_id}"
+        whole = self.introduction.name
         return f"process {self.plan.process} of {whole}" if self.plan.process else whole
 
     def begin_watch(self) -> None:

@@ -13,7 +13,6 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import as_completed
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any
 
 import ray
@@ -53,8 +52,8 @@ class Discovery:
         self._endpoint = endpoint
         self._ports = ports or PeerPorts()
         self._known: dict[str, Introduction] = {}  # by actor name
-        # On hosts with a Ray of their own: by the id of their server, then by kind and key.
-        self._apart: dict[int, dict[tuple[str, int], Introduction]] = {}
+        # On hosts with a Ray of their own: by the id of their server, then by kind, group and key.
+        self._apart: dict[int, dict[tuple[str, int, int], Introduction]] = {}
         self._lock = threading.Lock()
 
     def known(self) -> list[Introduction]:
@@ -67,9 +66,9 @@ class Discovery:
             apart = [one for host in self._apart.values() for one in host.values()]
             return [*self._known.values(), *apart]
 
-    def servers(self) -> set[int]:
-        """The ids of the servers that were found on other hosts."""
-        return {one.server_id for one in self.known() if one.kind == "server"}
+    def servers(self, group: int = 0) -> set[int]:
+        """The ids of a group's servers that were found on other hosts."""
+        return {one.server_id for one in self.known() if (one.kind, one.group) == ("server", group)}
 
     def tell(self, other: Introduction, ours: Sequence[Introduction]) -> None:
         """Introduce what this command runs to somebody else's server or gateway."""
@@ -109,10 +108,8 @@ class Discovery:
         if not found or found[0].server_id != server_id:
             return  # it has not started yet, or another server of that machine has the port
         now = {
-            (one.kind, one.key or one.incarnation): replace(
-                one, handle=RemoteActor(endpoint, one.key)
-            )
-            for one in found
+            (one.kind, one.group, one.key or one.incarnation): one
+            for one in as_seen_from_afar(found, endpoint)
         }
         with self._lock:
             before = self._apart.get(server_id, {})
@@ -169,9 +166,10 @@ class Discovery:
                 self._introduce(other)
 
     def _introduce(self, other: Introduction) -> None:
-        self._ports.remember(other.server_id, other.endpoints)
+        if not other.group:
+            self._ports.remember(other.server_id, other.endpoints)
         ours = self._ours()
-        self._report(f"found {other.kind} {other.server_id}")
+        self._report(f"found {other.name}")
         self.tell(other, ours)
         for mine in ours:
             mine.handle.introduce.remote([other])

@@ -169,6 +169,10 @@ class ServerPlan:
     address: str = ""  # host:rpc_port that it tells the others; "" leaves what they know
     process: int = 0  # which one of its gateway's
     channel_port: int = 0  # where it listens for other hosts; 0: there are none
+    # Of a server in a further group: its number, its first voters, and who is to lead it.
+    group: int = 0
+    founders: tuple[int, ...] = ()
+    preferred_leaders: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,9 +9,12 @@ A server that says that it must not take part any more (it was removed, or it lo
 *retired*: it is not started again, its gateway goes too, and the operator is told why. Where this
 command runs all servers of the cluster, it also starts those that ``ADD SERVER`` asks for.
 
-``RESTART SERVER`` ends a server and its gateway politely and starts them again. A command that runs
-one server of several ends for that, with ``renewal`` set, and its caller starts it anew: so it runs
-what has been installed meanwhile.
+A host also runs a server for each further group that its copy of the catalog gives it. Such a
+server has no gateway of its own, and is retired alone.
+
+``RESTART SERVER`` ends a host's servers and gateway politely and starts them again. A command that
+runs one host of several ends for that, with ``renewal`` set, and its caller starts it anew: so it
+runs what has been installed meanwhile.
 """
 
 from __future__ import annotations
@@ -39,17 +42,20 @@ from rayft.actors.base.errors import (
     explain_disk_error,
 )
 from rayft.actors.base.logs import log
+from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.gateway_actor import GatewayActor
 from rayft.actors.database.readers.sizing import gateways_afforded, gateways_wanted, usable_cores
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.server_actor import ServerActor
 from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.channel_ports import PeerPorts, channel_port
 from rayft.actors.launch.child import Child, process_of
 from rayft.actors.launch.discovery import Discovery
+from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.head_watch import HeadWatch
 from rayft.actors.launch.options import LaunchPlan, ServerPlan
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
@@ -69,6 +75,8 @@ GATEWAY_STOP_SECONDS_MAX = 10.0
 GATEWAY_STOP_SECONDS_MAX_CUT_OFF = 2.0
 # What runs in the background waits for one gateway to stop, or for other servers' answers.
 BACKGROUND_SECONDS_MAX = 15.0
+# A command says that it is ready without a further group's server that takes longer to start.
+FURTHER_SECONDS_MAX = 20.0
 # Waits between two tries to start a server that dies at once.
 BACKOFF_SECONDS = (0.0, 0.5, 1.0, 2.0, 5.0)
 # A life this long shows that the server works: the next death is not counted with the earlier ones.
@@ -120,6 +128,10 @@ class Supervisor:
         self._head = head
         self._servers: dict[int, Child] = {}
         self._gateways: dict[tuple[int, int], Child] = {}  # by server id and process number
+        self._further: dict[tuple[int, int], Child] = {}  # by server id and group
+        self._launched: set[tuple[int, int]] = set()  # the same, with starting and retired ones
+        self._hosts = {server.member.server_id: server for server in plan.servers}
+        self._catalog = NO_GROUPS  # the newest that a host of this command has
         self._neighbours = Discovery(
             self._introductions, report, _endpoint_of(plan), _ports_of(plan)
         )
@@ -127,7 +139,7 @@ class Supervisor:
         # host:rpc_port of each server, as the file says, and then the log.
         self._places = {m.server_id: write_host_port(m.host, m.rpc_port) for m in members}
         self._bolt_settings: dict[int, BoltSettings] = {}  # by server id
-        self._deaths: dict[tuple[str, int, int], int] = {}
+        self._deaths: dict[tuple[str, int, int, int], int] = {}
         self._pending = 0  # children that are being started again, or ended
         self._search = plan.mode == "one"
         self._members = len(plan.coordination.members)  # of the cluster, as far as is known
@@ -186,8 +198,9 @@ class Supervisor:
                 ray.kill(gateway.introduction.handle)
         for plan in self._plan.servers:
             self._start_siblings(plan)
+        self._follow_catalog()
         if self._search:
-            self._neighbours.find(self._places)
+            self._neighbours.find(self._all_places())
             self._look_at_members()
             self._in_background(self._keep_searching)
 
@@ -212,6 +225,7 @@ class Supervisor:
                     self._asked_to_restart(child)
                 elif reference is child.watch:
                     self._ended(child)
+            self._follow_catalog()
             if time.monotonic() < next_look:
                 continue
             next_look = time.monotonic() + LEADER_SECONDS
@@ -239,6 +253,10 @@ class Supervisor:
     def wait_until_applied(self) -> None:
         """Wait until this command's servers can answer queries."""
         wait_until_applied(list(self._servers), self._status, self._report, self.stopping.wait)
+        deadline = time.monotonic() + FURTHER_SECONDS_MAX
+        while self._launched - set(self._further) and time.monotonic() < deadline:
+            if self.stopping.wait(0.05):
+                return
 
     def report_notice(self, seconds: float = 0.0) -> None:
         """Tell the operator, once, what a gateway of ours has to say of administrators.
@@ -279,7 +297,11 @@ class Supervisor:
 
     def _end_children(self) -> None:
         with self._lock:
-            servers, gateways = list(self._servers.values()), list(self._gateways.values())
+            servers, gateways = (
+                [*self._servers.values(), *self._further.values()],
+                list(self._gateways.values()),
+            )
+            self._further.clear()
             self._servers.clear()
             self._gateways.clear()
         patience = GATEWAY_STOP_SECONDS_MAX_CUT_OFF if self.cut_off else GATEWAY_STOP_SECONDS_MAX
@@ -301,7 +323,7 @@ class Supervisor:
 
     def _children(self) -> list[Child]:
         with self._lock:
-            return [*self._servers.values(), *self._gateways.values()]
+            return [*self._servers.values(), *self._further.values(), *self._gateways.values()]
 
     def _introductions(self) -> list[Introduction]:
         return [child.introduction for child in self._children()]
@@ -310,11 +332,44 @@ class Supervisor:
         """All processes of a server's gateway, which are not watched from now on."""
         return [self._gateways.pop(key) for key in list(self._gateways) if key[0] == server_id]
 
+    def _take_further(self, server_id: int) -> list[Child]:
+        """A host's servers of further groups, which are not watched from now on."""
+        return [self._further.pop(key) for key in list(self._further) if key[0] == server_id]
+
+    # ----------------------------------------------------------------- further groups
+
+    def _follow_catalog(self) -> None:
+        """Start the servers that the catalog gives to our hosts, and end those that it does not."""
+        hosts = [plan for host, plan in list(self._hosts.items()) if host not in self.verdicts]
+        found = (self._catalog, *map(self._catalog_of, hosts))
+        self._catalog = catalog = max(found, key=lambda one: one.version)
+        wanted = {_place(plan): plan for host in hosts for plan in group_plans(host, catalog)}
+        with self._lock:
+            new, self._launched = wanted.keys() - self._launched, set(wanted)
+            ended = [self._further.pop(key) for key in self._further.keys() - wanted.keys()]
+            self._pending += len(new)
+        for host, group in sorted(new):
+            self._report(f"server {host} of group {group}: data in {wanted[host, group].directory}")
+            self._in_background(self._make_again, self._new_server, wanted[host, group], 0.0)
+        for child in ended:
+            self._report(f"{child.name} ends: it was removed, or its group was dropped")
+            self._in_background(_kill, child)
+
+    def _catalog_of(self, host: ServerPlan) -> Catalog:
+        if self._pid:
+            return stored_catalog(host.directory)
+        status = self._status(host.member.server_id) or {}
+        return Catalog.decode(status["catalog"]) if "catalog" in status else NO_GROUPS
+
+    def _is_wanted(self, plan: ServerPlan) -> bool:
+        is_listed = not plan.group or _place(plan) in self._launched
+        return is_listed and plan.member.server_id not in self.verdicts
+
     # ----------------------------------------------------------------- creating
 
     def _new_server(self, plan: ServerPlan) -> None:
         raft, server_id = self._plan.raft, plan.member.server_id
-        voters = tuple(m.server_id for m in self._plan.coordination.members)
+        voters = plan.founders or tuple(m.server_id for m in self._plan.coordination.members)
         settings = ServerSettings(
             server_id=server_id,
             voters=() if plan.joins else voters,
@@ -329,12 +384,14 @@ class Supervisor:
             read_lease_ms=raft.read_lease,
             queries=self._plan.queries,
             channel_port=plan.channel_port,
-            preferred_leaders=self._plan.preferred_leaders,
+            preferred_leaders=plan.preferred_leaders or self._plan.preferred_leaders,
+            group=plan.group,
             transport=self._plan.transport,
         )
         actor: Any = ray.remote(concurrency_groups=_SERVER_GROUPS)(ServerActor)  # type: ignore[call-overload]
-        handle = actor.options(**self._placement("server", server_id)).remote(settings)
-        started = self._started(handle, f"server {server_id}", handle.describe.remote(), opens=True)
+        handle = actor.options(**self._placement("server", server_id, plan.group)).remote(settings)
+        name = f"server {server_id}" + (f" of group {plan.group}" if plan.group else "")
+        started = self._started(handle, name, handle.describe.remote(), opens=True)
         self._adopt(plan, Introduction.of(handle, started))
 
     def _new_gateway(self, plan: ServerPlan) -> None:
@@ -376,9 +433,9 @@ class Supervisor:
                 sibling = replace(plan, process=process)
                 self._in_background(self._make_again, self._new_gateway, sibling, 0.0)
 
-    def _placement(self, kind: str, server_id: int) -> dict[str, Any]:
+    def _placement(self, kind: str, server_id: int, group: int = 0) -> dict[str, Any]:
         return {
-            "name": f"{kind}-{server_id}-{time.time_ns()}",
+            "name": f"{kind}-{server_id}-{time.time_ns()}" + (f"-{group}" if group else ""),
             "max_restarts": 0,
             # Ray's own record of every call is worth nothing here, and costs a tenth of each.
             "enable_task_events": False,
@@ -421,12 +478,16 @@ class Supervisor:
         """Watch a new child, and make it and all others known to one another."""
         handle = introduction.handle
         with self._lock:
-            known = [c.introduction for c in (*self._servers.values(), *self._gateways.values())]
+            tables = self._servers, self._further, self._gateways
+            known = [child.introduction for table in tables for child in table.values()]
             known = [k for k in known if self._key(k) != self._key(introduction)]
             child = Child(plan, introduction, process_of(introduction) if self._pid else None)
             child.begin_watch()
-            if introduction.kind == "server":
+            if plan.group:
+                self._further[_place(plan)] = child
+            elif introduction.kind == "server":
                 self._servers[plan.member.server_id] = child
+                self._hosts[plan.member.server_id] = plan
             else:
                 self._gateways[plan.member.server_id, plan.process] = child
         known += self._neighbours.known()
@@ -466,7 +527,12 @@ class Supervisor:
 
     def _retire(self, child: Child, verdict: dict[str, str]) -> None:
         server_id = child.introduction.server_id
-        self._report(f"server {server_id} has ended: {verdict['reason']}")
+        self._report(f"{child.name} has ended: {verdict['reason']}")
+        if child.plan.group:
+            with self._lock:
+                self._further.pop(_place(child.plan), None)
+            self._in_background(_kill, child)
+            return
         self.verdicts[server_id] = verdict
         with self._lock:
             gateways = self._take_gateways(server_id)
@@ -482,7 +548,7 @@ class Supervisor:
             self._pending -= 1
 
     def _replace(self, dead: Child) -> None:
-        key = kind, server_id, process = self._key(dead.introduction)
+        key = kind, server_id, process, group = self._key(dead.introduction)
         lived = time.monotonic() - dead.born_at
         deaths = 0 if lived > STABLE_UPTIME_SECONDS else self._deaths.get(key, 0)
         self._deaths[key] = deaths + 1
@@ -490,13 +556,15 @@ class Supervisor:
         later = f" in {wait} s" if wait else ""
         self._report(f"{_why_again(dead)}{later}")
         with self._lock:
-            if kind == "server":
+            if group:
+                self._further.pop((server_id, group), None)
+            elif kind == "server":
                 self._servers.pop(server_id, None)
             else:
                 self._gateways.pop((server_id, process), None)
             self._pending += 1
         maker = self._new_server if kind == "server" else self._new_gateway
-        if kind == "server":
+        if kind == "server" and not group:
             self._starting.add(server_id)
         self._in_background(self._make_again, maker, dead.plan, wait)
 
@@ -506,7 +574,7 @@ class Supervisor:
         try:
             self._try_to_make(maker, plan, wait)
         finally:
-            if maker == self._new_server:
+            if maker == self._new_server and not plan.group:
                 self._starting.discard(plan.member.server_id)
             with self._lock:
                 self._pending -= 1
@@ -515,7 +583,7 @@ class Supervisor:
         self, maker: Callable[[ServerPlan], None], plan: ServerPlan, wait: float
     ) -> None:
         attempt = 0
-        while not self.stopping.wait(wait) and plan.member.server_id not in self.verdicts:
+        while not self.stopping.wait(wait) and self._is_wanted(plan):
             if self._search and not self._reaches_head(maker == self._new_server):
                 return
             if plan.process and (plan.member.server_id, 0) not in self._gateways:
@@ -523,7 +591,7 @@ class Supervisor:
                 continue
             try:
                 with self._sibling_start if plan.process else nullcontext():
-                    if not self.stopping.is_set() and plan.member.server_id not in self.verdicts:
+                    if not self.stopping.is_set() and self._is_wanted(plan):
                         maker(plan)
                 return
             except RayftError as error:
@@ -531,6 +599,8 @@ class Supervisor:
                 wait = BACKOFF_SECONDS[min(attempt + 1, len(BACKOFF_SECONDS) - 1)]
                 if not self.stopping.is_set():
                     self._report(f"{error}")
+                if plan.group and isinstance(error, ServerRemoved):
+                    return
             except Exception as error:
                 log.exception("cannot start a child", exc_info=error)
                 wait = BACKOFF_SECONDS[-1]
@@ -565,21 +635,23 @@ class Supervisor:
             self.stopping.set()
             return
         with self._lock:
-            self._servers.pop(server_id, None)
+            first = self._servers.pop(server_id, None)
+            servers = [*filter(None, [first]), *self._take_further(server_id)]
             gateways = self._take_gateways(server_id)
-            self._pending += 1 + len(gateways)
-        self._in_background(self._renew, child, gateways)
+            self._pending += len(servers) + len(gateways)
+        self._in_background(self._renew, servers, gateways)
 
-    def _renew(self, server: Child, gateways: list[Child]) -> None:
-        """Stop a server and its gateways gracefully, and start them again."""
-        _end([server], gateways, politely=True)
+    def _renew(self, servers: list[Child], gateways: list[Child]) -> None:
+        """Stop a host's servers and gateways gracefully, and start them again."""
+        _end(servers, gateways, politely=True)
         for gateway in gateways:
             self._in_background(self._make_again, self._new_gateway, gateway.plan, 0.0)
-        self._make_again(self._new_server, server.plan, 0.0)
+        for server in servers:
+            self._in_background(self._make_again, self._new_server, server.plan, 0.0)
 
     @staticmethod
-    def _key(introduction: Introduction) -> tuple[str, int, int]:
-        return introduction.kind, introduction.server_id, introduction.process
+    def _key(introduction: Introduction) -> tuple[str, int, int, int]:
+        return introduction.kind, introduction.server_id, introduction.process, introduction.group
 
     # ----------------------------------------------------------------- leadership, for the operator
 
@@ -633,7 +705,7 @@ class Supervisor:
             self._note_members(status)
             members = {server_id for server_id, _, _ in status["members"]}
             listed = {m.server_id for m in self._plan.coordination.members}
-            if not members and plan.joins:
+            if not members and plan.joins and not self._launched:
                 self._report(
                     f"server {plan.member.server_id} waits until it is added: "
                     f"ADD SERVER {plan.member.server_id} AT '{plan.address}'"
@@ -687,14 +759,27 @@ class Supervisor:
     def _keep_searching(self) -> None:
         while True:
             complete = len(self._neighbours.servers() | set(self._servers)) >= self._members
-            if self.stopping.wait(SEARCH_IDLE_SECONDS if complete else SEARCH_SECONDS):
+            due = time.monotonic() + (SEARCH_IDLE_SECONDS if complete else SEARCH_SECONDS)
+            while not self.stopping.wait(SEARCH_SECONDS):
+                if time.monotonic() >= due or self._misses_further_servers():
+                    break
+            else:
                 return
-            self._neighbours.find(self._places, ask_ray=self._head is None or self._head.answered)
+            self._neighbours.find(
+                self._all_places(), ask_ray=self._head is None or self._head.answered
+            )
             for plan in self._plan.servers:
                 status = self._status(plan.member.server_id)
                 if status is not None:
                     self._note_members(status)
                     self._report_refusals(plan.member.server_id, status["refused_by"])
+
+    def _misses_further_servers(self) -> bool:
+        found, own = self._neighbours.servers, self._hosts.keys()
+        return any({*group.servers} - found(group.number) - own for group in self._catalog.further)
+
+    def _all_places(self) -> dict[int, str]:
+        return {host: at for host, at in self._catalog.addresses.items() if at} | self._places
 
     def _note_members(self, status: dict[str, Any]) -> None:
         self._members = max(1, len(status["members"]))
@@ -768,8 +853,16 @@ def _end(
         if calls:
             ray.wait(calls, num_returns=len(calls), timeout=seconds)
     for child in (*servers, *gateways):
-        ray.kill(child.introduction.handle)
-        child.kill()
+        _kill(child)
+
+
+def _kill(child: Child) -> None:
+    ray.kill(child.introduction.handle)
+    child.kill()
+
+
+def _place(plan: ServerPlan) -> tuple[int, int]:
+    return plan.member.server_id, plan.group
 
 
 def _listing(ids: set[int]) -> str:

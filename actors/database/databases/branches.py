@@ -19,6 +19,7 @@ from rayft.actors.database.databases.changes import (
     DropBranch,
     IfTaken,
     check_room,
+    new_number,
     refused,
 )
 from rayft.actors.database.databases.directory import (
@@ -88,7 +89,7 @@ def decide_branch(
         return DirectoryChange(dropped=(found.number,))
     renewed = structs.replace(
         found,
-        number=directory.next_number,
+        number=new_number(directory),
         created_ms=given.now_ms,
         capture="OFF",
         # What a merge has taken over stays committed, so a retry must not repeat it.
@@ -112,7 +113,7 @@ def _create(
     elif change.if_taken is IfTaken.FAIL:
         raise refused(f"The branch '{name}' already exists", codes.EXISTING_DATABASE)
     record = DatabaseRecord(
-        directory.next_number,
+        new_number(directory),
         name,
         parent.uuid,  # so that an element id means the same entity in both
         given.now_ms,

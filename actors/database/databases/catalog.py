@@ -16,7 +16,7 @@ GROUP_MAX: Final = (2**32 - _FIRST_GROUP_NUMBERS) // _GROUP_NUMBERS
 
 
 class GroupRecord(Struct, frozen=True, omit_defaults=True):
-    """A group's entry in the catalog. The first group's entry names no servers."""
+    """A group's entry in the catalog. That of the first group leaves out its witnesses."""
 
     number: int
     uuid: str = ""
@@ -41,6 +41,11 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
     def further(self) -> tuple[GroupRecord, ...]:
         """All groups but the first."""
         return self.groups[1:]
+
+    @property
+    def layout(self) -> object:
+        """What hosts must know. Unlike the version, it does not change with users or databases."""
+        return [(group.number, group.servers) for group in self.groups], self.addresses
 
     def group(self, number: int) -> GroupRecord | None:
         return next((group for group in self.groups if group.number == number), None)

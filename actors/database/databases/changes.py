@@ -7,12 +7,14 @@ directory what the directory is to be afterwards, and only that result goes thro
 from __future__ import annotations
 
 import re
+from collections import Counter
 from dataclasses import dataclass
 from enum import Enum
 from typing import ClassVar, Final, TypeAlias
 
 from msgspec import UNSET, MsgspecError, Struct, UnsetType, json, structs
 
+from rayft.actors.database.databases.catalog import FIRST_GROUP, numbers_of
 from rayft.actors.database.databases.directory import (
     DEFAULT_ALIAS,
     DEFAULT_DATABASE,
@@ -50,7 +52,10 @@ __all__ = [
     "decide",
     "decode_change",
     "encode_change",
+    "new_number",
+    "no_group",
     "refused",
+    "with_renamed_branches",
 ]
 
 # Neo4j's rule, and the underscores that Memgraph allows.
@@ -97,6 +102,9 @@ class CreateDatabase(_Change, frozen=True):
     past_bytes_max: int = 0
     nested_properties: bool | None = None
     dialect: str | None = None
+    group: int | None = None  # None for the emptiest
+    reachable: tuple[int, ...] = ()  # the further groups that have a leader
+    branches: tuple[str, ...] = ()  # as in ``DropDatabase``
 
 
 class AlterDatabase(_Change, frozen=True):
@@ -128,6 +136,7 @@ class RenameDatabase(_Change, frozen=True):
 class DropDatabase(_Change, frozen=True):
     if_exists: bool = False
     with_aliases: bool = False
+    branches: tuple[str, ...] = ()  # some of those that it has in a further group
 
 
 class CreateAlias(_Change, frozen=True):
@@ -233,11 +242,17 @@ def decide(
     if decided is None:
         return None
     for record in filter(None, map(directory.numbered, decided.dropped)):
-        if branches := [branch.name for branch in directory.branches_of(record)]:
+        own = [branch.name for branch in directory.branches_of(record)]
+        if branches := own or getattr(change, "branches", ()):
             raise refused(
                 f"The database '{record.name}' has the branches {', '.join(branches[:10])}. Drop "
                 "them first, with DROP BRANCH"
             )
+    return with_renamed_branches(decided, directory)
+
+
+def with_renamed_branches(decided: DirectoryChange, directory: Directory) -> DirectoryChange:
+    """Complete a change of databases by the branches that repeat their names."""
     renamed = [
         structs.replace(
             branch,
@@ -303,7 +318,7 @@ def _create(
     elif change.if_taken is IfTaken.FAIL or name not in (found.name, DEFAULT_ALIAS):
         raise _exists(name, found)
     record = DatabaseRecord(
-        directory.next_number,
+        new_number(directory),
         name if found is None else found.name,
         given.uuid,
         given.now_ms,
@@ -315,8 +330,47 @@ def _create(
         past_bytes_max=change.past_bytes_max,
         nested_properties=change.nested_properties,
         dialect=change.dialect,
+        group=_group_for(change, found, directory),
     )
     return DirectoryChange((record,), () if found is None else (found.number,))
+
+
+def _group_for(
+    change: CreateDatabase, replaced: DatabaseRecord | None, directory: Directory
+) -> int:
+    """The group of a new database: the named one, or that with the fewest databases."""
+    catalog = directory.catalog
+    if replaced is not None:
+        if change.group not in (None, replaced.group):
+            raise refused(f"A database is replaced in its own group, which is {replaced.group}")
+        return replaced.group
+    if change.group is not None:
+        if (group := catalog.group(change.group)) is None:
+            raise no_group(change.group)
+        if group.draining:
+            raise refused(f"Group {group.number} is being emptied, and takes no new databases")
+        return group.number
+    if not catalog.further:
+        return FIRST_GROUP
+    counts = Counter(record.group for record in directory if not record.is_branch)
+    usable = (one for one in catalog.groups if one.number in (FIRST_GROUP, *change.reachable))
+    return min(usable, key=lambda one: (one.draining, counts[one.number])).number
+
+
+def no_group(number: int) -> GraphError:
+    """The error for a number that no group has."""
+    return refused(f"There is no group {number}. SHOW GROUPS lists the groups")
+
+
+def new_number(directory: Directory) -> int:
+    """The number for a new database or branch. Raises ``GraphError`` if none is left."""
+    if directory.catalog.version and directory.next_number not in numbers_of(directory.group):
+        raise refused(
+            f"Group {directory.group} has used up its numbers for databases and branches. Move "
+            "the database to another group",
+            codes.DATABASE_LIMIT_REACHED,
+        )
+    return directory.next_number
 
 
 def check_room(directory: Directory, given: Circumstances) -> None:

@@ -197,6 +197,16 @@ class Directory:
         """Whether this directory's group has the graph of one of its records."""
         return record.group == self.group or record.is_branch
 
+    def group_elsewhere(self, name: str) -> int | None:
+        """The group of a database, or of a branch's parent, if that is another than this one."""
+        record = self.named(name.partition(SEPARATOR)[0])
+        return None if record is None or record.group == self.group else record.group
+
+    def other_servers(self) -> list[str]:
+        """The address of each server of the other groups."""
+        others = (group for group in self.catalog.groups if group.number != self.group)
+        return [self.catalog.addresses.get(one, "") for group in others for one in group.servers]
+
     def branches_of(self, parent: DatabaseRecord) -> list[DatabaseRecord]:
         return [record for record in self.branches if record.parent == parent.number]
 

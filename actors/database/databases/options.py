@@ -11,6 +11,7 @@ from msgspec import UNSET, UnsetType
 from neo4j.time import Duration
 
 from rayft.actors.base.cypher_dialects import DIALECTS, MEMGRAPH, NEO4J
+from rayft.actors.database.databases.catalog import GROUP_MAX
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import MODES, OFF
@@ -40,6 +41,7 @@ class Options:
     past_bytes_max: int | None = None
     nested_properties: bool | UnsetType | None = UNSET  # here, None removes the option
     dialect: str | UnsetType | None = UNSET  # and here
+    group: int | None = None
 
 
 def read_options(given: Iterable[tuple[str, Any]]) -> Options:
@@ -63,6 +65,10 @@ def read_options(given: Iterable[tuple[str, Any]]) -> Options:
                 options = replace(options, nested_properties=_switch("nestedProperties", value))
             case "dialect":
                 options = replace(options, dialect=_dialect(value))
+            case "group":
+                if type(value) is not int or not 0 <= value <= GROUP_MAX:
+                    raise _wrong(f"The option group is a number of SHOW GROUPS, not {value!r:.100}")
+                options = replace(options, group=value)
             case "storeformat":
                 pass  # there is one format
             case name if name.startswith(("seed", "existing")):

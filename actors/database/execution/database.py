@@ -47,6 +47,7 @@ from rayft.actors.database.execution.state_parts import DatabaseState, pending_b
 from rayft.actors.database.past.past import database_of
 from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.shelf import FIRST_NUMBER
+from rayft.actors.database.rpc.redirects import elsewhere
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
 from rayft.actors.database.storage.uploaded_blocks import UPLOAD
@@ -511,6 +512,16 @@ class Databases:
     def dropped_count(self) -> int:
         """A number that rises whenever a database or a part of a past is given up."""
         return self._dropped_count + self.pasts.shelf.removed_count + self.restored_count
+
+    @property
+    def users_cluster_id(self) -> str:
+        """The id of the group that creates this cluster's users."""
+        return self.directory.catalog.cluster_id if self.directory.group else self.cluster_id
+
+    def check_held(self, name: str) -> None:
+        """Raise ``Redirect`` if a name stands for a database or a branch of another group."""
+        if (group := self.directory.group_elsewhere(name)) is not None:
+            raise elsewhere(group)
 
     def get(self, number: int) -> Database | None:
         """The database with a number, or the base of a branch."""

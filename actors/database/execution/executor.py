@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.auth.users import Users
-from rayft.actors.database.databases.directory import SYSTEM, Directory
+from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM, Directory
 from rayft.actors.database.databases.positions import split_position
 from rayft.actors.database.execution.binding import Binder
 from rayft.actors.database.execution.context import (
@@ -53,11 +53,14 @@ from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.scheduler import Outcome, Replies, Scheduler
 from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.execution.statement_context import StatementContext
+from rayft.actors.database.groups.status import awaiting_since
 from rayft.actors.database.past.states import Window
+from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import (
     ANY_STALENESS,
+    SHARED_CHANGES,
     Backup,
     Begin,
     ChangeLog,
@@ -177,7 +180,13 @@ class Executor:
             name, context.position = split_position(name)
             if context.position and type(request) in (Restore, ChangeLog, SetLanguage):
                 raise past_is_read_only(name)
-        database = self.databases.named(name or self.guard.home_database(request))
+        name = name or self.guard.home_database(request)
+        # A database's language is in its record, which is the first group's to change.
+        if self.databases.directory.catalog.version and (
+            type(request) is not SetLanguage or SEPARATOR in name
+        ):
+            self.databases.check_held(name)
+        database = self.databases.named(name)
         if database is not self.databases.system:
             self.guard.check_access(request, database.record)
         if not database.record.online and type(request) in (Begin, FindDatabase):
@@ -519,9 +528,17 @@ class Executor:
             self.query_log.record(context, reply, now)
             if context.transaction is not None:
                 self._after_reply(context.transaction, context.request, reply, now)
+            elif isinstance(context.request, (*SHARED_CHANGES, requests.Outcome)):
+                self._name_awaited(context.request, reply)
             by_gateway.setdefault(context.gateway, []).append(reply.answering(context.request))
         for gateway, batch in by_gateway.items():
             self._send(gateway, batch)
+
+    def _name_awaited(self, request: Request, reply: Reply) -> None:
+        """Have the gateway publish a change of what all groups share before it answers."""
+        catalog = self.databases.directory.catalog
+        if catalog.further and not (request.group or reply.head) and reply.status is Status.DONE:
+            reply.head = awaiting_since(catalog, reply.index)
 
     def _after_reply(
         self, transaction: OpenTransaction, request: Request, reply: Reply, now: float

@@ -64,6 +64,9 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.ShowBranches: OpenTo.USER,
     requests.ShowPast: OpenTo.USER,
     requests.ReadPart: Right.READ,  # as RUN
+    requests.ReadCopy: OpenTo.CLUSTER,
+    requests.TakeCopy: OpenTo.CLUSTER,
+    requests.KeepCatalog: OpenTo.CLUSTER,
     # The leader checks these by what they ask for.
     requests.ChangeDatabases: Right.READ,
     requests.ChangeUsers: Right.READ,
@@ -81,6 +84,8 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.Terminate: RULES[commands.TerminateTransactions].need,
     requests.QueryStatistics: RULES[commands.ShowQueryStatistics].need,
     requests.Restart: RULES[commands.RestartServer].need,
+    requests.ReadCatalog: RULES[commands.ShowGroups].need,
+    requests.ChangeGroups: RULES[commands.CreateGroup].need,
     requests.ShowUsers: RULES[commands.ShowUsers].need,
     requests.ShowMyself: RULES[commands.ShowCurrentUser].need,
     requests.ChangeOwnPassword: RULES[commands.ChangeOwnPassword].need,

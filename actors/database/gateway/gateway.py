@@ -29,12 +29,14 @@ from rayft.actors.base.config import ConfigurationError, is_loopback
 from rayft.actors.base.logs import configure_logs, log
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
+from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import (
     addresses_of,
     close_clients,
     connections_of,
     metadata_of,
 )
+from rayft.actors.database.gateway.cluster.publishing import keep_publishing
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.server_channel import ReaderSocket, ServerChannel
 from rayft.actors.database.gateway.cluster.termination import stop_retries
@@ -55,6 +57,7 @@ from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.pulse import PulseReader
 from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
+from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 
 __all__ = ["Gateway"]
@@ -171,6 +174,10 @@ class Gateway:
             certificate = Path(self._bolt.certificate_file).read_text("ascii")
         self._router.access = advertised, self._frontend.secret, certificate
         self._background(self._housekeeping())
+        self._note_groups()
+        if not process:
+            locator = self._router.locator
+            self._background(keep_publishing(Caller(self._router), lambda: locator.has_groups))
         if not is_sibling:
             self._background(self._make_administrator())
         log.info("listening", host=host, port=port, process=process, pid=os.getpid())
@@ -417,11 +424,18 @@ class Gateway:
                 await self.stop(drain=False)
                 os._exit(0)
 
+    def _note_groups(self) -> None:
+        """Make a router for each group of the host's catalog, even if none of its servers runs."""
+        catalog = stored_catalog(Path(self._directory))
+        for number in range(catalog.next_group):
+            self._router.in_group(number)
+
     async def _housekeeping(self) -> None:
         assert self._listener is not None
         while True:
             await asyncio.sleep(1.0)
             self._frontend.sweep(self._listener)
+            self._note_groups()
             try:
                 os.kill(self._supervisor_pid, 0)
             except ProcessLookupError:

@@ -369,7 +369,7 @@ class Reader(Keeper):
             for transaction in self._transactions.all():
                 _follow_directory(transaction.database, databases)
             executor.set_directory(databases.directory)
-        executor.set_users(replica.users, replica.applied_index)
+        executor.set_users(replica.users, replica.users_index)
 
     # ----------------------------------------------------------------- reports
 

@@ -203,12 +203,13 @@ def _unavailable(reason: str) -> ActorUnavailableError:
 def as_seen_from_afar(ours: Sequence[Introduction], endpoint: str) -> list[Introduction]:
     """Rewrite this host's introductions so that another Ray cluster can call the actors.
 
-    ``endpoint``: where their server listens for other hosts.
+    ``endpoint``: where their server of the first group listens for other hosts. That of a
+    further group is called at its own port.
     """
     return [
         one
         if isinstance(one.handle, RemoteActor)
-        else replace(one, handle=RemoteActor(endpoint, one.key))
+        else replace(one, handle=RemoteActor(one.endpoints[-1] if one.group else endpoint, one.key))
         for one in ours
     ]
 
@@ -223,6 +224,7 @@ class Switchboard:
         server: the Ray handle of the server's actor.
         describe: the fields of its ``Introduction``, or None before it has started.
         gateways: those of this server, as they are known now.
+        beside: the servers that this host has in other groups.
     """
 
     def __init__(
@@ -230,10 +232,12 @@ class Switchboard:
         server: Any,
         describe: Callable[[], Mapping[str, Any] | None],
         gateways: Callable[[], Sequence[Introduction]],
+        beside: Callable[[], Sequence[Introduction]] = tuple,
     ) -> None:
         self._server = server
         self._describe = describe
         self._gateways = gateways
+        self._beside = beside
         self._since = time.monotonic()
 
     def serve(self, connection: Connection) -> None:
@@ -275,12 +279,12 @@ class Switchboard:
         return next((one.handle for one in self._gateways() if one.key == key), None)
 
     def _introductions(self) -> list[Introduction]:
-        """The introductions of this server and its gateways, without their Ray handles."""
+        """The introductions of this host's servers and gateways, without their Ray handles."""
         described = self._describe()
         if described is None:
             return []
-        gateways = [replace(one, handle=None) for one in self._gateways()]
-        return [Introduction.of(None, described), *gateways]
+        others = [replace(one, handle=None) for one in (*self._gateways(), *self._beside())]
+        return [Introduction.of(None, described), *others]
 
 
 class _Loader(pickle.Unpickler):

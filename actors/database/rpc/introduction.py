@@ -45,6 +45,11 @@ class Introduction:
     pulse: str = ""
     group: int = 0  # server: the number of its Raft group
 
+    @property
+    def name(self) -> str:
+        """What the operator reads."""
+        return f"{self.kind} {self.server_id}" + (f" of group {self.group}" if self.group else "")
+
     @staticmethod
     def of(handle: Any, description: Mapping[str, Any]) -> Introduction:
         """Build an introduction from an actor's ``describe``, ignoring fields of newer versions."""

@@ -16,12 +16,14 @@ from rayft.actors.database.auth.users import CLUSTER
 __all__ = [
     "ANY_STALENESS",
     "KEPT_FOR_ARCHIVE",
+    "SHARED_CHANGES",
     "Administer",
     "Backup",
     "BackupLog",
     "Begin",
     "Cancel",
     "ChangeDatabases",
+    "ChangeGroups",
     "ChangeLog",
     "ChangeOwnPassword",
     "ChangeUsers",
@@ -31,10 +33,13 @@ __all__ = [
     "FindDatabase",
     "FreeMemory",
     "Identify",
+    "KeepCatalog",
     "Outcome",
     "Pull",
     "QueryStatistics",
     "RaftInfo",
+    "ReadCatalog",
+    "ReadCopy",
     "ReadPart",
     "Register",
     "Release",
@@ -55,6 +60,7 @@ __all__ = [
     "StateRequest",
     "Statement",
     "StorageInfo",
+    "TakeCopy",
     "Terminate",
     "TokenUser",
     "Unknown",
@@ -446,6 +452,44 @@ class ChangeOwnPassword(Request, kw_only=True, tag=44):
     """Have the leader change the password of the user who asks."""
 
     change: bytes
+
+
+# --- Groups ---------------------------------------------------------------------------------------
+
+
+class ReadCatalog(StateRequest, kw_only=True, tag=60):
+    """Ask for a ``groups.status.GroupStatus``, as JSON. With ``read_only`` it comes at once."""
+
+    with_counts: bool = False
+
+
+class ChangeGroups(Request, kw_only=True, tag=61):
+    """Have the first group change the catalog. The reply has a body only if nothing was changed."""
+
+    change: bytes  # JSON: see ``groups/changes.py``
+
+
+class ReadCopy(StateRequest, kw_only=True, tag=62):
+    """Ask the first group for the ``Copy`` that group ``target`` needs after version ``since``."""
+
+    target: int
+    since: int
+
+
+class TakeCopy(Request, kw_only=True, tag=63):
+    """Have a further group commit a ``Copy``. The reply has a body only if it was of no use."""
+
+    copy: bytes
+
+
+class KeepCatalog(Request, kw_only=True, tag=64):
+    """Have a host's server of the first group store the catalog (``storage/catalog_file.py``)."""
+
+    catalog: bytes
+
+
+# These may change what all groups share. The reply's ``head`` says so (``groups/status.py``).
+SHARED_CHANGES = (ChangeDatabases, ChangeOwnPassword, ChangeUsers, Register, Restore, SetLanguage)
 
 
 class Unknown(Request, tag=-3):

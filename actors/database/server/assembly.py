@@ -441,7 +441,12 @@ class Assembly(Keeper):
 
     def _share_machine(self) -> int:
         """Set the default memory limit, and return how many servers share the machine."""
-        servers = servers_on_host(self.core.membership, self.server_id, self.settings.address)
+        servers = servers_on_host(
+            self.core.membership,
+            self.server_id,
+            self.settings.address,
+            self.replica.databases.directory.other_servers(),
+        )
         self.executor.memory.share_machine(servers)
         return servers
 

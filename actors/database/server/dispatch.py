@@ -23,10 +23,11 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
-from msgspec import structs
+from msgspec import json, structs
 
 from rayft.actors.base import formats
 from rayft.actors.base.errors import OLDER, NotLeader
+from rayft.actors.database.auth.users import CLUSTER
 from rayft.actors.database.databases.directory import (
     SYSTEM,
     DatabaseRecord,
@@ -78,7 +79,7 @@ _STATE_GONE = (
 class Dispatcher:
     """Routes each request of a gateway to the part of the server that handles it.
 
-    ``inform`` answers RaftInfo, StorageInfo and Restart.
+    ``inform`` answers RaftInfo, StorageInfo, Restart and KeepCatalog.
     """
 
     def __init__(
@@ -115,6 +116,8 @@ class Dispatcher:
         request: Any = context.request
         kind = type(request)
         try:
+            if request.group and not self._executor.databases.directory.group:
+                _check_before_first_copy(request)
             self._executor.guard.check(request)
             if kind in _IN_DATABASE:
                 self._bind(context)
@@ -380,6 +383,7 @@ class Dispatcher:
             request, databases = context.request_as(requests.ShowBranches), self._executor.databases
             records = (directory := databases.directory).branches
             if request.parent:
+                databases.check_held(request.parent)
                 if (parent := directory.named(request.parent)) is None:
                     raise not_found(request.parent)
                 records = directory.branches_of(parent)
@@ -409,6 +413,7 @@ class Dispatcher:
         def answer() -> None:
             databases, guard = machine.replica.databases, self._executor.guard
             try:
+                databases.check_held(request.name)
                 named = [databases.named(request.name)] if request.name else databases
                 kept = (one for one in named if databases.pasts.get(one.record.number))
                 rows = [row(one) for one in kept if guard.may_see(request, one.record)]
@@ -456,6 +461,31 @@ class Dispatcher:
         self._read(context, lambda *_: self._executor.reply(context, reply(True)))
         return None
 
+    def _read_catalog(self, context: RequestContext) -> Reply | None:
+        request, sharing = context.request_as(requests.ReadCatalog), self._machine.commands.sharing
+
+        def reply() -> Reply:
+            return _packed(context, json.encode(sharing.status(with_counts=request.with_counts)))
+
+        self._require_graph()
+        if not self._machine.replica.cluster_id:
+            raise NotLeader("This server is no member yet.")
+        if request.read_only:
+            return reply()
+
+        def answer() -> None:  # between two entries, so that the version is in force
+            self._executor.reply(context, reply())
+
+        self._read(context, lambda *_: self._machine.host.submit(answer))
+        return None
+
+    def _read_copy(self, context: RequestContext) -> None:
+        def answer() -> None:
+            copy = self._machine.commands.sharing.copy_for(context.request_as(requests.ReadCopy))
+            self._executor.reply(context, _packed(context, copy.encode()))
+
+        self._read(context, lambda *_: self._machine.host.submit(answer))
+
     def _administer(self, context: RequestContext) -> None:
         request = context.request_as(requests.Administer)
         self._machine.host.post(AdminRequest(context.gateway, request, context.deadline))
@@ -485,6 +515,13 @@ class Dispatcher:
 
     def _unknown(self, context: RequestContext) -> None:
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
+
+
+def _check_before_first_copy(request: Request) -> None:
+    """Refuse what needs users or databases, of which a new group knows none yet."""
+    is_for_copy = isinstance(request, requests.ReadCatalog | requests.Outcome)
+    if request.login != CLUSTER or (isinstance(request, StateRequest) and not is_for_copy):
+        raise NotLeader("This group is not ready yet.")
 
 
 def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
@@ -556,5 +593,10 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.ShowBranches: Dispatcher._show_branches,
     requests.ShowPast: Dispatcher._show_past,
     requests.ChangeDatabases: Dispatcher._command,
+    requests.ReadCatalog: Dispatcher._read_catalog,
+    requests.ChangeGroups: Dispatcher._command,
+    requests.ReadCopy: Dispatcher._read_copy,
+    requests.TakeCopy: Dispatcher._command,
+    requests.KeepCatalog: lambda self, context: self._inform(context.request),
     requests.Unknown: Dispatcher._unknown,
 }

@@ -30,7 +30,7 @@ from rayft.graph.storage.writes.growth import graph_bytes
 
 _PACKER = Packer()
 
-__all__ = ["raft_info", "restarting", "server_status", "storage_info"]
+__all__ = ["acknowledged", "raft_info", "restarting", "server_status", "storage_info"]
 
 # Each one becomes two series of metrics.
 LARGEST_DATABASES = 20
@@ -70,6 +70,11 @@ def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str
         "dropped": status.dropped,
         "health": assembly.machine.health or "ok",
     }
+
+
+def acknowledged(request: Request) -> Reply:
+    """The reply to a request that has no result."""
+    return Reply(request.id, Status.DONE, body=_PACKER.pack(True))
 
 
 def restarting(request: Request, server_id: int) -> Reply:

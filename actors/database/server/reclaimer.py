@@ -16,7 +16,7 @@ writes any more, the leader is asked for an empty entry.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -68,7 +68,9 @@ _COMPACTION_SECONDS = 0.05
 _FORK_AGAIN_SECONDS = 10.0
 
 
-def servers_on_host(membership: Membership, server_id: int, address: str) -> int:
+def servers_on_host(
+    membership: Membership, server_id: int, address: str, of_other_groups: Iterable[str] = ()
+) -> int:
     """How many servers with a graph share the machine of a server, which may be no member yet.
 
     ``address`` is empty for a server that was told none. The membership has it then.
@@ -83,7 +85,8 @@ def servers_on_host(membership: Membership, server_id: int, address: str) -> int
     }
     own = machine(address or addresses.get(server_id, ""))
     others = addresses.keys() - {server_id, *membership.witnesses}
-    return 1 + sum(machine(addresses[other]) == own for other in others if addresses[other])
+    known = filter(None, (*(addresses[other] for other in others), *of_other_groups))
+    return 1 + sum(machine(other) == own for other in known)
 
 
 class Reclaimer:

@@ -28,6 +28,7 @@ from rayft.actors.base.addresses import Place
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
 from rayft.actors.base.logs import configure_logs, event_file, log
+from rayft.actors.database.databases.catalog import Catalog
 from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
 from rayft.actors.database.parts.threads import PartThreads
@@ -48,12 +49,19 @@ from rayft.actors.database.server.administration_server import (
     PeerRefused,
 )
 from rayft.actors.database.server.assembly import Assembly, Surroundings
-from rayft.actors.database.server.info import raft_info, restarting, server_status, storage_info
+from rayft.actors.database.server.info import (
+    acknowledged,
+    raft_info,
+    restarting,
+    server_status,
+    storage_info,
+)
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.reader_launcher import ActorLauncher
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.database.storage.catalog_file import CatalogFile
 from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
@@ -91,6 +99,7 @@ class ServerProcess:
         self._verdict: dict[str, str] | None = None
         self._refused_by: dict[int, str] = {}
         self._restart_wanted = threading.Event()
+        self._beside: dict[int, Introduction] = {}  # this host's servers of other groups, by group
 
     # ----------------------------------------------------------------- life
 
@@ -120,6 +129,7 @@ class ServerProcess:
             "raft"
         ):
             self._directory.begin_alone()
+        self._catalog_file = CatalogFile(self._directory)  # a further group's stays empty
         self._poller = Poller()
         self._mailbox = Mailbox(self._poller.wake)
         launcher = ActorLauncher(
@@ -144,6 +154,7 @@ class ServerProcess:
             on_gateway_back=self._announce_again,
             channels=self._channels,
             dials=settings.transport == "sockets",
+            group=settings.group,
         )
         self._query_threads = QueryThreads(self._fail)
         self._pulse = Pulse(self._directory.path)
@@ -184,6 +195,7 @@ class ServerProcess:
             self._actor,
             lambda: self._description() if self._incarnation else None,
             self._transport.gateways,
+            lambda: list(self._beside.values()),
         )
         host = str(ray.util.get_node_ip_address())  # type: ignore[no-untyped-call]
         self._channels.listen(
@@ -276,6 +288,10 @@ class ServerProcess:
 
     def _meet_server(self, newcomer: Introduction) -> None:
         server_id, sender = newcomer.server_id, self._assembly.sender
+        if newcomer.group != self._settings.group:
+            if server_id == self._settings.server_id:
+                self._beside[newcomer.group] = newcomer
+            return
         if server_id == self._settings.server_id:
             return
         if self._assembly.server.was_removed(server_id):
@@ -311,6 +327,9 @@ class ServerProcess:
         """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
         if self._incarnation == 0 or self._stopping.is_set():
             return
+        is_outside = self._catalog_file.catalog.version and not self._assembly.sender.cluster_id
+        if kind == REMOVED and is_outside:  # it never was a member: a higher id has been added
+            return
         log.error("refused", by=by, kind=kind, reason=reason)
         self._refused_by[by] = reason
         if kind in (REMOVED, LOST, OUTDATED):
@@ -336,6 +355,7 @@ class ServerProcess:
             "secret": self._channels.secret,
             "pid": os.getpid(),
             "pulse": self._pulse.path,
+            "group": self._settings.group,
         }
 
     def watch(self) -> dict[str, str] | None:
@@ -354,7 +374,11 @@ class ServerProcess:
         """The server's status for the supervisor and the handle; ``None`` unless it runs."""
         if not self._incarnation or self._verdict is not None:
             return None
-        return server_status(self._assembly, self._refused_by)
+        status, catalog = (
+            server_status(self._assembly, self._refused_by),
+            self._catalog_file.catalog,
+        )
+        return status | {"catalog": catalog.encode()} if catalog.version else status
 
     # ----------------------------------------------------------------- threads
 
@@ -362,6 +386,10 @@ class ServerProcess:
         while not self._stopping.wait(0.5):
             self._assembly.sweep()
             self._channels.sweep()
+            if not self._settings.group:
+                with suppress(DiskFailure, OSError):  # a full disk may have room next time
+                    self._catalog_file.keep(self._assembly.replica.databases.directory.catalog)
+                self._catalog_file.remove_dropped()
             if not psutil.pid_exists(self._settings.supervisor_pid):
                 log.warning("the supervisor is gone: stopping")
                 os._exit(0)
@@ -389,6 +417,9 @@ class ServerProcess:
     def _inform(self, request: Request) -> Reply:
         if isinstance(request, requests.RaftInfo):
             return raft_info(request, self._assembly.core, self._assembly.replica)
+        if isinstance(request, requests.KeepCatalog):
+            self._catalog_file.keep(Catalog.decode(request.catalog))
+            return acknowledged(request)
         server_id, machine = self._settings.server_id, self._assembly.machine
         if isinstance(request, requests.Restart):
             log.info("an operator wants a restart")

@@ -35,3 +35,4 @@ class ServerSettings:
     preferred_leaders: tuple[int, ...] = ()  # the most preferred first
     read_lease_ms: int = limits.READ_LEASE_MS  # see ``raft/lease.py``; 0: a round for all reads
     transport: str = "sockets"  # "ray": its messages and ticks are calls of Ray actors
+    group: int = 0  # see ``groups/DESIGN.md``

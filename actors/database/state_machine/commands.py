@@ -1,6 +1,6 @@
 """Requests that change the replicated state otherwise than by transactions.
 
-They concern databases, users, functions and restores.
+They concern databases, users, functions, groups and restores.
 
 The leader decides on a command from the committed state. So commands are executed one at a time:
 the next one waits until what the last one has proposed is committed. A command that needs long
@@ -10,9 +10,11 @@ work leaves the queue while a query thread does that, and is then executed again
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterable
 from uuid import UUID
 
 from rayft.actors.base import formats
+from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.databases.changes import (
     AlterDatabase,
     BranchChange,
@@ -23,12 +25,22 @@ from rayft.actors.database.databases.changes import (
     decide,
     decode_change,
 )
+from rayft.actors.database.databases.directory import SEPARATOR
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.needs import privileges_for_databases
+from rayft.actors.database.groups.status import awaiting
+from rayft.actors.database.rpc.redirects import elsewhere
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.rpc.requests import ChangeDatabases, Register, Restore, SetLanguage
+from rayft.actors.database.rpc.requests import (
+    ChangeDatabases,
+    ChangeGroups,
+    Register,
+    Restore,
+    SetLanguage,
+    TakeCopy,
+)
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
@@ -40,7 +52,8 @@ from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import DatabasesChanged
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.restoring.restorer import Restorer
-from rayft.actors.database.state_machine.user_registry import users_change
+from rayft.actors.database.state_machine.sharing import Sharing
+from rayft.actors.database.state_machine.user_registry import may_revoke, users_change
 from rayft.bolt.packer import Packer
 
 __all__ = ["CommandQueue"]
@@ -64,6 +77,7 @@ class CommandQueue:
         self._writer = writer
         self._restorer = restorer
         self._host = host
+        self.sharing = Sharing(replica, host)
         self.past_states = states = PastStates(replica, executor, host)
         self._branching = Branching(replica, executor, writer, host, states, self._resume)
         self._past = PastCommands(replica, executor, writer, states, self._resume)
@@ -117,11 +131,19 @@ class CommandQueue:
         if isinstance(request, Restore):
             self._restorer.execute(context)
             return
+        if isinstance(request, (ChangeGroups, TakeCopy)):
+            if (command := self.sharing.decide(context)) is None:
+                executor.reply(context, context.reply(body=_UNCHANGED))
+            else:
+                self._propose_directory(context, command)
+            return
         if isinstance(request, ChangeDatabases):
             change = decode_change(request.change)
             if isinstance(change, BranchChange):
                 self._branching.execute(context, change, self._circumstances(context), prepared)
                 return
+            if SEPARATOR in change.name or isinstance(change, ResetDatabase | ErasePast):
+                replica.databases.check_held(change.name)
             record = replica.databases.directory.named(change.name)
             for action in privileges_for_databases(change):
                 executor.guard.require(request, action, record)
@@ -137,15 +159,26 @@ class CommandQueue:
                 context, AlterDatabase(context.database.name, language=request.version)
             )
             return
+        if request.group != FIRST_GROUP:
+            raise elsewhere(FIRST_GROUP)
         if isinstance(request, (Register, SetLanguage)):
             payload: bytes | None = engine_change(context, replica, executor.settings)
         else:
             payload = users_change(context, replica, executor.guard, self._host.new_id())
         if not payload:
             body = _UNCHANGED if payload is None else b""
-            executor.reply(context, context.reply(Status.DONE, replica.applied_index, body))
+            further = replica.databases.directory.catalog.further
+            awaited = further if further and body and may_revoke(request) else ()
+            self._answer(context, body, (group.number for group in awaited))
         else:
             self._writer.propose(payload, [done(context)])
+
+    def _answer(self, context: RequestContext, body: bytes, awaited: Iterable[int]) -> None:
+        """Answer without a log entry. The ``awaited`` groups may lack an earlier, equal change."""
+        reply = context.reply(Status.DONE, self._replica.applied_index, body)
+        if self._replica.databases.directory.catalog.further and not context.request.group:
+            reply.head = awaiting(awaited)
+        self._executor.reply(context, reply)
 
     def _circumstances(self, context: RequestContext) -> Circumstances:
         executor = self._executor
@@ -157,10 +190,15 @@ class CommandQueue:
         )
 
     def _change_databases(self, context: RequestContext, change: DatabaseChange) -> None:
-        replica, executor = self._replica, self._executor
+        replica = self._replica
+        if context.request.group != FIRST_GROUP and SEPARATOR not in change.name:
+            raise elsewhere(FIRST_GROUP)
         decided = decide(change, replica.databases.directory, self._circumstances(context))
         if decided is None:
-            executor.reply(context, context.reply(Status.DONE, replica.applied_index, _UNCHANGED))
+            found = replica.databases.directory.named(change.name)
+            self._answer(
+                context, _UNCHANGED, [found.group] if found and not found.is_branch else []
+            )
             return
         formats.require(formats.DATABASES, replica.format, "A change of databases")
         if any(record.nested_properties for record in decided.stored):
@@ -172,6 +210,9 @@ class CommandQueue:
         creates = any(replica.databases.get(record.number) is None for record in decided.stored)
         if self._writer.room.disk_refusal and creates and not decided.dropped:
             raise no_room(self._writer.room.disk_refusal)
-        payload = log_commands.encode(DatabasesChanged(decided, transaction_id(context)))
+        self._propose_directory(context, DatabasesChanged(decided, transaction_id(context)))
+
+    def _propose_directory(self, context: RequestContext, command: log_commands.Command) -> None:
+        payload = log_commands.encode(command)
         self._writer.turn()  # or a stream of such changes would hold up writes for good
         self._writer.propose_directory(payload, [done(context)])

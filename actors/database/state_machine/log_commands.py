@@ -43,6 +43,7 @@ from rayft.actors.base import formats
 from rayft.actors.database.auth.users import UserChange
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.databases.standby_reports import StandbyReport
+from rayft.actors.database.groups.copies import Copy
 from rayft.actors.database.past.journal import Mark
 from rayft.actors.raft.messages import EntryKind
 from rayft.graph.errors import CorruptionError
@@ -71,6 +72,7 @@ __all__ = [
     "RestoredBranches",
     "StagedPart",
     "StandbyReported",
+    "StateCopied",
     "TransactionId",
     "Transactions",
     "UsersChanged",
@@ -104,7 +106,12 @@ _TRANSACTIONS = tuple(
     for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES, _KIND_STAGED)
 )
 # The format that a kind of entry came with. All servers read the kinds that are not here.
-FIRST_FORMATS = {23: formats.BACKUP_MANIFESTS, 24: formats.STANDBY_REPORTS, 30: formats.REPAIR}
+FIRST_FORMATS = {
+    23: formats.BACKUP_MANIFESTS,
+    24: formats.STANDBY_REPORTS,
+    30: formats.REPAIR,
+    31: formats.GROUPS,
+}
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
 _COUNTED = struct.Struct("<BBI")
@@ -260,6 +267,14 @@ class DatabasesChanged:
 
 
 @dataclass(frozen=True, slots=True)
+class StateCopied:
+    """The log command that gives a further group a newer version of the shared state."""
+
+    copy: Copy
+    transaction: TransactionId
+
+
+@dataclass(frozen=True, slots=True)
 class BranchMerged:
     """The log command that applies write sets to a branch's parent, and then renews the branch."""
 
@@ -316,6 +331,7 @@ Command = (
     | UsersChanged
     | LanguageChanged
     | DatabasesChanged
+    | StateCopied
     | BranchMerged
     | PastChanged
     | FormatRaised
@@ -341,7 +357,7 @@ def _number(size: int, is_valid: Callable[[int], object] = lambda _: True) -> _F
     return _Field(size, lambda number: number.to_bytes(size, "little"), decode, is_valid)
 
 
-def _change(kind: type[UserChange | DirectoryChange]) -> _Field:
+def _change(kind: type[UserChange | DirectoryChange | Copy]) -> _Field:
     return _Field(None, kind.encode, lambda data: kind.decode(bytes(data)))
 
 
@@ -401,6 +417,7 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _Field]]] = {
     21: (StagedPart, {"offset": _U64, "data": _REST}),
     24: (StandbyReported, {"transaction": _WHO, "report": _json(StandbyReport)}),
     30: (RestoreEnded, {**_ENDED, "database": _U32, "capture": _MODE}),
+    31: (StateCopied, {"transaction": _WHO, "copy": _change(Copy)}),
 }
 
 

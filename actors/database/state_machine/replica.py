@@ -31,9 +31,11 @@ from rayft.actors.base import formats
 from rayft.actors.base.errors import Outdated
 from rayft.actors.database.auth.identities import moved_homes
 from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.catalog import FIRST_GROUP, NO_GROUPS, numbers_of
 from rayft.actors.database.databases.directory import FIRST, Directory, DirectoryChange
 from rayft.actors.database.databases.standby_reports import Reports, StandbyReport, with_report
 from rayft.actors.database.execution.database import Database, Databases, View
+from rayft.actors.database.groups.copies import Copy, SharedState, stamped
 from rayft.actors.database.past.past import reset_root
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
@@ -58,6 +60,7 @@ from rayft.actors.database.state_machine.log_commands import (
     RestorePart,
     StagedPart,
     StandbyReported,
+    StateCopied,
     TransactionId,
     Transactions,
     UsersChanged,
@@ -156,6 +159,17 @@ class Replica:
     def database(self) -> Database:
         """The default database."""
         return self.databases.default
+
+    @property
+    def shared(self) -> SharedState:
+        """What all groups share, as this one has it."""
+        return SharedState(self.users, self.databases.directory, self.functions)
+
+    @property
+    def users_index(self) -> int:
+        """The index of the first group's log up to which all logins are known."""
+        directory = self.databases.directory
+        return self.applied_index if directory.group == FIRST_GROUP else directory.catalog.version
 
     def committed_view(self, database: Database) -> View:
         """A database's graph as of ``applied_index``."""
@@ -334,6 +348,7 @@ class Replica:
 
         ``ours`` says that this leader proposed it, so that its graph is in the view already.
         """
+        before = self.shared
         if isinstance(command, StagedPart):
             self.staged.add(command, self._command_after)
         elif isinstance(command, RestorePart):
@@ -359,6 +374,8 @@ class Replica:
             self.databases.change(DirectoryChange((record,)))
         elif isinstance(command, DatabasesChanged):
             self._change_databases(command.change)
+        elif isinstance(command, StateCopied):
+            self._take_copy(command.copy)
         elif isinstance(command, BranchMerged):
             if command.write_sets and not ours:
                 self._apply_write_sets(self._numbered(command.parent), command.write_sets)
@@ -380,6 +397,23 @@ class Replica:
         asked = command.renewal if isinstance(command, BranchMerged) else command
         if (who := getattr(asked, "transaction", NOBODY)) != NOBODY:
             self.outcomes.record([who], index)
+        self._stamp(before, index)
+
+    def _stamp(self, before: SharedState, index: int) -> None:
+        """Give the shared state a new version, if a command of the first group has changed it."""
+        directory = self.databases.directory
+        if directory.group != FIRST_GROUP or directory.catalog == NO_GROUPS:
+            return
+        if (catalog := stamped(before, self.shared, index, self.cluster_id)) is not None:
+            self.databases.change(DirectoryChange(catalog=catalog))
+
+    def _take_copy(self, copy: Copy) -> None:
+        databases, users = self.databases, copy.users_after(self.users)
+        if databases.directory.group != copy.group:  # it is the group's first copy
+            first = numbers_of(copy.group).start
+            databases.directory = Directory(databases.directory, first, group=copy.group)
+        self._change_databases(structs.replace(copy.databases, catalog=copy.catalog))
+        self.users, self.functions = users, copy.functions_after(self.functions)
 
     def _restore_branches(self, parent: Database, branches: RestoredBranches) -> None:
         self._change_databases(branches.change)
@@ -431,7 +465,9 @@ class Replica:
         """Erase a database's past. If it keeps one, that begins with its committed graph."""
         self.pasts.end(number)
         database = self.databases.get(number)
-        if database is not None and database.record.past_seconds:
+        if database is None or not self.databases.directory.holds(database.record):
+            return
+        if database.record.past_seconds:
             with self._unless_damaged(database):
                 self.pasts.begin(
                     number,

@@ -215,7 +215,7 @@ class StateMachine:
             self.executor.set_functions(replica.databases, replica.functions)
         self.executor.set_directory(replica.databases.directory)
         if self.has_graph:  # otherwise it knows no users, and must not take their logins for over
-            self.executor.set_users(replica.users, replica.applied_index)
+            self.executor.set_users(replica.users, replica.users_index)
 
     def _note_cluster(self) -> None:
         known = self.replica.cluster_id, self.replica.format

@@ -11,9 +11,16 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.actors.base import formats
-from rayft.actors.database.auth.role_changes import ChangePrivileges
+from rayft.actors.database.auth.role_changes import ChangePrivileges, CreateRole
 from rayft.actors.database.auth.roles import PUBLIC, encode_privileges
-from rayft.actors.database.auth.user_changes import OwnPassword, change_from, decide, privileges_for
+from rayft.actors.database.auth.user_changes import (
+    CreateUser,
+    FirstAdministrator,
+    OwnPassword,
+    change_from,
+    decide,
+    privileges_for,
+)
 from rayft.actors.database.auth.users import User, UserChange, Users, unique_text
 from rayft.actors.database.databases.directory import Directory
 from rayft.actors.database.execution.context import RequestContext
@@ -29,7 +36,7 @@ from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 
-__all__ = ["check_memgraph_privileges", "identity", "shown_users", "users_change"]
+__all__ = ["check_memgraph_privileges", "identity", "may_revoke", "shown_users", "users_change"]
 
 
 def users_change(
@@ -74,6 +81,19 @@ def users_change(
     if is_dry_run:
         return b""
     return log_commands.encode(UsersChanged(decided, transaction_id(context)))
+
+
+def may_revoke(request: requests.Request) -> bool:
+    """Whether a request that has changed nothing may repeat a revocation."""
+    if not isinstance(request, requests.ChangeUsers):
+        return False
+    record = decode_parameters(request.change, DIALECTS[0])
+    if record.pop("dry_run", False):
+        return False
+    change = change_from(record)
+    if isinstance(change, ChangePrivileges):
+        return change.verb != "GRANT" or change.of_memgraph
+    return not isinstance(change, CreateUser | CreateRole | FirstAdministrator)
 
 
 def check_memgraph_privileges(change: UserChange, log_format: int) -> None:

@@ -115,6 +115,7 @@ class InProcessServer:
             assembly.wal.close()
             raise belongs_to_cluster(directory.path.parent)
         assembly.administrator.refusal = _NO_OTHER_SERVERS
+        assembly.machine.commands.sharing.refusal = _NO_OTHER_SERVERS
         assembly.machine_thread.may_have_followers = False
         assembly.machine.starts_own_writes = not read_only
         self._loop = ServerLoop(mailbox, poller, assembly.turn, mailbox.tick, fail, ended)

@@ -130,6 +130,22 @@ ServerAction: TypeAlias = (
 
 
 @dataclass(frozen=True, slots=True)
+class ShowGroups(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class CreateGroup(Action):
+    servers: tuple[int, ...] = ()  # none for the emptiest hosts
+
+
+@dataclass(frozen=True, slots=True)
+class DropGroup(Action):
+    number: int
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class ShowRaftInfo(Action):
     pass
 

@@ -9,11 +9,18 @@ from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import INDEXES_PER_GROUP, place_of
 from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.publishing import publish
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import Administer, Request, Settle, StateRequest
+from rayft.actors.database.rpc.requests import (
+    SHARED_CHANGES,
+    Administer,
+    Request,
+    Settle,
+    StateRequest,
+)
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.errors import GraphError
@@ -44,6 +51,10 @@ class Caller:
         """A caller for the same client that asks the servers of another group."""
         return Caller(self.router.in_group(group), self.client, self.database)
 
+    def as_cluster(self, group: int) -> Caller:
+        """A caller that asks a group with the gateway's own rights."""
+        return Caller(self.router.in_group(group))
+
     def groups(self) -> list[int]:
         """The first group, and all others of which a server is in reach."""
         routers = self.router.routers
@@ -70,7 +81,7 @@ class Caller:
         if self.client.system_group and is_redirect(answer.reply):  # such as a change of users
             other = self.router.in_group(answer.reply.index).delivery
             answer = await self.router.run(other.write(self.client, request))
-        return self._written(request, answer.reply)
+        return await self._written(request, answer.reply)
 
     async def write_about(self, database: str, request: Request) -> Reply:
         """Do as ``write`` in the group of a database, even if that moves meanwhile."""
@@ -79,11 +90,14 @@ class Caller:
             return (yield from delivery.write(self.client, request)).reply
 
         self._delivery.check_open()
-        return self._written(request, await self._follow(database, request, send))
+        return await self._written(request, await self._follow(database, request, send))
 
-    def _written(self, request: Request, reply: Reply) -> Reply:
+    async def _written(self, request: Request, reply: Reply) -> Reply:
         self._delivery.database_names.clear()  # the request may have changed what a name means
         self.written_index = _checked(reply).index + request.group * INDEXES_PER_GROUP
+        if reply.head and isinstance(request, SHARED_CHANGES):
+            await publish(self, reply.head)
+            self._delivery.database_names.clear()
         return reply
 
     async def read_about(self, database: str, request: StateRequest) -> Any:

@@ -14,10 +14,11 @@ from msgspec import UNSET
 from rayft.actors.base import formats
 from rayft.actors.database.databases import changes
 from rayft.actors.database.databases.changes import Change, IfTaken
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE, not_found
+from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, not_found
 from rayft.actors.database.databases.options import Options, read_options
 from rayft.actors.database.gateway.cluster.caller import Caller, value_of
 from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.groups import with_facts_of_groups
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Reply
@@ -60,6 +61,8 @@ def _options(context: Context, given: tuple[c.DatabaseOption, ...] | Parameter) 
     leader = view.serving_leader
     if options.dialect and leader and not view.has_format(leader, formats.DIALECT_OPTION):
         formats.require(formats.DIALECT_OPTION, 0, "The option dialect")  # it would be overlooked
+    if options.group and leader and not view.has_format(leader, formats.GROUPS):
+        formats.require(formats.GROUPS, 0, "The option group")
     return options
 
 
@@ -83,6 +86,9 @@ async def apply_change(
     async def write(request: requests.Request) -> Reply:
         name = request.database if isinstance(request, requests.ChangeLog) else about
         caller = context.caller
+        if isinstance(request, requests.ChangeDatabases) and caller.router.locator.has_groups:
+            change = changes.decode_change(request.change)
+            request = request_for(await with_facts_of_groups(caller, change))
         return await (caller.write(request) if name is None else caller.write_about(name, request))
 
     async def send() -> int:
@@ -115,6 +121,7 @@ async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
         past_bytes_max=options.past_bytes_max or 0,
         nested_properties=None if options.nested_properties is UNSET else options.nested_properties,
         dialect=options.dialect or None,
+        group=options.group,
     )
 
     def as_before_the_upgrade(error: GraphError) -> None:
@@ -131,6 +138,8 @@ async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
     name, options = name_of(context, action.name).lower(), _options(context, action.options)
     if not name:  # which a request would take for the home database
         raise not_found(name)
+    if options.group is not None:
+        raise changes.refused("To move a database, run: ALTER DATABASE name SET GROUP number")
     change = changes.AlterDatabase(
         name,
         read_only=action.read_only,
@@ -153,7 +162,7 @@ async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
         if not (action.if_exists and error.code == codes.DATABASE_NOT_FOUND):
             raise error
 
-    return await apply_change(context, sent, unless_missing)
+    return await apply_change(context, sent, unless_missing, _if_branch(name))
 
 
 async def _change(context: Context, action: c.Action) -> Table | None:
@@ -173,7 +182,12 @@ async def _change(context: Context, action: c.Action) -> Table | None:
             change = changes.AlterAlias(name_of(context, name), name_of(context, target), if_exists)
         case c.DropAlias(name, if_exists):
             change = changes.DropAlias(name_of(context, name), if_exists)
-    return await apply_change(context, [request_for(change)])
+    return await apply_change(context, [request_for(change)], about=_if_branch(change.name))
+
+
+def _if_branch(name: str) -> str | None:
+    """The record of a branch is in its parent's group alone."""
+    return name if SEPARATOR in name else None
 
 
 def _change_log_request(change: dict[str, Any], database: str = "") -> requests.Request:

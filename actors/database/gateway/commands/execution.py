@@ -18,6 +18,7 @@ from rayft.actors.database.gateway.commands import (
     database_tables,
     databases,
     erasure,
+    groups,
     memgraph_roles,
     query_statistics,
     role_tables,
@@ -68,6 +69,7 @@ async def _no_effect(context: Context, action: c.NoEffect) -> Table:
 # Each function returns its rows, or None if it has changed users or settings.
 FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]]] = {
     **servers.FUNCTIONS,
+    **groups.FUNCTIONS,
     **erasure.FUNCTIONS,
     **users.FUNCTIONS,
     **user_tables.FUNCTIONS,

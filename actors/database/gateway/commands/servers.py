@@ -11,6 +11,7 @@ from rayft.actors.base.formats import installed_version
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.groups import changing_members
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.statements.administration import checked
@@ -68,7 +69,8 @@ async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool
     """Have the leader show or change the servers. Raises what ``Caller.administer`` raises."""
     request = requests.Administer(query=str(checked(action)), with_notes=with_notes)
     try:
-        fields, rows = await caller.administer(request, changes=action != c.ShowServers())
+        async with changing_members(caller, checked(action)):
+            fields, rows = await caller.administer(request, changes=action != c.ShowServers())
     except GraphError as error:
         if error.code == codes.STATEMENT_SYNTAX_ERROR:  # the leader is older than the command
             raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE) from None

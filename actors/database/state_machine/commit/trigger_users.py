@@ -37,7 +37,7 @@ class TriggerUsers:
             return Begin(login=NOBODY, token_user=TokenUser(identity, token_roles))
         if not identity or not users:  # a cluster without users has no rights to keep apart
             return Begin()
-        user = users.acting_for(identity, self._executor.databases.cluster_id)
+        user = users.acting_for(identity, self._executor.databases.users_cluster_id)
         if user is None or user.suspended:
             raise GraphError(
                 f"It runs with the rights of '{users.name_of(identity)}', who is suspended or no "
@@ -78,7 +78,7 @@ class TriggerUsers:
             if not firing.token_roles or self.known_roles(firing.token_roles):
                 return None
             awaited = f"a role of the user '{users.name_of(firing.invoker)}'"
-        elif users and users.may_arrive(firing.invoker, self._executor.databases.cluster_id):
+        elif users and users.may_arrive(firing.invoker, self._executor.databases.users_cluster_id):
             awaited = f"the user '{users.name_of(firing.invoker).removesuffix(' (dropped)')}'"
         else:
             return None

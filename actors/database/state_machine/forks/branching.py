@@ -114,6 +114,7 @@ class Branching:
         directory = replica.databases.directory
         formats.require(formats.DATABASES, replica.format, "A branch")
         record, name = find_branch(change, directory, self._executor.guard.home_database(request))
+        replica.databases.check_held(name)
         self._authorize(request, change, record, directory.named(name))
         decided = decide_branch(change, record, name, directory, given)
         if decided is None:

@@ -11,6 +11,7 @@
     PROMOTE SERVER 5    DEMOTE SERVER 5    RESTART SERVER 2
     SET SERVER 2 TO LEADER                           SET INSTANCE instance_2 TO MAIN
                                                      YIELD LEADERSHIP
+    SHOW GROUPS    CREATE GROUP [ON SERVERS 4, 5, 6]    DROP GROUP 2 [IF EXISTS]
     SHOW RAFT INFO    SHOW STORAGE INFO    SHOW VERSION
     SHOW QUERY STATISTICS    RESET QUERY STATISTICS
 
@@ -27,12 +28,15 @@ from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax.commands import (
     Action,
     AddServer,
+    CreateGroup,
     DemoteServer,
+    DropGroup,
     PromoteServer,
     RemoveServer,
     ReplaceServer,
     ResetQueryStatistics,
     RestartServer,
+    ShowGroups,
     ShowQueryStatistics,
     ShowRaftInfo,
     ShowServers,
@@ -100,6 +104,17 @@ def _transfer(reader: CommandReader) -> Action:
     return TransferTo(server_id)
 
 
+def _create_group(reader: CommandReader) -> Action:
+    if not reader.accept("ON"):
+        return CreateGroup()
+    reader.expect("SERVERS", "SERVER")
+    return CreateGroup(reader.list_of(lambda: _server_id(reader)))
+
+
+def _drop_group(reader: CommandReader) -> Action:
+    return DropGroup(reader.integer("the number of a group"), reader.accept("IF EXISTS"))
+
+
 def _with_id(action: Callable[[int], Action]) -> Callable[[CommandReader], Action]:
     return lambda reader: action(_server_id(reader))
 
@@ -134,6 +149,9 @@ SERVER_FORMS: Final = (
     Form("SET SERVER", _transfer, "SET SERVER 2 TO LEADER"),
     Form("SET INSTANCE", _transfer, "SET INSTANCE instance_2 TO MAIN"),
     Form("YIELD LEADERSHIP", lambda _: TransferTo(0)),
+    Form("SHOW GROUPS", lambda _: ShowGroups()),
+    Form("CREATE GROUP", _create_group, "CREATE GROUP [ON SERVERS 4, 5, 6]"),
+    Form("DROP GROUP", _drop_group, "DROP GROUP 2 [IF EXISTS]"),
     Form("SHOW RAFT INFO", _information(ShowRaftInfo())),
     Form("SHOW STORAGE INFO", _information(ShowStorageInfo())),
     Form("SHOW VERSION", _information(ShowVersion())),

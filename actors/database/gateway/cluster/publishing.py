@@ -1,0 +1,161 @@
+"""Carries the shared state from the first group to the others, and the catalog to the hosts.
+
+Each step may be repeated, and any number of gateways may take it at once (``groups/DESIGN.md``).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from msgspec import json
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.base.logs import log
+from rayft.actors.database.databases.catalog import FIRST_GROUP, Catalog, GroupRecord
+from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.groups.changes import GroupChange
+from rayft.actors.database.groups.copies import diverged
+from rayft.actors.database.groups.status import GroupStatus
+from rayft.actors.database.rpc import requests
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+if TYPE_CHECKING:
+    from rayft.actors.database.gateway.cluster.caller import Caller
+
+__all__ = [
+    "FAILURES",
+    "change_groups",
+    "keep_publishing",
+    "publish",
+    "read_catalog",
+    "read_status",
+    "tell_host",
+]
+
+FAILURES: Final = (RayftError, GraphError, ServerLost, TimeoutError)
+# A change waits so long for a group that needs it, which is enough for several elections.
+AWAITED_SECONDS = 15.0
+# And so long for any other group that has a leader.
+OTHER_SECONDS: Final = 2.0
+ROUND_SECONDS: Final = 1.0
+_RETRY_SECONDS: Final = 0.1
+
+
+async def read_status(caller: Caller) -> GroupStatus:
+    """Ask the leader of the caller's group for its catalog and its members."""
+    return json.decode(await caller.read(requests.ReadCatalog()), type=GroupStatus)
+
+
+async def read_catalog(caller: Caller) -> Catalog:
+    """The first group's catalog, with every change that was committed before the call."""
+    return (await read_status(caller.as_cluster(FIRST_GROUP))).catalog
+
+
+async def change_groups(caller: Caller, change: GroupChange) -> bool:
+    """Have the first group change the catalog, and return whether that was needed."""
+    request = requests.ChangeGroups(change=json.encode(change))
+    return not (await caller.in_group(FIRST_GROUP).write(request)).body
+
+
+async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float = 0.0) -> None:
+    """Bring the further groups up to the first group's present state, as far as they answer.
+
+    Raises ``GraphError`` unless the ``awaited`` ones have committed it in time.
+    """
+    awaited, seconds = set(awaited) - {FIRST_GROUP}, seconds or AWAITED_SECONDS
+
+    async def bring(group: int, version: int) -> None:
+        while True:
+            with suppress(RayftError):
+                await _bring_up(caller, group, version)
+                return
+            await asyncio.sleep(_RETRY_SECONDS)
+
+    try:
+        catalog = await asyncio.wait_for(read_catalog(caller), seconds)
+    except FAILURES:
+        problems = dict.fromkeys(awaited, "The first group has lost its leader.")
+    else:
+        tries = {
+            n: _problem_of(bring(n, catalog.version), seconds if n in awaited else OTHER_SECONDS)
+            for n in (group.number for group in catalog.further)
+            if n in awaited or caller.in_group(n).view.serving_leader
+        }
+        problems = dict(zip(tries, await asyncio.gather(*tries.values()), strict=True))
+    if late := sorted(group for group in awaited if problems.get(group)):
+        raise GraphError(
+            f"The change is recorded, but may not hold in group {' and '.join(map(str, late))} "
+            f"yet. {problems[late[0]]} A group takes the change by itself when it is in reach "
+            "again; SHOW GROUPS then calls it 'online'.",
+            code=codes.COMMIT_OUTCOME_UNKNOWN,
+        )
+
+
+async def _problem_of(work: Awaitable[object], seconds: float) -> str:
+    """Wait for some work in a group; return why it has failed, or an empty text."""
+    try:
+        await asyncio.wait_for(work, seconds)
+    except GraphError as error:
+        return error.message.removesuffix(" Nothing was changed.")
+    except FAILURES:
+        return "No leader has answered there."
+    return ""
+
+
+async def _bring_up(caller: Caller, group: int, version: int) -> GroupStatus:
+    """Return once a group has committed this version of the shared state, or a later one."""
+    first, target = caller.as_cluster(FIRST_GROUP), caller.as_cluster(group)
+    while (has := (status := await read_status(target)).catalog.version) < version:
+        copy = await first.read(requests.ReadCopy(target=group, since=has))
+        if not (await target.write(requests.TakeCopy(copy=copy))).body:
+            break
+    if has > version and has > (await read_catalog(caller)).version:
+        raise diverged(group)
+    return status
+
+
+async def tell_host(caller: Caller, host: int, catalog: Catalog) -> bool:
+    """Have a host store the catalog, and return whether it has answered."""
+    request = requests.KeepCatalog(catalog=catalog.encode())
+    return not await _problem_of(caller.as_cluster(FIRST_GROUP).ask(host, request), OTHER_SECONDS)
+
+
+async def keep_publishing(caller: Caller, has_groups: Callable[[], bool] = lambda: True) -> None:
+    """Finish what other gateways have left, whenever this one's server leads the first group."""
+    view = caller.view
+    told: dict[int, object] = {}  # by host: its server's incarnation, and what that has stored
+    problems: dict[int, str] = {}
+
+    async def keep_host(host: int, incarnation: int, catalog: Catalog) -> None:
+        news = incarnation, catalog.layout
+        if told.get(host) != news and await tell_host(caller, host, catalog):
+            told[host] = news
+
+    async def correct(group: GroupRecord, version: int) -> None:
+        status = await _bring_up(caller, group.number, version)
+        if (correction := status.members.correction(group)) is not None:
+            await change_groups(caller, correction)
+
+    async def keep_group(group: GroupRecord, version: int) -> None:
+        if caller.in_group(group.number).view.serving_leader:
+            problem = await _problem_of(correct(group, version), AWAITED_SECONDS)
+            if problem and problem != problems.get(group.number):
+                log.warning("a group lacks changes", group=group.number, reason=problem)
+            problems[group.number] = problem
+
+    while True:
+        await asyncio.sleep(ROUND_SECONDS)
+        with suppress(*FAILURES):
+            if view.serving_leader != view.home or not has_groups():
+                continue
+            if (catalog := await read_catalog(caller)).version:
+                hosts = [
+                    keep_host(i.server_id, i.incarnation, catalog) for i in view.introductions()
+                ]
+                await asyncio.gather(
+                    *hosts, *(keep_group(g, catalog.version) for g in catalog.groups)
+                )

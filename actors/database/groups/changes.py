@@ -1,0 +1,137 @@
+"""Statements about groups, and the decision of the first group's leader on each."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final, TypeAlias
+
+from msgspec import Struct, structs
+
+from rayft.actors.base.config import SERVERS_MAX
+from rayft.actors.database.databases.catalog import (
+    FIRST_GROUP,
+    GROUP_MAX,
+    Catalog,
+    GroupRecord,
+    numbers_of,
+)
+from rayft.actors.database.databases.changes import no_group, refused
+from rayft.actors.database.databases.directory import Directory
+
+__all__ = ["ChangeHosts", "CreateGroup", "DropGroup", "GroupChange", "Members", "decide_group"]
+
+# The size of a group whose servers are not named.
+_SERVERS: Final = 3
+# Each is a process with a share of the host's memory.
+_GROUPS_PER_HOST_MAX: Final = 32
+
+
+class CreateGroup(Struct, frozen=True, tag=True):
+    uuid: str
+    hosts: dict[int, str]  # those that run and may hold graphs: their addresses by server id
+    servers: tuple[int, ...] = ()  # none for the emptiest hosts
+
+
+class DropGroup(Struct, frozen=True, tag=True):
+    number: int
+    if_exists: bool = False
+
+
+class ChangeHosts(Struct, frozen=True, tag=True):
+    """Change which hosts run a server of a group. That group's log decides on its members."""
+
+    number: int
+    added: dict[int, str] = {}
+    removed: tuple[int, ...] = ()
+
+
+GroupChange: TypeAlias = CreateGroup | DropGroup | ChangeHosts
+
+
+class Members(Struct, frozen=True):
+    """A group's committed membership."""
+
+    addresses: dict[int, str]  # by server id; empty where the log has none yet
+    witnesses: tuple[int, ...] = ()
+    last_used_id: int = 0
+
+    def correction(self, group: GroupRecord) -> ChangeHosts | None:
+        """What the catalog's entry lacks of this membership. A server that is to join stays."""
+        left_out = self.witnesses if group.number == FIRST_GROUP else ()
+        wanted = {one: address for one, address in self.addresses.items() if one not in left_out}
+        added = {one: address for one, address in wanted.items() if one not in group.servers}
+        gone = tuple(one for one in group.servers if one not in wanted and one <= self.last_used_id)
+        return ChangeHosts(group.number, added, gone) if added or gone else None
+
+
+def decide_group(change: GroupChange, directory: Directory, first: Members, leader: int) -> Catalog:
+    """The catalog after a statement. Raises ``GraphError`` if the statement is refused.
+
+    ``first`` and ``leader`` are the members and the leader of the first group.
+    """
+    catalog = directory.catalog
+    if isinstance(change, CreateGroup):
+        if catalog.next_group > GROUP_MAX or directory.next_number not in numbers_of(FIRST_GROUP):
+            raise refused("This cluster has used up its numbers for groups")
+        if (correction := first.correction(catalog.groups[0])) is not None:
+            catalog = _with_hosts(catalog, catalog.groups[0], correction)
+        return _create(change, catalog, leader)
+    group = catalog.group(change.number)
+    if group is None:
+        if isinstance(change, DropGroup) and change.if_exists:
+            return catalog
+        raise no_group(change.number)
+    if isinstance(change, ChangeHosts):
+        return _with_hosts(catalog, group, change)
+    return _drop(group, directory)
+
+
+def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog:
+    load = Counter(server for group in catalog.groups for server in group.servers)
+    servers = change.servers or sorted(change.hosts, key=lambda one: (load[one], one))[:_SERVERS]
+    if len(set(servers)) < len(servers) or not 1 <= len(servers) <= SERVERS_MAX:
+        raise refused(f"A group has 1 to {SERVERS_MAX} different servers")
+    if not change.servers and (len(servers) == 2 or len(servers) < min(len(load), _SERVERS)):
+        raise refused(
+            f"Fewer than {_SERVERS} hosts are running that may hold graphs, so the group would not "
+            "survive the loss of one. Start more, or name its servers: CREATE GROUP ON SERVERS 1"
+        )
+    for server in servers:
+        if server not in change.hosts:
+            raise refused(
+                f"Server {server} is not running, or is a witness. To bring a new host in, start "
+                f"it with: rayft --server_id {server} --join"
+            )
+        if load[server] >= _GROUPS_PER_HOST_MAX:
+            raise refused(f"Server {server} is in {load[server]} groups, which is the limit")
+    leading = Counter([first_leader, *(one for g in catalog.further for one in g.servers[:1])])
+    hosts = {one: change.hosts[one] for one in sorted(servers, key=leading.__getitem__)}
+    group = GroupRecord(catalog.next_group, change.uuid, tuple(sorted(servers)))
+    return _with_hosts(catalog, group, ChangeHosts(group.number, hosts))
+
+
+def _with_hosts(catalog: Catalog, group: GroupRecord, change: ChangeHosts) -> Catalog:
+    known = {server: address for server, address in change.added.items() if address}
+    servers = dict.fromkeys((*group.servers, *change.added))
+    group = structs.replace(group, servers=tuple(s for s in servers if s not in change.removed))
+    return _with_addresses(catalog.with_group(group), catalog.addresses | known)
+
+
+def _with_addresses(catalog: Catalog, addresses: dict[int, str]) -> Catalog:
+    used = sorted({server for group in catalog.groups for server in group.servers})
+    return structs.replace(catalog, addresses={one: addresses.get(one, "") for one in used})
+
+
+def _drop(group: GroupRecord, directory: Directory) -> Catalog:
+    catalog, number = directory.catalog, group.number
+    if number == FIRST_GROUP:
+        raise refused(
+            "The first group has the users and the default database, and is never dropped"
+        )
+    if held := [one.name for one in directory if one.group == number and not one.is_branch]:
+        raise refused(
+            f"Group {number} has the databases {', '.join(held[:10])}. Move them away first: "
+            f"DEALLOCATE DATABASES FROM GROUP {number}"
+        )
+    others = tuple(one for one in catalog.groups if one is not group)
+    return _with_addresses(structs.replace(catalog, groups=others), catalog.addresses)

@@ -1,0 +1,224 @@
+"""The state that all groups share, and how a further group's copy of it is brought up to date.
+
+The first group gives each change a version (``stamped``), and works out what a group lacks
+(``difference``). That group's leader fits it to its own state (``fitted``), and logs the result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from msgspec import MsgspecError, Struct, msgpack, structs
+
+from rayft.actors.database.auth.roles import Privilege, Role, RoleChange
+from rayft.actors.database.auth.users import User, UserChange, Users
+from rayft.actors.database.databases.catalog import Catalog
+from rayft.actors.database.databases.changes import refused, with_renamed_branches
+from rayft.actors.database.databases.directory import DatabaseRecord, Directory, DirectoryChange
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["Copy", "SharedState", "difference", "diverged", "fitted", "stamped"]
+
+
+class SharedState(NamedTuple):
+    """Users, databases and functions as of one index of a group's log."""
+
+    users: Users
+    directory: Directory
+    functions: Mapping[str, bytes]
+
+
+class Copy(Struct, frozen=True):
+    """What turns one version of the shared state into that of ``catalog``."""
+
+    group: int  # that is to take it
+    since: int  # the version that it changes; 0 if it holds the whole state
+    catalog: Catalog
+    next_number: int  # of the first group's directory
+    databases: DirectoryChange
+    users: bytes  # a ``UserChange``; empty for none
+    functions: dict[str, bytes]  # an empty one is removed
+
+    def users_after(self, users: Users) -> Users:
+        return users.changed(UserChange.decode(self.users), 0) if self.users else users
+
+    def functions_after(self, functions: Mapping[str, bytes]) -> Mapping[str, bytes]:
+        return {name: code for name, code in {**functions, **self.functions}.items() if code}
+
+    def encode(self) -> bytes:
+        return msgpack.encode(self)
+
+    @staticmethod
+    def decode(data: bytes) -> Copy:
+        """The copy that ``encode`` wrote. Raises ``ValueError`` if it is damaged."""
+        try:
+            return msgpack.decode(data, type=Copy)
+        except MsgspecError as error:
+            raise ValueError(f"a copy of the shared state is damaged: {error}") from error
+
+
+_NOTHING = SharedState(Users(), Directory(()), {})
+
+
+# --- In the first group ---------------------------------------------------------------------------
+
+
+def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str) -> Catalog | None:
+    """The catalog after log entry ``index``; None if that entry has changed nothing shared.
+
+    Each server works this out as it applies the entry, so another rule needs another format.
+    """
+    catalog, records = after.directory.catalog, _records(before.directory, after.directory)
+    users, functions = _users(before.users, after.users), _functions(before, after)
+    if records.stored or records.dropped:  # homes may follow, which concerns the same groups
+        numbers = (*records.dropped, *(record.number for record in records.stored))
+        earlier = filter(None, map(before.directory.numbered, numbers))
+        needing = {record.group for record in (*earlier, *records.stored)}
+    elif _revokes(users, before.users, after.users) or functions.keys() & before.functions.keys():
+        needing = {group.number for group in catalog.groups}
+    elif users != UserChange() or functions or catalog != before.directory.catalog:
+        needing = set()
+    else:
+        return None
+    groups = (
+        structs.replace(g, needed=index) if g.number in needing else g for g in catalog.groups
+    )
+    return structs.replace(catalog, groups=tuple(groups), version=index, cluster_id=cluster_id)
+
+
+def _revokes(change: UserChange, before: Users, after: Users) -> bool:
+    """Whether a change may forbid somebody something that was allowed."""
+
+    def of_role(name: str) -> bool:
+        old = before.roles.get(name, Role())
+        return name not in after.roles or _is_narrower(after.roles[name].privileges, old.privileges)
+
+    def held(user: User, users: Users) -> list[Privilege]:
+        roles = filter(None, map(users.roles.get, user.roles))
+        return [*user.privileges, *(each for role in roles for each in role.privileges)]
+
+    def of_user(new: User) -> bool:
+        if (old := before.named(new.name)) is None:
+            return False
+        is_altered = replace(new, roles=old.roles, privileges=old.privileges) != old
+        return is_altered or _is_narrower(held(new, after), held(old, before))
+
+    roles = (*change.dropped_roles, *(role.name for role in change.roles))
+    return bool(change.dropped) or any(map(of_role, roles)) or any(map(of_user, change.users))
+
+
+def _is_narrower(new: Iterable[Privilege], old: Iterable[Privilege]) -> bool:
+    now, then = set(new), set(old)
+    return any(each.denied for each in now - then) or any(not each.denied for each in then - now)
+
+
+def difference(known: SharedState | None, state: SharedState, group: int) -> Copy:
+    """The copy for a group that has the state ``known``; without one, the whole state."""
+    known, directory = known or _NOTHING, state.directory
+    users = _users(known.users, state.users)
+    return Copy(
+        group,
+        known.directory.catalog.version,
+        directory.catalog,
+        directory.next_number,
+        _records(known.directory, directory),
+        b"" if users == UserChange() else users.encode(),
+        _functions(known, state),
+    )
+
+
+def _users(before: Users, after: Users) -> UserChange:
+    if before is after:
+        return UserChange()
+
+    def contents(role: Role | None) -> object:
+        return role and (role.encoded, role.former_names)
+
+    names = sorted({*before.roles, *after.roles})
+    altered = [n for n in names if contents(before.roles.get(n)) != contents(after.roles.get(n))]
+    roles = ((name, after.roles[name]) for name in altered if name in after.roles)
+    return UserChange(
+        tuple(one for one in after if (old := before.named(one.name)) is not one and old != one),
+        tuple(user.name for user in before if after.named(user.name) is None),
+        tuple(RoleChange(n, tuple(role.privileges), (), role.former_names) for n, role in roles),
+        tuple(altered),
+        tuple(sorted(after.retired - before.retired)),
+    )
+
+
+def _functions(before: SharedState, after: SharedState) -> dict[str, bytes]:
+    wanted = {**dict.fromkeys(before.functions, b""), **after.functions}
+    return {name: code for name, code in wanted.items() if before.functions.get(name) != code}
+
+
+def _records(before: Directory, after: Directory) -> DirectoryChange:
+    """The databases that differ, without branches and what only their own group knows."""
+
+    def shared(record: DatabaseRecord | None) -> DatabaseRecord | None:
+        return record and structs.replace(record, uuid="", capture="", ttl_runs=None)
+
+    def unshared_pages(one: Directory, other: Directory) -> list[Any]:
+        common = set(map(id, other.pages()[1:]))
+        pages = (page for page in one.pages()[1:] if id(page) not in common)
+        return [record for page in pages for record in page.values() if not record.is_branch]
+
+    if before is after:
+        return DirectoryChange()
+    new, old = unshared_pages(after, before), unshared_pages(before, after)
+    return DirectoryChange(
+        tuple(record for record in new if shared(before.numbered(record.number)) != shared(record)),
+        tuple(record.number for record in old if after.numbered(record.number) is None),
+    )
+
+
+# --- In a further group ---------------------------------------------------------------------------
+
+
+def fitted(copy: Copy, own: SharedState) -> Copy | None:
+    """What a group is to log for a copy; None if it is old, or builds on another version.
+
+    Raises ``GraphError`` if it comes from another history than the group's earlier copies.
+    """
+    directory, version = own.directory, own.directory.catalog.version
+    was, now = directory.catalog.group(copy.group), copy.catalog.group(copy.group)
+    if now is None or copy.catalog.version <= version or copy.since not in (0, version):
+        return None
+    if version and (was is None or was.uuid != now.uuid):
+        raise diverged(copy.group)
+    if not copy.since:
+        listed = Directory(copy.databases.stored, copy.next_number, catalog=copy.catalog)
+        whole = SharedState(copy.users_after(_NOTHING.users), listed, copy.functions)
+        copy = difference(own, whole, copy.group)
+    gone = list(filter(None, map(directory.numbered, copy.databases.dropped)))
+    if any(record.number >= copy.next_number and directory.holds(record) for record in gone):
+        raise diverged(copy.group)
+    branches = [branch for record in gone for branch in directory.branches_of(record)]
+    change = DirectoryChange(
+        tuple(_placed(record, directory, copy.group) for record in copy.databases.stored),
+        tuple(record.number for record in (*branches, *gone)),
+    )
+    return structs.replace(copy, databases=with_renamed_branches(change, directory))
+
+
+def _placed(record: DatabaseRecord, directory: Directory, group: int) -> DatabaseRecord:
+    """A copied record, with the place that the receiving group is to believe."""
+    own = directory.numbered(record.number)
+    if own is None:
+        return record
+    if own.created_ms != record.created_ms and group in (own.group, record.group):
+        raise diverged(group)
+    if group in (own.group, record.group) or own.move_count > record.move_count:
+        return structs.replace(record, group=own.group, move_count=own.move_count)
+    return record
+
+
+def diverged(group: int) -> GraphError:
+    """The error for a group that knows more than the first one, which has lost part of its log."""
+    return refused(
+        f"Group {group} has users or databases that the first group has lost, or its directories "
+        "are of another cluster. Back up its databases, and restore them into a new cluster",
+        codes.DATABASE_UNAVAILABLE,
+    )

@@ -1,0 +1,75 @@
+"""A leader's side of groups: their statements, and copies of the shared state (``groups/``)."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from msgspec import json
+
+from rayft.actors.base import formats
+from rayft.actors.base.addresses import Place
+from rayft.actors.database.databases.directory import DirectoryChange
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.groups.changes import GroupChange, Members, decide_group
+from rayft.actors.database.groups.copies import Copy, SharedState, difference, fitted
+from rayft.actors.database.groups.status import GroupStatus
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.state_machine.commit.entry import transaction_id
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import Command, DatabasesChanged, StateCopied
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.raft.membership import Membership
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["Sharing"]
+
+# A group that has an older version than these gets the whole state.
+_STATES_KEPT = 8
+
+
+class Sharing:
+    """Decides on the requests about groups. But for ``status``, it is the state machine's."""
+
+    def __init__(self, replica: Replica, host: Host) -> None:
+        self._replica = replica
+        self._host = host
+        self._copied: dict[int, SharedState] = {}  # by version, the oldest first
+        self.refusal = ""  # why there can be no further group, if that is so
+
+    def status(self, *, with_counts: bool) -> GroupStatus:
+        directory = self._replica.databases.directory
+        records = directory if with_counts else ()
+        counts = Counter(record.group for record in records if not record.is_branch)
+        return GroupStatus(directory.catalog, self._members(), dict(counts))
+
+    def _members(self) -> Members:
+        if not self._replica.membership:  # the founders are in no entry
+            return Members(dict.fromkeys(self._host.voters(), ""))
+        found = Membership.decode(self._replica.membership)
+        addresses = {one.server_id: Place.of(one.address).address for one in found.members}
+        return Members(addresses, found.witnesses, found.last_used_id)
+
+    def copy_for(self, request: requests.ReadCopy) -> Copy:
+        """What a further group lacks of the shared state."""
+        state, known = self._replica.shared, self._copied.get(request.since)
+        self._copied[state.directory.catalog.version] = state
+        if len(self._copied) > _STATES_KEPT:
+            del self._copied[next(iter(self._copied))]
+        return difference(known, state, request.target)
+
+    def decide(self, context: RequestContext) -> Command | None:
+        """The log's command for ChangeGroups or TakeCopy; None if it changes nothing."""
+        replica, request = self._replica, context.request
+        if self.refusal:
+            raise GraphError(self.refusal, code=codes.UNSUPPORTED_COMMAND)
+        formats.require(formats.GROUPS, replica.format, "A further group")
+        if isinstance(request, requests.TakeCopy):
+            copy = fitted(Copy.decode(request.copy), replica.shared)
+            return copy and StateCopied(copy, transaction_id(context))
+        change = json.decode(context.request_as(requests.ChangeGroups).change, type=GroupChange)
+        directory = replica.databases.directory
+        catalog = decide_group(change, directory, self._members(), self._host.server_id)
+        if catalog == directory.catalog:
+            return None
+        return DatabasesChanged(DirectoryChange(catalog=catalog), transaction_id(context))

@@ -1,0 +1,39 @@
+"""The servers that a host is to run in further groups, as its copy of the catalog says."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rayft.actors.base.config import PORT_MAX
+from rayft.actors.base.group_places import group_directory
+from rayft.actors.database.databases.catalog import Catalog
+from rayft.actors.launch.options import ServerPlan
+
+__all__ = ["group_plans"]
+
+# Between the channel ports of a host's groups. Hosts on one machine tend to have consecutive ones.
+PORT_DISTANCE = 100
+
+
+def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
+    """A plan for each further group on the host whose server of the first group is ``first``."""
+    host = first.member.server_id
+    return [
+        replace(
+            first,
+            group=group.number,
+            directory=group_directory(first.directory, group.number),
+            address=first.address or catalog.addresses[host],
+            channel_port=first.channel_port and _port(first.channel_port, group.number),
+            joins=host not in group.founders,
+            founders=group.founders,
+            preferred_leaders=group.servers[:1],
+        )
+        for group in catalog.further
+        if host in group.servers
+    ]
+
+
+def _port(first: int, group: int) -> int:
+    distance = group * PORT_DISTANCE
+    return first + distance if first + distance <= PORT_MAX else first - distance
