@@ -84,6 +84,10 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         """The database's name and its aliases."""
         return (self.name, *self.aliases)
 
+    def stored_fields(self) -> tuple[Any, ...]:
+        """The fields as they are written. Those about groups are left out until they are used."""
+        return structs.astuple(self)[: None if self.group or self.move_count else -2]
+
 
 # The database that every cluster begins with, and the only one that formats 1 to 3 know.
 FIRST: Final = DatabaseRecord(0, DEFAULT_DATABASE, aliases=(DEFAULT_ALIAS,))
@@ -99,8 +103,13 @@ class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
     as_of: int = 0  # if a new branch begins in its parent's past, the log index of that state
     catalog: Catalog | None = None  # a new value for ``Directory.catalog``
 
+    def stored_fields(self) -> tuple[Any, ...]:
+        """The fields as they are written, with the catalog only if it changes."""
+        records = [record.stored_fields() for record in self.stored]
+        return records, *structs.astuple(self)[1 : None if self.catalog else -1]
+
     def encode(self) -> bytes:
-        return json.encode(self)
+        return json.encode(self.stored_fields())
 
     @staticmethod
     def decode(data: bytes) -> DirectoryChange:
@@ -266,7 +275,7 @@ class Directory:
 
     def fields(self) -> dict[str, Any]:
         """The directory as values that JSON can hold."""
-        records = list(map(structs.astuple, self))
+        records = [record.stored_fields() for record in self]
         return {"records": records, **self._head()}
 
     @staticmethod
@@ -323,7 +332,7 @@ def not_found(name: str) -> GraphError:
 
 def encode_records(records: Sequence[DatabaseRecord]) -> bytes:
     """Encode records for a server's reply to a gateway."""
-    return json.encode(records)
+    return json.encode([record.stored_fields() for record in records])
 
 
 def decode_records(data: bytes) -> list[DatabaseRecord]:

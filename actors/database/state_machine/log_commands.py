@@ -426,7 +426,8 @@ def encode(command: Command) -> bytes:
     if isinstance(command, RestoreEnded) and command.branches is not None:
         ended = encode(replace(command, branches=None))
         head = _HEAD.pack(VERSION, _KIND_RESTORED_BRANCHES) + _COUNT.pack(len(ended))
-        return head + ended + json.encode(command.branches)
+        change, tops = command.branches.change.stored_fields(), command.branches.tops
+        return head + ended + json.encode({"change": change, "tops": tops})
     needed = {
         field.name
         for field in fields(command)
