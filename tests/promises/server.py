@@ -34,6 +34,7 @@ from rayft.actors.database.readers.board import BOARD_BYTES, Board
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.launch.in_process import gateway, server
 from rayft.graph.engine import Engine, QueryLimits
+from tests.promises.further_group import FurtherGroup
 
 PASSWORD = "a long password"
 WAIT_SECONDS = 60.0
@@ -102,14 +103,15 @@ class Server:
 
     handle: Any = None
     executors: tuple[Any, ...] = ()  # of the server and of its reader
+    main: str = "neo4j"  # the database of ``handle``, which tests call neo4j
     drivers: dict[str, neo4j.Driver] = field(default_factory=dict)
     # By so much, the clock in statements' limits is ahead. So only they notice their deadlines.
     late_seconds: float = 0.0
 
 
 @contextmanager
-def running(directory: Path, users: dict[str, str]) -> Iterator[Server]:
-    """Start the server, with users by their roles."""
+def running(directory: Path, users: dict[str, str], *, further: bool = False) -> Iterator[Server]:
+    """Start the server, with users by their roles. With ``further``, it is that of group 1."""
     found = Server()
 
     def limits(**fields):
@@ -127,11 +129,15 @@ def running(directory: Path, users: dict[str, str]) -> Iterator[Server]:
         patch.setattr(statement_context, "QueryLimits", limits)
         patch.setattr(tables, "_unbound", cache(tables._unbound.__wrapped__))
         patch.setattr(passwords, "_LOG_N", 4)
-        patch.setattr(server, "Assembly", partial(threads.assemble, server.Assembly))
+        with_reader = partial(threads.assemble, server.Assembly)
+        patch.setattr(server, "Assembly", server.Assembly if further else with_reader)
         patch.setattr(gateway, "Router", router)
         bolt = replace(gateway.DEFAULT_BOLT, authentication=AuthenticationSettings(True))
         patch.setattr(gateway, "DEFAULT_BOLT", bolt)
         db = cleanup.enter_context(rayft.open(directory, query_memory_limit_mib=QUERY_MIB))
+        if further:
+            patch.setattr(server, "Assembly", with_reader)
+            FurtherGroup(db._pool.own_server(), directory / "group_1" / "server_1", cleanup)
         for user, role in users.items():
             db.query(f"CREATE USER {user} SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
             db.query(f"CREATE ROLE {role} IF NOT EXISTS")

@@ -36,7 +36,6 @@ from tests.promises.ways import TIMEOUT_SECONDS, TOUCH, WAYS, Broken, Client
 ACTORS = Path(__file__).parents[2] / "actors"
 USERS = {"ada": "admin", "bo": "writer", "cy": "clerk"}
 PREPARATION = (
-    "CREATE DATABASE other OPTIONS {dialect: 'memgraph'}",
     "GRANT ACCESS ON DATABASE * TO writer, clerk",
     "GRANT NAME MANAGEMENT ON DATABASE * TO writer, clerk",
     "GRANT ALL ON GRAPH * TO writer, clerk",
@@ -50,14 +49,19 @@ ITEMS = (
 )
 
 
+def fill(server, group=0):
+    server.handle.query(f"CREATE DATABASE other OPTIONS {{dialect: 'memgraph', group: {group}}}")
+    for text in PREPARATION:
+        server.handle.query(text)
+    for text in ITEMS:
+        server.handle.query(text, name="neo4j")
+        server.handle.use("other").query(text, name="other")
+
+
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
     with running(tmp_path_factory.mktemp("promises"), USERS) as server:
-        for text in PREPARATION:
-            server.handle.query(text)
-        for name in "neo4j", "other":
-            for text in ITEMS:
-                server.handle.use(name).query(text, name=name)
+        fill(server)
         yield server
 
 

@@ -62,6 +62,7 @@ class Client:
     results: int = 0  # how many of those the way has finished, and not handed to another
 
     def __post_init__(self) -> None:
+        self.database = self.server.main if self.database == "neo4j" else self.database
         self.handle = self.server.handle.use(self.database)
         self.patch.setattr(Engine, "code_generation", NEVER)
         self.patch.setattr(Readers, "may_take", lambda *_: False)

@@ -183,6 +183,7 @@ class BoltCluster:
 
     def _build(self) -> None:
         self.cluster = _Servers(self.routers, self._size, **self._settings)
+        self.groups = [self.cluster]
         self._ahead = self.cluster.now - self._loop.time()
         for server_id, server in self.cluster.servers.items():
             send = partial(self._send, server_id)
@@ -243,12 +244,15 @@ class BoltCluster:
             # When this thread was held up, time stood still: no server was silent meanwhile.
             passed = self._loop.time() + self._ahead - self.cluster.now
             self._ahead -= max(0.0, passed - TICK_SECONDS)
-            self.cluster.now = self._loop.time() + self._ahead
-            if self.cluster.now - ticked >= TICK_SECONDS:
-                ticked = self.cluster.now
-                self.cluster.tick()
+            now = self._loop.time() + self._ahead
+            if is_due := now - ticked >= TICK_SECONDS:
+                ticked = now
             self._news.clear()
-            self.cluster.settle()
+            for group in self.groups:
+                group.now = now
+                if is_due:
+                    group.tick()
+                group.settle()
             try:
                 await asyncio.wait_for(self._news.wait(), PUMP_SECONDS)
             except TimeoutError:

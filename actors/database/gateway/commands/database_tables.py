@@ -159,14 +159,7 @@ def database_rows(
 def _details(record: DatabaseRecord, listing: Listing) -> list[Any]:
     """The last columns, which are the same for all servers."""
     language = f"CYPHER {record.language}" if record.language else None
-    return [
-        None,
-        None,
-        _created(record),
-        *[None] * 5,
-        language,
-        _options(record, listing),
-    ]
+    return [None, None, _created(record), *[None] * 5, language, _options(record, listing)]
 
 
 def _places(caller: Caller) -> dict[int, list[Any]]:

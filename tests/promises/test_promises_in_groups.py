@@ -1,0 +1,26 @@
+"""Each promise holds on each way in a database of a further group."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.promises.further_group import GROUP
+from tests.promises.server import running
+from tests.promises.test_promises import CASES, HANDED_OVER, USERS, Check, fill
+
+ONLY_OPENED = "in the caller's thread"  # ``rayft.open`` has no groups
+
+
+@pytest.fixture(scope="module", params=[GROUP], ids=["created there"])
+def server(request, tmp_path_factory):
+    with running(tmp_path_factory.mktemp("promises"), USERS, further=True) as server:
+        server.handle.query(f"CREATE DATABASE main OPTIONS {{group: {request.param}}}")
+        server.main, server.handle = "main", server.handle.use("main")
+        fill(server, request.param)
+        yield server
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("way", "promise"), [case for case in CASES if case[0] != ONLY_OPENED])
+def test_a_statement_in_a_further_group(server, way, promise):
+    promise(Check(server, way, promise in HANDED_OVER.get(way, ())))

@@ -1,0 +1,58 @@
+"""A ``BoltCluster`` with further groups on the same hosts, behind the same gateways."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from bolt_cluster import BoltCluster, _Servers
+
+from rayft.actors.base import formats
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.publishing import change_groups, keep_publishing, publish
+from rayft.actors.database.groups.changes import CreateGroup
+from rayft.actors.database.rpc.introduction import Introduction
+
+
+class BoltGroups(BoltCluster):
+    """``groups`` has the servers of each group."""
+
+    def add_group(self) -> int:
+        """Do what CREATE GROUP and the hosts' supervisors do, and return the group's number."""
+        return self.wait(self._add_group())
+
+    async def _add_group(self) -> int:
+        group, caller = len(self.groups), Caller(self.routers[1])
+        hosts = {server: f"10.0.0.{server}:7000" for server in self.routers}
+        await change_groups(caller, CreateGroup(f"{group:032x}", hosts, tuple(hosts)))
+        routers = {key: router.in_group(group) for key, router in self.routers.items()}
+        servers = _Servers(routers, self._size, group=group, **self._settings)
+        self.groups.append(servers)
+        for server in servers.servers.values():
+            life = Introduction("server", server.id, 1, server, format=formats.NEWEST, group=group)
+            for router in routers.values():
+                router.meet(life)
+        await publish(caller, [group])
+        if group == 1:
+            callers = map(Caller, self.routers.values())
+            self._beginning += [asyncio.create_task(keep_publishing(one)) for one in callers]
+        return group
+
+    def leader_of(self, group: int) -> int:
+        """The leader of a group, once all gateways know it."""
+        self._until(group, lambda leaders: len(leaders) == 1 and 0 not in leaders)
+        return self.routers[1].in_group(group).view.serving_leader
+
+    def set_majority(self, group: int, has_majority: bool) -> None:
+        """Part all servers of a group from one another, or join them again."""
+        for server in self.groups[group].servers.values():
+            server.cut = not has_majority
+        self._until(group, lambda leaders: all(leaders) if has_majority else not any(leaders))
+
+    def _until(self, group: int, holds: Any) -> None:
+        async def wait() -> None:
+            views = [router.in_group(group).view for router in self.routers.values()]
+            while not holds({view.serving_leader for view in views}):
+                await asyncio.sleep(0.01)
+
+        self.wait(wait())
