@@ -62,6 +62,11 @@ FILE_BYTES_MAX = 1 << 20
 # and wait for a larger majority, and buys no availability that anybody has asked for.
 SERVERS_MAX = 9
 
+# The hosts of all groups together. Every gateway watches every server.
+HOSTS_MAX = 256
+# The fourth part of an entry whose host is no member of the first group at the cluster's start.
+JOIN = "join"
+
 # Each id is used once: enough for a server replaced every day for 27 years. Larger ones are ports
 # or years typed in the wrong place, and would use up all ids below them.
 SERVER_ID_MAX = 9_999
@@ -228,17 +233,23 @@ class Coordination:
     # Whether ids may be missing, as they are once servers have been added to and removed from a
     # running cluster. Without, they are 1 to the number of servers.
     gaps: bool = False
+    joining: frozenset[int] = frozenset()  # the ids of the entries that end with ``JOIN``
+
+    @property
+    def founders(self) -> tuple[int, ...]:
+        """The ids of the servers with which a new cluster begins."""
+        return tuple(m.server_id for m in self.members if m.server_id not in self.joining)
 
     def validate(self, file: str = "coordination") -> None:
         """Check every entry, then all of them together. Raises :class:`ConfigurationError`."""
-        _check_cluster_size(file, len(self.members))
+        _check_cluster_size(file, len(self.members) - len(self.joining))
         for position, member in enumerate(self.members, 1):
             member.validate(file, _member_entry(position, member))
         self._check_ids(file)
         self._check_places(file)
 
     def _check_ids(self, file: str) -> None:
-        size = len(self.members)
+        size = len(self.members) - len(self.joining)
         highest = SERVER_ID_MAX if self.gaps else size
         remedy = f"number the {size} servers 1 to {size}, each number once"
         if self.gaps:
@@ -251,7 +262,12 @@ class Coordination:
                 raise ConfigurationError(file, _member_entry(position, member), message, remedy)
         missing = ", ".join(str(i) for i in range(1, size + 1) if i not in first_use)
         for position, member in enumerate(self.members, 1):
-            if not 1 <= member.server_id <= highest:
+            if member.server_id in self.joining:
+                if not max(self.founders) < member.server_id <= SERVER_ID_MAX:
+                    message = f"a host that joins cannot have the id {member.server_id}"
+                    higher = f"give it one from {max(self.founders) + 1} to {SERVER_ID_MAX}"
+                    raise ConfigurationError(file, _member_entry(position, member), message, higher)
+            elif not 1 <= member.server_id <= highest:
                 message = f"the server id {shown(member.server_id)} is not from 1 to {highest}"
                 if not self.gaps:
                     message += f", the number of servers, and nobody has id {missing}"
@@ -287,7 +303,7 @@ class Coordination:
     def warnings(self) -> tuple[str, ...]:
         """What is allowed but probably not what was meant, one sentence or two each."""
         found = []
-        size = len(self.members)
+        size = len(self.founders)
         if self.gaps:
             pass  # who belongs to the cluster is in its log
         elif size == 1:
@@ -320,7 +336,7 @@ def _check_cluster_size(file: str, size: int) -> None:
         message = f"{size} servers are listed, and {SERVERS_MAX} are the most that are allowed"
         remedy = (
             "use 3 or 5 servers: every write waits for a majority of them, so more servers make "
-            "it slower and hardly safer"
+            f'it slower and hardly safer. End the entries of hosts for further groups with "{JOIN}"'
         )
         raise ConfigurationError(file, f"entry {SERVERS_MAX + 1}", message, remedy)
 
@@ -345,17 +361,22 @@ def parse_coordination(
         message = f"the file is not a list of servers but {_kind(document)}"
         remedy = f"list each server as [id, address, RPC port], for instance {COORDINATION_EXAMPLE}"
         raise ConfigurationError(file, "", message, remedy)
-    _check_cluster_size(file, len(document))
+    marked = [one for one in document if isinstance(one, list) and one[3:] == [JOIN]]
+    _check_cluster_size(file, len(document) - len(marked))
+    if len(document) > HOSTS_MAX:
+        message = f"{len(document)} hosts are listed, and {HOSTS_MAX} are the most that are allowed"
+        raise ConfigurationError(file, "", message, "divide them into several clusters")
+    joining = frozenset(entry[0] for entry in marked if is_whole_number(entry[0]))
     for position, entry in enumerate(document, 1):
-        if not isinstance(entry, list) or len(entry) != 3:
+        if not isinstance(entry, list) or (len(entry) != 3 and entry not in marked):
             count = f" of {len(entry)}" if isinstance(entry, list) else ""
             message = f"{_kind(entry)}{count}, not a list of server id, address and RPC port"
             remedy = 'write it like [1, "10.0.0.1", 7001]'
             raise ConfigurationError(file, f"entry {position} {shown(entry)}", message, remedy)
-    unordered = Coordination(tuple(Member(*entry) for entry in document), gaps)
+    unordered = Coordination(tuple(Member(*entry[:3]) for entry in document), gaps, joining)
     unordered.validate(file)
     members = sorted(unordered.members, key=lambda member: member.server_id)
-    return Coordination(tuple(members), gaps)
+    return Coordination(tuple(members), gaps, joining)
 
 
 def load_coordination(path: str | os.PathLike[str], *, gaps: bool = False) -> Coordination:

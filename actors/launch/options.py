@@ -493,11 +493,13 @@ def plan_launch(options: Options) -> LaunchPlan:
     mode, coordination, raft = _cluster(options)
     warnings = [] if mode == "local-default" else list(coordination.warnings)
     if mode != "one" and coordination.all_loopback and _begins_alone(options):
-        if mode == "all" and len(coordination.members) > 1:
+        if mode == "all" and len(coordination.founders) > 1:
             warnings.append(_BEGAN_ALONE)
-        coordination = Coordination(coordination.members[:1])
+        first, *others = coordination.members
+        kept = (member for member in others if member.server_id in coordination.joining)
+        coordination = Coordination((first, *kept), joining=coordination.joining)
     members = _members_to_start(options, coordination)
-    servers = _place(members, options)
+    servers = _place(members, coordination.joining, options)
     servers = with_channel_ports(servers, coordination, options.channel_port, _machine)
     # The servers of mode "all" may live on other hosts, whose directories cannot be seen from here.
     if mode == "one" or coordination.all_loopback:
@@ -604,7 +606,9 @@ def _check_head(options: Options, coordination: Coordination) -> None:
         refuse_flag("--join", message, remedy)
 
 
-def _place(members: Sequence[Member], options: Options) -> tuple[ServerPlan, ...]:
+def _place(
+    members: Sequence[Member], joining: frozenset[int], options: Options
+) -> tuple[ServerPlan, ...]:
     """A directory and a Bolt port for each: on one machine, consecutive ports in order of id."""
     started: Counter[str] = Counter()
     servers = []
@@ -613,7 +617,8 @@ def _place(members: Sequence[Member], options: Options) -> tuple[ServerPlan, ...
         directory = _directory_of(options.durability_directory, member.server_id)
         port = options.port + started[machine]
         address = join_host_port(member.host, member.rpc_port)
-        servers.append(ServerPlan(member, directory, port, options.join, address))
+        joins = options.join or member.server_id in joining
+        servers.append(ServerPlan(member, directory, port, joins, address))
         started[machine] += 1
     return tuple(servers)
 

@@ -142,7 +142,7 @@ class Supervisor:
         self._deaths: dict[tuple[str, int, int, int], int] = {}
         self._pending = 0  # children that are being started again, or ended
         self._search = plan.mode == "one"
-        self._members = len(plan.coordination.members)  # of the cluster, as far as is known
+        self._members = len(plan.coordination.founders)  # of the cluster, as far as is known
         self._said: set[str] = set()  # refusals that the operator has been told of
         self._noticed = not plan.bolt.authentication.enabled  # see ``report_notice``
         # Servers that are being started again, or that ADD SERVER asked for.
@@ -369,7 +369,7 @@ class Supervisor:
 
     def _new_server(self, plan: ServerPlan) -> None:
         raft, server_id = self._plan.raft, plan.member.server_id
-        voters = plan.founders or tuple(m.server_id for m in self._plan.coordination.members)
+        voters = plan.founders or self._plan.coordination.founders
         settings = ServerSettings(
             server_id=server_id,
             voters=() if plan.joins else voters,
@@ -704,7 +704,10 @@ class Supervisor:
                 continue
             self._note_members(status)
             members = {server_id for server_id, _, _ in status["members"]}
-            listed = {m.server_id for m in self._plan.coordination.members}
+            listed = {
+                *self._plan.coordination.founders,
+                *(self._plan.coordination.joining & members),
+            }
             if not members and plan.joins and not self._launched:
                 self._report(
                     f"server {plan.member.server_id} waits until it is added: "

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import json
+from typing import Any
+
 import pytest
 from grouped import grouped_cluster
-from running import eventually
+from running import RAY_WORKER_PORTS, Command, connect, eventually, free_ports, new_place, values
+
+from rayft.actors.database.storage.catalog_file import stored_catalog
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
@@ -29,3 +34,42 @@ def test_a_group_is_started_kept_running_and_dropped() -> None:
         cluster.run("DROP GROUP 1")
         eventually(lambda: not (data / "group_1").exists(), "the group's data is removed")
         assert cluster.run("SHOW GROUPS YIELD group") == [[0]]
+
+
+@pytest.mark.slow
+def test_hosts_outside_the_first_group_are_replaced_and_restart_without_it() -> None:
+    with new_place() as place:
+        bolt, rpc = free_ports(4) - 1, free_ports(4, RAY_WORKER_PORTS) - 1
+        entries = [[n, "127.0.0.1", rpc + n, *["join"] * (n > 2)] for n in (1, 2, 3, 4)]
+        (file := place.path / "coordination.json").write_text(json.dumps(entries))
+
+        def start(host: int) -> Command:
+            flags = f"--coordination_config_file={file}", f"--port={bolt + host}"
+            return place.run(f"--server_id={host}", *flags, data=place.path / f"data_{host}")
+
+        def run(query: str, database: str = "system") -> list[Any]:
+            with connect(f"bolt://127.0.0.1:{bolt + 4}") as d, d.session(database=database) as s:
+                return values(s, query)
+
+        hosts = {host: start(host) for host in (1, 2, 3, 4)}
+        for command in hosts.values():
+            command.wait_for("^ready: ")
+        hosts[4].wait_for("found server 3")
+        assert run("CREATE GROUP ON SERVERS 3") == [[1, [3]]]
+        run("CREATE DATABASE sales")
+        run("CREATE ()", "sales")
+        run("CREATE (:Note {text: 'only in group 0'})", "neo4j")
+        files = (one for one in place.path.glob("data_*/**/raft/**/*") if one.is_file())
+        found = (one.relative_to(place.path) for one in files if b"only in" in one.read_bytes())
+        assert {one.parts[0] for one in found} == {"data_1", "data_2"}
+
+        run(f"REPLACE SERVER 3 BY 4 AT '127.0.0.1:{rpc + 4}'", "system@1")
+        eventually(lambda: run("SHOW GROUPS")[1] == [1, [4], 4, 1, "online"], "4 has taken over")
+        kept = place.path / "data_3" / "server_3"
+        eventually(lambda: stored_catalog(kept).further[0].servers == (4,), "host 3 has heard")
+
+        assert hosts[2].stop() == hosts[4].stop() == 0
+        start(4).wait_for("^ready: ")
+        run("CREATE ()", "sales")
+        assert run(COUNT, "sales") == [[2]]
+        assert run("SHOW GROUPS YIELD status") == [["no leader"], ["online"]]

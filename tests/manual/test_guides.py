@@ -22,8 +22,8 @@ from tests.manual.examples import examples
 from tests.manual.reader import ELSEWHERE, WAYS, Reader
 
 FOLDER = ROOT / "docs" / "guides"
-# These come last: an erasure would wait for the archive of the one, and the other removes a server.
-LAST = ["backup.md", "membership.md"]
+# Last, since an erasure would wait for the first one's archive, and the others change servers.
+LAST = ["backup.md", "groups.md", "membership.md"]
 GUIDES = [*sorted(one.name for one in FOLDER.glob("*.md") if one.name not in LAST), *LAST]
 STARTING = [name for name in GUIDES if "example:start" in (FOLDER / name).read_text("utf-8")]
 

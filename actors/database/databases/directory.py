@@ -31,6 +31,7 @@ __all__ = [
     "Directory",
     "DirectoryChange",
     "decode_records",
+    "encode_page",
     "encode_records",
     "not_found",
 ]
@@ -327,6 +328,13 @@ def not_found(name: str) -> GraphError:
         f"Database does not exist. Database name: '{name[:100]}'. SHOW DATABASES lists those that "
         "do. Nothing was done.",
         code=codes.DATABASE_NOT_FOUND,
+    )
+
+
+def encode_page(page: Mapping[Any, Any]) -> bytes:
+    """Encode one of ``Directory.pages``, or another map, for a checkpoint."""
+    return json.encode(
+        {k: v.stored_fields() if isinstance(v, DatabaseRecord) else v for k, v in page.items()}
     )
 
 

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from msgspec import json
 
+from rayft.actors.database.databases.directory import encode_page
 from rayft.graph.storage.base.blocks import Directory, Listing, Sink, Source, put
 
 __all__ = ["CheckpointCatalog"]
@@ -85,7 +86,7 @@ class CheckpointCatalog:
         graph_pages = self._changed_graph_pages(tops, sink)
         known = {id(page.contents): page for page in self.database_pages}
         database_pages = [
-            known.get(id(page)) or _DatabasePage(put(sink, json.encode(page)), page)
+            known.get(id(page)) or _DatabasePage(put(sink, encode_page(page)), page)
             for page in databases
         ]
         top = Listing()
