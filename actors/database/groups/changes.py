@@ -43,6 +43,7 @@ class ChangeHosts(Struct, frozen=True, tag=True):
     number: int
     added: dict[int, str] = {}
     removed: tuple[int, ...] = ()
+    started: bool = False
 
 
 GroupChange: TypeAlias = CreateGroup | DropGroup | ChangeHosts
@@ -56,12 +57,13 @@ class Members(Struct, frozen=True):
     last_used_id: int = 0
 
     def correction(self, group: GroupRecord) -> ChangeHosts | None:
-        """What the catalog's entry lacks of this membership. A server that is to join stays."""
+        """What the entry of a running group lacks. A server that is to join stays in it."""
         left_out = self.witnesses if group.number == FIRST_GROUP else ()
         wanted = {one: address for one, address in self.addresses.items() if one not in left_out}
         added = {one: address for one, address in wanted.items() if one not in group.servers}
         gone = tuple(one for one in group.servers if one not in wanted and one <= self.last_used_id)
-        return ChangeHosts(group.number, added, gone) if added or gone else None
+        is_right = group.started and not added and not gone
+        return None if is_right else ChangeHosts(group.number, added, gone, started=True)
 
 
 def decide_group(change: GroupChange, directory: Directory, first: Members, leader: int) -> Catalog:
@@ -113,7 +115,8 @@ def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog
 def _with_hosts(catalog: Catalog, group: GroupRecord, change: ChangeHosts) -> Catalog:
     known = {server: address for server, address in change.added.items() if address}
     servers = dict.fromkeys((*group.servers, *change.added))
-    group = structs.replace(group, servers=tuple(s for s in servers if s not in change.removed))
+    kept = tuple(server for server in servers if server not in change.removed)
+    group = structs.replace(group, servers=kept, started=group.started or change.started)
     return _with_addresses(catalog.with_group(group), catalog.addresses | known)
 
 

@@ -186,6 +186,12 @@ def fitted(copy: Copy, own: SharedState) -> Copy | None:
     was, now = directory.catalog.group(copy.group), copy.catalog.group(copy.group)
     if now is None or copy.catalog.version <= version or copy.since not in (0, version):
         return None
+    if now.started and not version:  # a copy would bring its databases back empty
+        raise refused(
+            f"Group {copy.group} has lost its directories. Put them back, or else drop its "
+            "databases and the group, and restore a backup",
+            codes.DATABASE_UNAVAILABLE,
+        )
     if version and (was is None or was.uuid != now.uuid):
         raise diverged(copy.group)
     if not copy.since:

@@ -519,6 +519,12 @@ class Dispatcher:
 
 def _check_before_first_copy(request: Request) -> None:
     """Refuse what needs users or databases, of which a new group knows none yet."""
+    if type(request) in _IN_DATABASE:
+        raise GraphError(
+            f"Group {request.group} has no databases yet: it is starting, or has lost its "
+            "directories. Nothing was done.",
+            code=codes.DATABASE_UNAVAILABLE,
+        )
     is_for_copy = isinstance(request, requests.ReadCatalog | requests.Outcome)
     if request.login != CLUSTER or (isinstance(request, StateRequest) and not is_for_copy):
         raise NotLeader("This group is not ready yet.")

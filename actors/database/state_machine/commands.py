@@ -168,7 +168,7 @@ class CommandQueue:
         if not payload:
             body = _UNCHANGED if payload is None else b""
             further = replica.databases.directory.catalog.further
-            awaited = further if further and body and may_revoke(request) else ()
+            awaited = further if further and body and may_revoke(request, replica.users) else ()
             self._answer(context, body, (group.number for group in awaited))
         else:
             self._writer.propose(payload, [done(context)])

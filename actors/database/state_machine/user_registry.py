@@ -16,6 +16,7 @@ from rayft.actors.database.auth.roles import PUBLIC, encode_privileges
 from rayft.actors.database.auth.user_changes import (
     CreateUser,
     FirstAdministrator,
+    GrantRoles,
     OwnPassword,
     change_from,
     decide,
@@ -83,7 +84,7 @@ def users_change(
     return log_commands.encode(UsersChanged(decided, transaction_id(context)))
 
 
-def may_revoke(request: requests.Request) -> bool:
+def may_revoke(request: requests.Request, users: Users) -> bool:
     """Whether a request that has changed nothing may repeat a revocation."""
     if not isinstance(request, requests.ChangeUsers):
         return False
@@ -93,6 +94,9 @@ def may_revoke(request: requests.Request) -> bool:
     change = change_from(record)
     if isinstance(change, ChangePrivileges):
         return change.verb != "GRANT" or change.of_memgraph
+    if isinstance(change, GrantRoles):
+        roles = filter(None, map(users.roles.get, change.roles))
+        return any(each.denied for role in roles for each in role.privileges)
     return not isinstance(change, CreateUser | CreateRole | FirstAdministrator)
 
 

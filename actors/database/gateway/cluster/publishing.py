@@ -113,6 +113,7 @@ async def _bring_up(caller: Caller, group: int, version: int) -> GroupStatus:
         copy = await first.read(requests.ReadCopy(target=group, since=has))
         if not (await target.write(requests.TakeCopy(copy=copy))).body:
             break
+        await asyncio.sleep(_RETRY_SECONDS / 10)  # another gateway was faster
     if has > version and has > (await read_catalog(caller)).version:
         raise diverged(group)
     return status

@@ -99,9 +99,9 @@ async def _show(context: Context, action: c.ShowGroups) -> Table:
     def row(group: GroupRecord) -> list[Any]:
         own = found.get(group.number)
         leader = caller.in_group(group.number).view.serving_leader
-        if own is None or not leader:
+        if not leader:
             status = "no leader"
-        elif own.catalog.version < group.needed:
+        elif own is None or own.catalog.version < max(group.needed, int(group.number > 0)):
             status = "behind"
         else:
             status = "draining" if group.draining else "online"
@@ -142,7 +142,7 @@ async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncItera
     """
     number = caller.group
     if number == FIRST_GROUP and isinstance(action, c.RemoveServer | c.ReplaceServer):
-        _check_unused(caller, getattr(action, "old_id", action.server_id))
+        await _check_unused(caller, getattr(action, "old_id", action.server_id))
     if number == FIRST_GROUP or not isinstance(action, c.AddServer | c.ReplaceServer):
         yield
         return
@@ -160,11 +160,12 @@ async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncItera
         raise
 
 
-def _check_unused(caller: Caller, host: int) -> None:
+async def _check_unused(caller: Caller, host: int) -> None:
     """A host's command ends with its server of the first group, and takes all others along."""
     for number in caller.groups()[1:]:
         view = caller.in_group(number).view
         if host in view.servers and host not in view.unheard:
+            await read_status(caller)  # which refuses a user who may not know of servers
             raise refused(
                 f"The host of server {host} also runs a server of group {number}, which would end "
                 f"with it. Remove or replace that one first, in the database `system@{number}`"

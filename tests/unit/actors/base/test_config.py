@@ -457,3 +457,25 @@ def test_byte_order_mark_is_taken(tmp_path: Path) -> None:
 def test_the_files_of_the_project_are_the_defaults() -> None:
     assert load_raft(ROOT / "raft.json") == SEED_RAFT
     assert load_coordination(ROOT / "coordination.json") == local_coordination()
+
+
+def test_hosts_that_join_are_no_founders_and_may_be_many() -> None:
+    joining = [[number, f"10.0.1.{number}", 7001, "join"] for number in range(10, 107)]
+    found = parse_coordination(servers(*joining, *THREE))
+    assert (found.founders, len(found.members), found.warnings) == ((1, 2, 3), 100, ())
+
+
+@pytest.mark.parametrize(
+    ("entries", "told"),
+    [
+        ([[1, "a", 7001, "join"]], "the list of servers is empty"),
+        ([*THREE, [3, "a", 7001, "join"]], "already used"),
+        ([*THREE, [0, "a", 7001, "join"]], "give it one from 4"),
+        ([*THREE, [[4], "a", 7001, "join"]], "not an integer"),
+        ([*THREE, [4, "a", 7001, "joins"]], "a list of 4"),
+        ([*THREE, *([n, "a", n, "join"] for n in range(4, 258))], "257 hosts"),
+    ],
+)
+def test_a_wrong_entry_of_a_joining_host(entries: list[Any], told: str) -> None:
+    with pytest.raises(ConfigurationError, match=told):
+        parse_coordination(servers(*entries))
