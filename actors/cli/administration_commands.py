@@ -189,7 +189,7 @@ def _status_by(
     with suppress(Failed, Unknown):  # the server whose gateway answers is away
         ((_, term),) = ask("SHOW RAFT INFO")
     with suppress(Failed, Unknown):  # the gateway is of an older version
-        clients = ask("CALL rayft.handle.clients()")
+        clients = ask("CALL rayft.handle.clients()", group=None)
     with suppress(Failed, Unknown):
         databases = ask(_DATABASES) if with_databases else []
     return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))
@@ -396,9 +396,11 @@ transfer_leadership = partial(_run, "transfer-leadership")
 
 
 class Ask(Protocol):
-    """Sends a statement to a group, and returns its rows."""
+    """Sends a statement to a group, or with None to the home database, and returns its rows."""
 
-    def __call__(self, statement: ServerAction | str, *, group: int = ...) -> list[list[Any]]: ...
+    def __call__(
+        self, statement: ServerAction | str, *, group: int | None = ...
+    ) -> list[list[Any]]: ...
 
 
 @contextmanager

@@ -101,7 +101,7 @@ def _times(address: str, database: str | None) -> tuple[float, float] | str:
             connected(address) as driver,
             driver.session(database=database, default_access_mode="READ") as session,
         ):
-            return _median(lambda: _write(session)), _median(lambda: _read(session))
+            return _median(lambda: _write(session)), _median(lambda: _read(session, database))
     except Failed as error:
         return error.message
     except (DriverError, Neo4jError) as error:
@@ -123,5 +123,6 @@ def _write(session: neo4j.Session) -> None:
     session.run(query, id=f"ping-{uuid4().hex}").consume()
 
 
-def _read(session: neo4j.Session) -> None:
-    session.run(neo4j.Query("RETURN 1", timeout=SECONDS_MAX)).consume()
+def _read(session: neo4j.Session, database: str | None) -> None:
+    text = "CALL db.ping()" if database else "RETURN 1"  # a group's ``system`` runs no queries
+    session.run(neo4j.Query(text, timeout=SECONDS_MAX)).consume()

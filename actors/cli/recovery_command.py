@@ -7,6 +7,7 @@ before the cluster's id has been typed. Exit status: 0 done; 1 not done; 2 calle
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
@@ -15,8 +16,10 @@ import click
 
 from rayft.actors.base.addresses import Place
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure
+from rayft.actors.base.group_places import group_directories
 from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.database.state_machine.recovery import Findings, Recovery
+from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.graph.errors import CorruptionError
 
 __all__ = ["recover"]
@@ -31,6 +34,14 @@ Do this only if a majority of these servers is lost for good, and if none of the
   * The other servers can never come back, because this one gets a new cluster id. Their data
     cannot be merged. Delete their directories, and add new servers under new ids.
   * Old bookmarks of clients may be ahead of the new log: restart the clients.
+"""
+OF_GROUPS = """\
+This cluster has several groups, and this recovers only the group of this directory.
+
+  * Recover each other group that has lost its majority, too: DATA/group_G/server_N, and
+    DATA/server_N for the first. Keep the directories of all groups that still have one.
+  * If the first group has lost changes of users or databases that other groups have, or a group
+    has lost a part of a move, back up each database, and restore them into a new cluster.
 """
 
 
@@ -56,15 +67,29 @@ def _command(directory: Path, confirmed: str | None) -> None:
         click.echo(_described(directory, found))
         if not found.interrupted:
             click.echo("\n" + DANGERS)
+            if _has_groups(directory):
+                click.echo(OF_GROUPS)
             _ask(found.cluster_id or "none", confirmed)
         cluster_id = recovery.run(datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"))
     except (DirectoryRefused, CorruptionError, DiskFailure) as error:
         raise click.ClickException(str(error)) from error
     finally:
         recovery.close()
-    click.echo(_done(found.server_id, cluster_id))
+    group = re.fullmatch(r"group_(\d+)", directory.resolve().parent.name)
+    if group and _has_groups(directory):
+        click.echo(_done_in_group(found.server_id, int(group[1])))
+    else:
+        click.echo(_done(found.server_id, cluster_id))
     for name in recovery.damaged:
         click.echo(f"The database '{name}' is damaged here. Restore a backup of it, or drop it.")
+
+
+def _has_groups(directory: Path) -> bool:
+    """Whether a directory is that of the first or of a further group among several."""
+    own = directory.resolve()
+    first = own.parent.parent / own.name
+    is_further = first.is_dir() and own in group_directories(first).values()
+    return is_further or bool(stored_catalog(own).further or group_directories(own))
 
 
 def _server_id(directory: Path) -> int:
@@ -127,6 +152,14 @@ def _done(server_id: int, cluster_id: str) -> str:
         f"Start it with rayft --server_id {server_id} --join and a coordination file that "
         "has only\nits own entry. Then add servers, with new ids and empty directories: "
         "rayft add-server.\nThe old files are in before-recovery-*, in its directory."
+    )
+
+
+def _done_in_group(server_id: int, group: int) -> str:
+    return (
+        f"Done. Server {server_id} is the only member of group {group}.\n"
+        f"Start its host as before. Then add servers: rayft add-server --group {group}.\n"
+        "The old files are in before-recovery-*, in its directory."
     )
 
 

@@ -426,7 +426,7 @@ class Gateway:
 
     def _note_groups(self) -> None:
         """Make a router for each group of the host's catalog, even if none of its servers runs."""
-        catalog = stored_catalog(Path(self._directory))
+        catalog = self._router.locator.catalog = stored_catalog(Path(self._directory))
         for number in range(catalog.next_group):
             self._router.in_group(number)
 

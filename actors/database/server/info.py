@@ -90,7 +90,9 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
     """
     databases, guard = machine.replica.databases, machine.executor.guard
     listed = (one for one in list(databases.open) if one.record.number >= 0)
-    roots = ((one.recent_root(), one.record) for one in listed)
+    roots = (
+        (one.recent_root(), one.record) for one in listed if databases.directory.holds(one.record)
+    )
     sizes = [(root.node_count, root.relationship_count, record) for root, record in roots]
     largest: list[list[Any]] = []
     for nodes, relationships, record in sorted(sizes, key=lambda size: -size[0] - size[1]):

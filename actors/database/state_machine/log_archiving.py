@@ -19,7 +19,12 @@ from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.committed_entries import EntriesAsked, EntriesFound
 from rayft.actors.database.state_machine.host import Host
-from rayft.actors.database.state_machine.log_commands import DigestAsked, LogArchived, UsersChanged
+from rayft.actors.database.state_machine.log_commands import (
+    DigestAsked,
+    LogArchived,
+    StateCopied,
+    UsersChanged,
+)
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.log_file import encode_entries
 from rayft.actors.raft.messages import Entry, EntryKind
@@ -144,7 +149,7 @@ def _without_users(found: EntriesFound) -> Iterator[Entry]:
     for entry in found.entries or ():
         first = first or entry  # the later entries of a long command may begin with any bytes
         is_command = entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND)
-        if not is_command or log_commands.class_of(first.data) is not UsersChanged:
+        if not is_command or log_commands.class_of(first.data) not in (UsersChanged, StateCopied):
             yield entry
         elif entry is first:
             _, time_ms = log_commands.join([entry.data])

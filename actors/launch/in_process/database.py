@@ -28,6 +28,7 @@ from rayft.actors.base.errors import (
 from rayft.actors.base.group_places import group_directories
 from rayft.actors.base.logs import OwnLog, log, use_own_log
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
+from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory, lock_holder
 from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.actors.launch.in_process.gateway import InProcessGateway
@@ -325,7 +326,8 @@ def _check_root(root: Path, own: Path, *, read_only: bool) -> None:
         )
     if DataDirectory.holds_identity(root):
         raise DirectoryRefused(f"{root} is the directory of one server. Open {root.parent}.")
-    if group_directories(own):
+    catalog = stored_catalog(own)
+    if catalog.further or (group_directories(own) and not catalog.version):
         raise DirectoryRefused(
             f"{root} holds a cluster of several groups, of which this would open only the first. "
             "Start it with the command rayft, and use rayft.connect; or restore a backup of it "

@@ -28,6 +28,7 @@ from rayft.actors.database.auth.passwords import blank_hashes
 from rayft.actors.database.state_machine.committed_entries import CommandAssembler, whole_count
 from rayft.actors.database.state_machine.log_commands import (
     RestoreEnded,
+    StateCopied,
     UsersChanged,
     class_of,
     is_reset,
@@ -293,7 +294,7 @@ def _without_passwords(entries: list[Entry]) -> list[Entry]:
         if entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND):
             places.append(place)
         if entry.kind in (EntryKind.COMMAND, EntryKind.NOOP):
-            if places and class_of(entries[places[0]].data) is UsersChanged:
+            if places and class_of(entries[places[0]].data) in (UsersChanged, StateCopied):
                 data = BytesIO(blank_hashes(b"".join(entries[one].data for one in places)))
                 for one in places:
                     entries[one] = entries[one]._replace(data=data.read(len(entries[one].data)))

@@ -16,6 +16,7 @@ from collections.abc import Callable, Hashable
 from typing import TYPE_CHECKING, Final
 
 from rayft.actors.base import limits
+from rayft.actors.database.databases.catalog import FIRST_GROUP, NO_GROUPS
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.database_names import DatabaseNames
@@ -44,6 +45,7 @@ class Locator:
     def __init__(self, delivery_of: Callable[[int], Delivery]) -> None:
         self.delivery_of = delivery_of
         self.deliveries: dict[int, Delivery] = {}  # by group
+        self.catalog = NO_GROUPS  # as this host has stored it, which may be seconds behind
         self.has_groups = False  # a further group is known
         self.request_ids = itertools.count(1)  # the names of transactions are made of them
         self.database_names = DatabaseNames()
@@ -52,6 +54,24 @@ class Locator:
     def add(self, delivery: Delivery) -> None:
         self.deliveries[delivery.group] = delivery
         self.has_groups = len(self.deliveries) > 1
+
+    def groups_of_host(self) -> list[int]:
+        """The groups in which this gateway's host has a server, whether that runs or not."""
+        first = self.deliveries[FIRST_GROUP].view
+        groups = {group.number for group in self.catalog.further if first.home in group.servers}
+        groups.update(
+            n for n, one in self.deliveries.items() if n and first.home in one.view.servers
+        )
+        # A host that is only in further groups also runs a server of the first, which is idle.
+        is_member = first.readers is None or first.home in first.readers | first.unheard
+        own = first.servers.get(first.home)
+        if (
+            not groups
+            or is_member
+            or (own and (own.introduction.cluster_id or own.introduction.witness))
+        ):
+            groups.add(FIRST_GROUP)
+        return sorted(groups)
 
     def by_health(self) -> list[Delivery]:
         """The deliveries in the order of their groups, but those without a leader last."""

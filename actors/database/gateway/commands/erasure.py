@@ -2,13 +2,25 @@
 
 The servers take turns, so that only one is busy. The leader is first: it knows every acknowledged
 deletion, and the checkpoints that it may send to the others are clean afterwards.
+
+Groups take turns, too. All of them erase even if one database is named, because a move leaves that
+database's blocks and writes in the files of its source, and one that fails in those of its target.
+A database that moves meanwhile may carry old blocks into a group that is done, and is reported.
 """
 
 from __future__ import annotations
 
 from typing import Any, Final
 
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, decode_records
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.publishing import (
+    FAILURES,
+    publish,
+    read_catalog,
+    tell_host,
+)
 from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.servers import administer
@@ -23,11 +35,57 @@ SECONDS_MAX: Final = 6 * 3600.0
 _AWAY: Final = "It is away, or has not answered. Try again when it is back, or destroy its disk."
 _REMOVED: Final = "It was removed from the cluster. Destroy its data directory."
 _NEW_LEADER: Final = "Its term has ended meanwhile, so old files may have been sent. Try again."
+_NO_LEADER: Final = "It has no leader, or has not finished. Try again when it is online."
+_DROPPED: Final = "It is away, and may have a dropped group's files. Start it, or destroy its disk."
+_MOVED: Final = "It was moving between groups meanwhile. Try again when it has arrived."
 
 
 async def _erase(context: Context, action: c.EraseDeletedData) -> Table:
     caller = context.caller
     only = "" if action.name is None else context.string(action.name)
+    if caller.router.locator.has_groups:
+        holders = await _erase_in_all_groups(caller.in_group(FIRST_GROUP), only)
+    else:
+        holders = await _erase_in_group(caller, only)
+    return ["holder", "name", "remedy"], [list(row) for row in sorted(set(map(tuple, holders)))]
+
+
+async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
+    only = only.partition(SEPARATOR)[0].lower()  # a branch has its parent's blocks
+    before, holders = await _places(first, only), []
+    catalog = await read_catalog(first)
+    for group in (one.number for one in catalog.groups):
+        caller = Caller(first.router.in_group(group), first.client, SYSTEM_DATABASE)
+        try:
+            if group:  # so that it knows which databases and users were dropped
+                await publish(first, [group])
+            found = await _erase_in_group(caller, only)
+        except FAILURES:
+            if not group:  # it is the one to check the client's rights, and the name
+                raise
+            found = [["group", str(group), _NO_LEADER]]
+        for kind, name, remedy in found:
+            holders.append([kind, f"{name} of group {group}" if kind == "server" else name, remedy])
+    if len(catalog.groups) < catalog.next_group:  # a host that hears of it deletes a dropped group
+        for host in catalog.addresses:
+            if not await tell_host(first, host, catalog):
+                holders.append(["server", str(host), _DROPPED])
+    for number, (name, move_count, is_moving) in (await _places(first, only)).items():
+        _, earlier_count, was_moving = before.get(number, (name, move_count, False))
+        if is_moving or was_moving or move_count != earlier_count:
+            holders.append(["database", name, _MOVED])
+    return holders
+
+
+async def _places(first: Caller, only: str) -> dict[int, tuple[str, int, bool]]:
+    """By the number of a database: its name, how often it has moved, and whether it is moving."""
+    moving = {move.database for move in getattr(await read_catalog(first), "moves", ())}
+    request = requests.ShowDatabases(names=[only] if only else None)
+    records = decode_records((await first.as_cluster(FIRST_GROUP).read(request))["records"])
+    return {one.number: (one.name, one.move_count, one.number in moving) for one in records}
+
+
+async def _erase_in_group(caller: Caller, only: str) -> list[Any]:
     fields, rows = await administer(caller, c.ShowServers())
     roles = {row[fields.index("id")]: row[fields.index("role")] for row in rows}
     servers = sorted(roles, key=lambda server: roles[server] != "leader")
@@ -49,7 +107,7 @@ async def _erase(context: Context, action: c.EraseDeletedData) -> Table:
         holders += found
     if caller.view.term != term:
         holders.append(["server", str(servers[0]), _NEW_LEADER])
-    return ["holder", "name", "remedy"], [list(row) for row in sorted(set(map(tuple, holders)))]
+    return holders
 
 
 FUNCTIONS: Final[dict[type, Any]] = {c.EraseDeletedData: _erase}

@@ -6,6 +6,8 @@ of a gateway's further processes are added.
 
 A cluster may have many thousand databases, so only the largest have series of their own. Their
 names are shown only to a client that may use them.
+
+In a cluster of several groups, each server of the host has its own series, with the label ``group``.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ import time
 from collections.abc import Iterable
 from itertools import accumulate, repeat
 from operator import add
-from typing import Any
+from typing import Any, NamedTuple
 
 from prometheus_client import CollectorRegistry, Gauge, generate_latest
 from prometheus_client.core import HistogramMetricFamily
@@ -116,12 +118,65 @@ class _RequestHistogram(Collector):
         return [family]
 
 
+class _Facts(NamedTuple):
+    """What one server has said. ``raft`` is None if it has not answered."""
+
+    storage: list[Any]
+    raft: Any
+    members: Iterable[dict[str, Any]]
+    largest: list[Any]
+
+
+class _ServerGauges:
+    """The gauges of a host's servers, for one answer. ``labels`` tell those servers apart."""
+
+    def __init__(self, home: int, labels: list[str]) -> None:
+        self.registry = CollectorRegistry()
+        self._home = home
+
+        def gauge(name: str, text: str, *more: str) -> Gauge:
+            return Gauge(name, text, ("server", *labels, *more), registry=self.registry)
+
+        self._up = gauge("rayft_server_up", "Whether the server answers")
+        self._ails = gauge("rayft_server_ailing", "Whether it has no good graph at present")
+        self._leads = gauge("rayft_leader", "Whether the server leads")
+        self._refuses = gauge("rayft_writes_refused", "Whether it refuses writes for lack of room")
+        self._term = gauge("rayft_term", "The server's term")
+        self._storage = {item: gauge(*names) for item, names in _STORAGE.items()}
+        self._member_up = gauge("rayft_member_up", "Whether the leader hears the member")
+        self._voter = gauge("rayft_member_voter", "Whether the member votes")
+        self._lag = gauge("rayft_member_lag", "Log entries that the member lacks")
+        self._sizes = [
+            gauge(f"rayft_database_{what}", f"The {what} of a large database", "database")
+            for what in ("nodes", "relationships")
+        ]
+
+    def add(self, facts: _Facts, labels: list[int]) -> None:
+        (storage, raft, members, largest), home = facts, (self._home, *labels)
+        self._up.labels(*home).set(raft is not None)
+        if raft is not None:
+            self._leads.labels(*home).set(raft[0])
+            self._term.labels(*home).set(raft[1])
+            self._ails.labels(*home).set(any(item == "health" for _, item, _ in storage))
+            self._refuses.labels(*home).set(any(item == "refused_writes" for _, item, _ in storage))
+        for _, item, value in storage:
+            if item in self._storage:
+                self._storage[item].labels(*home).set(value)
+        for name, *counts in largest:
+            for gauge, count in zip(self._sizes, counts, strict=True):
+                gauge.labels(*home, name).set(count)
+        for member in members:
+            self._member_up.labels(member["id"], *labels).set(member["health"] == "up")
+            self._voter.labels(member["id"], *labels).set(member["role"] in _VOTERS)
+            if member["lag"] is not None:
+                self._lag.labels(member["id"], *labels).set(member["lag"])
+
+
 class Metrics:
     """The Prometheus metrics of one gateway. It belongs to the gateway's event loop."""
 
     def __init__(self, router: Router, times: RequestTimes | None = None) -> None:
         self._router = router
-        self._caller = Caller(router)
         self._registry = CollectorRegistry()
         self._clients = Gauge(
             "rayft_bolt_clients", "Bolt connections of this gateway", registry=self._registry
@@ -129,63 +184,36 @@ class Metrics:
         self.requests = times or RequestTimes()
         self._histogram = _RequestHistogram(self.requests)
         self._registry.register(self._histogram)
-        self._up = self._gauge("rayft_server_up", "Whether the server answers")
-        self._ails = self._gauge("rayft_server_ailing", "Whether it has no good graph at present")
-        self._leads = self._gauge("rayft_leader", "Whether the server leads")
-        self._refuses = self._gauge(
-            "rayft_writes_refused", "Whether it refuses writes for lack of room"
-        )
-        self._term = self._gauge("rayft_term", "The server's term")
-        self._storage = {item: self._gauge(*names) for item, names in _STORAGE.items()}
-        self._member_up = self._gauge("rayft_member_up", "Whether the leader hears the member")
-        self._voter = self._gauge("rayft_member_voter", "Whether the member votes")
-        self._lag = self._gauge("rayft_member_lag", "Log entries that the member lacks")
-        self._server_gauges = [self._ails, self._leads, self._term, self._member_up, self._lag]
-        self._server_gauges += [self._voter, self._refuses, *self._storage.values()]
-        self._sizes = [
-            self._gauge(f"rayft_database_{what}", f"The {what} of a large database", "database")
-            for what in ("nodes", "relationships")
-        ]
-        self._server_gauges += self._sizes
-
-    def _gauge(self, name: str, text: str, *labels: str) -> Gauge:
-        return Gauge(name, text, ("server", *labels), registry=self._registry)
 
     async def text(self, login: Login | None = None) -> str:
         """Collect all metrics, and return them in Prometheus' text format.
 
         ``login`` is that of the client; without one, no database is named.
         """
-        (storage, raft, members), clients = await asyncio.gather(self._ask(), self._ask_siblings())
+        locator = self._router.locator
+        groups = locator.groups_of_host()
+        asked = asyncio.gather(*(self._facts(self._router.in_group(g), login) for g in groups))
+        found, clients = await asyncio.gather(asked, self._ask_siblings())
+        self._clients.set(len(self._router.clients) + clients)
+        gauges = _ServerGauges(self._router.view.home, ["group"] * locator.has_groups)
+        for group, facts in zip(groups, found, strict=True):
+            gauges.add(facts, [group] * locator.has_groups)
+        if locator.catalog.further:
+            text = "Whether this gateway reaches a leader of the group"
+            led = Gauge("rayft_group_has_leader", text, ("group",), registry=gauges.registry)
+            for group in (one.number for one in locator.catalog.groups):
+                led.labels(group).set(bool(self._router.in_group(group).view.serving_leader))
+        return (generate_latest(self._registry) + generate_latest(gauges.registry)).decode()
+
+    async def _facts(self, router: Router, login: Login | None) -> _Facts:
+        storage, raft, members = await self._ask(Caller(router))
         largest: list[Any] = []
         if raft is not None and login:
-            largest = await self._largest_databases(login)
+            largest = await self._largest_databases(router, login)
             listed = any(name == DEFAULT_DATABASE for name, *_ in largest)
-            if not listed and not await self._has_built_in_roles_only(login):
+            if not (router.group or listed or await self._has_built_in_roles_only(login)):
                 storage = [row for row in storage if row[1] not in _DEFAULT_SIZES]
-        # From here on nothing waits, so two who ask at once cannot mix what they are told.
-        for gauge in self._server_gauges:
-            gauge.clear()
-        home = self._router.view.home
-        self._clients.set(len(self._router.clients) + clients)
-        self._up.labels(home).set(raft is not None)
-        if raft is not None:
-            self._leads.labels(home).set(raft[0])
-            self._term.labels(home).set(raft[1])
-            self._ails.labels(home).set(any(item == "health" for _, item, _ in storage))
-            self._refuses.labels(home).set(any(item == "refused_writes" for _, item, _ in storage))
-        for _, item, value in storage:
-            if item in self._storage:
-                self._storage[item].labels(home).set(value)
-        for name, *counts in largest:
-            for gauge, count in zip(self._sizes, counts, strict=True):
-                gauge.labels(home, name).set(count)
-        for member in members:
-            self._member_up.labels(member["id"]).set(member["health"] == "up")
-            self._voter.labels(member["id"]).set(member["role"] in _VOTERS)
-            if member["lag"] is not None:
-                self._lag.labels(member["id"]).set(member["lag"])
-        return generate_latest(self._registry).decode()
+        return _Facts(storage, raft, members, largest)
 
     async def _ask_siblings(self) -> int:
         """Fetch the latencies of the gateway's other processes; return how many clients they have.
@@ -202,9 +230,9 @@ class Metrics:
                 clients += count
         return clients
 
-    async def _largest_databases(self, login: Login) -> list[Any]:
+    async def _largest_databases(self, router: Router, login: Login) -> list[Any]:
         """The name and the counts of each of the largest databases that a user may count in."""
-        caller = Caller(self._router, Client(login=login), SYSTEM_DATABASE)
+        caller = Caller(router, Client(login=login), SYSTEM_DATABASE)
         try:
             rows = await caller.ask(self._router.view.home, requests.StorageInfo())
         except (GraphError, RayftError, ServerLost, TimeoutError):
@@ -221,20 +249,21 @@ class Metrics:
             return False
         return all(role in BUILT_IN for user in users for role in user["roles"])
 
-    async def _ask(self) -> tuple[list[Any], Any, Iterable[dict[str, Any]]]:
+    async def _ask(self, caller: Caller) -> tuple[list[Any], Any, Iterable[dict[str, Any]]]:
         """Ask the home server for its storage, its Raft role and, if it leads, the members."""
         storage: list[Any] = []
         raft, home = None, self._router.view.home
         try:
             async with asyncio.timeout(INFORMATION_SECONDS_MAX):
-                storage = await self._caller.ask(home, requests.StorageInfo())
-                of_all = await self._caller.ask(
-                    home, requests.StorageInfo(database=SYSTEM_DATABASE)
-                )
-                storage += [row for row in of_all if row[1].endswith("database_count")]
-                raft = await self._caller.ask(home, requests.RaftInfo())
+                of_all = await caller.ask(home, requests.StorageInfo(database=SYSTEM_DATABASE))
+                if caller.group:  # it does not hold the default database
+                    storage = [row for row in of_all if row[1] not in _DEFAULT_SIZES]
+                else:
+                    storage = await caller.ask(home, requests.StorageInfo())
+                    storage += [row for row in of_all if row[1].endswith("database_count")]
+                raft = await caller.ask(home, requests.RaftInfo())
                 if raft[0]:
-                    columns, rows = await administer(self._caller, ShowServers())
+                    columns, rows = await administer(caller, ShowServers())
                     return storage, raft, [dict(zip(columns, row, strict=True)) for row in rows]
         except (GraphError, RayftError, ServerLost, TimeoutError):
             pass

@@ -15,6 +15,10 @@ A supervisor such as Kubernetes asks about the gateway's own server (``server_pr
 
     GET /health/server     the server answers
     GET /health/caught-up  the server is a member, and has all that the leader had a moment ago
+
+In a cluster of several groups, those two are about all servers of the host. A gateway is ready or
+writable if any group is, since one lost group must not take all gateways out of a load balancer.
+``?group=N`` asks about one group.
 """
 
 from __future__ import annotations
@@ -24,7 +28,9 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from typing import TYPE_CHECKING
+from urllib.parse import parse_qsl
 
 from prometheus_client import CONTENT_TYPE_LATEST
 
@@ -47,6 +53,10 @@ from rayft.actors.database.gateway.cluster import error_texts
 
 __all__ = ["Page", "Pages", "header_of", "health"]
 
+_OF_SERVERS = {
+    "/health/server": ServerProbe.why_not_answering,
+    "/health/caught-up": ServerProbe.why_not_caught_up,
+}
 _HOST = re.compile(r"[A-Za-z0-9._-]+(:\d{1,5})?|\[[0-9A-Fa-f:.]+\](:\d{1,5})?")
 
 
@@ -77,26 +87,16 @@ class Pages:
         self._authenticator = authenticator
         self._metrics = metrics
         self._open_metrics = open_metrics
-        probe = ServerProbe(router)
-        self._probes = {
-            "/health/server": probe.why_not_answering,
-            "/health/caught-up": probe.why_not_caught_up,
-        }
-        self._why_writes_are_refused = probe.why_writes_are_refused
+        self._probe = cache(lambda group: ServerProbe(router.in_group(group)))
         self.audit: AuditLog | None = None  # hears of logins that failed
 
     async def answer(self, request: Request, client: str, encrypted: bool) -> Page:
         """Answer a request from the address ``client``, which came over TLS if ``encrypted``."""
         if getattr(request, "method", "GET") != "GET":  # older versions of websockets read no other
             return Page(405, "This is the port of a database (Bolt): GET only.\n")
-        path = request.path.partition("?")[0]
-        if path in self._probes:
-            return Page(*_verdict(path, await self._probes[path]()))
+        path, _, query = request.path.partition("?")
         if path.startswith("/health"):
-            status, text = health(path, self._router.view)
-            if status == OK and path == "/health/writable":
-                status, text = _verdict(path, await self._why_writes_are_refused())
-            return Page(status, text)
+            return await self._health_page(path, dict(parse_qsl(query)).get("group"))
         if path == "/metrics":
             return await self._metrics_page(header_of(request, "Authorization"), client)
         if found := web_file(path, header_of(request, "Accept")):
@@ -104,6 +104,29 @@ class Pages:
         return _discovery(
             header_of(request, "Host"), encrypted, self._router.delivery.queries.edition
         )
+
+    async def _health_page(self, path: str, named: str | None) -> Page:
+        locator, is_of_host = self._router.locator, path in _OF_SERVERS
+        if named is not None and locator.has_groups:
+            groups = [group for group in locator.deliveries if str(group) == named]
+        else:
+            groups = locator.groups_of_host() if is_of_host else sorted(locator.deliveries)
+        pages = []
+        for group in groups:
+            status, text = await self._health_of(group, path)
+            is_named = status == UNAVAILABLE and locator.has_groups
+            pages.append(Page(status, f"Group {group}: {text}" if is_named else text))
+            if (status == OK) != is_of_host:
+                return pages[-1]
+        return pages[0] if pages else Page(NOT_FOUND, "There is no such group.\n")
+
+    async def _health_of(self, group: int, path: str) -> tuple[int, str]:
+        if path in _OF_SERVERS:
+            return _verdict(path, await _OF_SERVERS[path](self._probe(group)))
+        status, text = health(path, self._router.in_group(group).view)
+        if status == OK and path == "/health/writable":
+            return _verdict(path, await self._probe(group).why_writes_are_refused())
+        return status, text
 
     async def _metrics_page(self, authorization: str, client: str) -> Page:
         """Answer /metrics, after checking the login unless the metrics are open."""

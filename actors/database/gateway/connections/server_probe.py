@@ -11,6 +11,7 @@ from typing import Any
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.server_notes import NoteKind, joined, obstacles
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.router import Router
@@ -38,7 +39,7 @@ class ServerProbe:
     """
 
     def __init__(self, router: Router) -> None:
-        self._caller = Caller(router)
+        self._caller = Caller(router, database=SYSTEM_DATABASE if router.group else "")
         self._view = router.view
         self._running: asyncio.Task[str] | None = None
         self._asking: asyncio.Task[str] | None = None

@@ -153,7 +153,8 @@ class Erasure:
 
     def _chosen(self, wanted: _Wanted) -> list[DatabaseRecord]:
         records = self._replica.databases.directory
-        return [one for one in records if wanted.database in (None, one.number, one.parent)]
+        held = filter(records.holds, records)
+        return [one for one in held if wanted.database in (None, one.number, one.parent)]
 
     def _rewrite(self, numbers: list[int], holders: list[_Holder]) -> Job[int]:
         """Replace the graphs of the first of these databases by new ones; return of how many."""

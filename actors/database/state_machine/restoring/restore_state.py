@@ -46,9 +46,16 @@ class StateSteps:
         self._executor = executor
         self._writer = writer
 
+    def _check_first_group(self) -> None:
+        if self._replica.databases.directory.group:
+            raise refused(
+                "Users and a standby's reports belong to the first group. Use the database system"
+            )
+
     def access(self, context: RequestContext, asked: AccessRequest) -> None:
         """Restore users or denials. Whoever may replace a database may add denials on it."""
         replica, guard, request = self._replica, self._executor.guard, context.request
+        self._check_first_group()
         if asked.with_users:
             for action in _TO_RESTORE_USERS:
                 guard.require(request, action)
@@ -97,6 +104,7 @@ class StateSteps:
     def status(self, context: RequestContext, report: StandbyReport | None) -> None:
         """Store a standby's report, or else answer with those that are stored."""
         replica, executor = self._replica, self._executor
+        self._check_first_group()
         executor.guard.require(context.request, _P.ALL_DBMS)
         if report is None or replica.format < formats.STANDBY_REPORTS:
             executor.reply(context, context.reply(body=_row(replica.standby)))

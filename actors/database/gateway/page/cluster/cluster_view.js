@@ -54,33 +54,30 @@ export class ClusterView {
   }
 
   async refresh() {
-    const [servers, storage, transactions, events, rate] = await Promise.all([
-      listServers(),
-      ask("SHOW STORAGE INFO").catch((error) => error),
+    const [groups, transactions, events, rate] = await Promise.all([
+      listGroups(),
       ask("SHOW TRANSACTIONS", {}, ON_SYSTEM).catch((error) => error),
       ask("CALL rayft.cluster.events()", {}, ON_SYSTEM).catch((error) => error),
       this.#rate(),
     ]);
-    const hasFacts = !(storage instanceof Error);
-    this.unknown.hidden = hasFacts;
-    this.unknown.textContent = `Memory, disks and refused writes are not shown. ${storage.message}`;
-    const facts = new Map(
-      (hasFacts ? storage : []).map((row) => [`${row["server id"]} ${row.item}`, row.value]),
-    );
-    const leader = servers.find((server) => server.role === "leader");
-    const up = servers.filter((server) => server.health === "up").length;
-    const state = leader
-      ? `${nameOf(leader)} leads.`
-      : "No server leads: writes wait until a majority is back.";
-    const refusal = facts.get(`${leader?.id} refusal`) ?? "";
+    const failure = groups.find((group) => group.failure)?.failure;
+    this.unknown.hidden = !failure;
+    this.unknown.textContent = `Memory, disks and refused writes are not shown. ${failure?.message}`;
+    const refusal = groups
+      .filter((group) => group.refusal)
+      .map((group) => (group.title ? `${group.title}: ` : "") + group.refusal)
+      .join(" ");
     // An alert is read aloud whenever its text is set.
     if (this.refusal.textContent !== refusal) {
       const whole = (word) => (word.startsWith("--") ? h("span", { class: "short" }, word) : word);
       fill(this.refusal, refusal.split(/(--\w+)/).map(whole));
     }
     this.refusal.hidden = !refusal;
-    this.summary.textContent = `${up} of ${servers.length} servers are up. ${state} ${rate}`;
-    this.servers.replaceChildren(...servers.map((server) => card(server, facts)));
+    const led = groups.filter((group) => group.leader).length;
+    const state =
+      groups.length > 1 ? `${led} of ${groups.length} groups have a leader.` : stateOf(groups[0]);
+    this.summary.textContent = `${state} ${rate}`;
+    this.servers.replaceChildren(...groups.flatMap(cardsOf));
     this.#list(transactions);
     fill(this.events, eventCard(events, this.#eventSorting));
   }
@@ -107,7 +104,7 @@ export class ClusterView {
     }
     const age = (seconds) => ({ number: seconds, text: duration(seconds) });
     const rows = transactions
-      .filter((row) => !/^SHOW (TRANSACTIONS|STORAGE INFO|SERVERS)$/.test(row.currentQuery))
+      .filter((row) => !/^SHOW (TRANSACTIONS|STORAGE INFO|SERVERS|GROUPS)$/.test(row.currentQuery))
       .map((row) => [
         row.currentQuery
           ? h(
@@ -151,6 +148,57 @@ function eventCard(events, sorting) {
     { number: Date.parse(time), text: new Date(time).toLocaleString() },
   ]);
   return tableCard("Elections and restarts", ["Event", "Term", "Time"], rows, sorting);
+}
+
+/** The servers of each group. A user who may not list the groups sees the first one. */
+async function listGroups() {
+  const rows = await ask("SHOW GROUPS", {}, ON_SYSTEM).catch(() => []);
+  if (rows.length < 2) return [await described(listServers(), ask("SHOW STORAGE INFO"))];
+  return Promise.all(rows.map(describedGroup));
+}
+
+async function describedGroup({ group, servers, leader, databases, status }) {
+  const where = { database: `system@${group}` };
+  // Those two count in one database, and this one has no graph.
+  const storage = ask("SHOW STORAGE INFO", {}, where).then((rows) =>
+    rows.filter((row) => !["vertex_count", "edge_count"].includes(row.item)),
+  );
+  const unled = async () => {
+    const answering = new Set((await storage.catch(() => [])).map((row) => row["server id"]));
+    return servers.map((id) => ({ id, health: answering.has(id) ? "up" : "down" }));
+  };
+  const members = (rows) => rows.filter((row) => row.role !== "waiting");
+  const listed = leader ? ask("SHOW SERVERS", {}, where).then(members, unled) : unled();
+  const count = databases === 1 ? "one database" : `${databases.toLocaleString()} databases`;
+  const about = `It has ${count}${leader && status !== "online" ? `, and is ${status}` : ""}.`;
+  return { ...(await described(listed, storage)), title: `Group ${group}`, about };
+}
+
+/** A group, from promises of its servers and of the rows of SHOW STORAGE INFO. */
+async function described(listed, stored) {
+  const [servers, storage] = await Promise.all([listed, stored.catch((error) => error)]);
+  const failure = storage instanceof Error ? storage : null;
+  const facts = new Map(
+    (failure ? [] : storage).map((row) => [`${row["server id"]} ${row.item}`, row.value]),
+  );
+  const leader = servers.find((server) => server.role === "leader");
+  const refusal = facts.get(`${leader?.id} refusal`);
+  return { servers, facts, failure, leader, refusal, title: "", about: "" };
+}
+
+function stateOf({ servers, leader }) {
+  const up = servers.filter((server) => server.health === "up").length;
+  const state = leader
+    ? `${nameOf(leader)} leads.`
+    : "No server leads: writes wait until a majority is back.";
+  return `${up} of ${servers.length} servers are up. ${state}`;
+}
+
+function cardsOf(group) {
+  const cards = group.servers.map((server) => card(server, group.facts));
+  if (!group.title) return cards;
+  const text = h("p", { class: !group.leader && "warning" }, `${group.about} ${stateOf(group)}`);
+  return [h("div", { class: "group-head" }, h("h2", {}, group.title), text), ...cards];
 }
 
 /** What the leader says of the servers; without one, or the right to ask, what this gateway knows. */
