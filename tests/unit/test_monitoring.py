@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from rayft.actors.database.gateway.connections.metrics import Metrics
+from rayft.actors.database.gateway.connections.metrics import Metrics, _ServerGauges
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 _METRIC = re.compile(r"\brayft_\w+")
@@ -33,6 +33,7 @@ def test_each_metric_exists(name: str) -> None:
     metrics.requests.answered("Run", "Success", 0.1)
     known = {sample.name for one in metrics._registry.collect() for sample in one.samples}
     known |= {one.name for one in metrics._registry.collect()}
+    known |= {one.name for one in _ServerGauges(1, ["group"]).registry.collect()}
     asked = {metric for question in questions(name) for metric in _METRIC.findall(question)}
     assert len(asked) > 5
     assert asked <= known
@@ -54,9 +55,24 @@ def gauges(job: str, **values: str) -> dict[str, str]:
     return {f'rayft_{name}{{job="{job}", server="1"}}': series for name, series in values.items()}
 
 
+def in_group(group: int, series: dict[str, str]) -> dict[str, str]:
+    return {name.replace("{", f'{{group="{group}", '): values for name, values in series.items()}
+
+
 GONE = dict.fromkeys(cluster("a", "VVV"), "1x3 stale")
 # Alert, series, and the jobs for which it fires after twenty minutes.
 CASES = [
+    (
+        "RayftCannotLoseAnotherServer",
+        in_group(0, cluster("a", "VVV")) | in_group(1, cluster("a", "VVv")),
+        ["a"],
+    ),
+    (
+        "RayftGroupHasNoLeader",
+        in_group(0, gauges("a", group_has_leader="1x30") | gauges("b", group_has_leader="1x30"))
+        | in_group(1, gauges("a", group_has_leader="0x30")),
+        ["a"],
+    ),
     ("RayftCannotLoseAnotherServer", cluster("a", "VVV"), []),
     ("RayftCannotLoseAnotherServer", cluster("a", "VVv"), ["a"]),
     ("RayftCannotLoseAnotherServer", cluster("a", "VVvRRR"), ["a"]),

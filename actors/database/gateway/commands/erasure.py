@@ -67,9 +67,8 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
         for kind, name, remedy in found:
             holders.append([kind, f"{name} of group {group}" if kind == "server" else name, remedy])
     if len(catalog.groups) < catalog.next_group:  # a host that hears of it deletes a dropped group
-        for host in catalog.addresses:
-            if not await tell_host(first, host, catalog):
-                holders.append(["server", str(host), _DROPPED])
+        away = [h for h in list(first.view.addresses) if not await tell_host(first, h, catalog)]
+        holders += [["server", str(host), _DROPPED] for host in away]
     for number, (name, move_count, is_moving) in (await _places(first, only)).items():
         _, earlier_count, was_moving = before.get(number, (name, move_count, False))
         if is_moving or was_moving or move_count != earlier_count:

@@ -7,7 +7,7 @@ of a gateway's further processes are added.
 A cluster may have many thousand databases, so only the largest have series of their own. Their
 names are shown only to a client that may use them.
 
-In a cluster of several groups, each server of the host has its own series, with the label ``group``.
+If there are several groups, each server of the host has its own series, with the label ``group``.
 """
 
 from __future__ import annotations
@@ -137,6 +137,10 @@ class _ServerGauges:
         def gauge(name: str, text: str, *more: str) -> Gauge:
             return Gauge(name, text, ("server", *labels, *more), registry=self.registry)
 
+        text, registry = "Whether the gateway reaches a leader of the group", self.registry
+        self.led = Gauge(
+            "rayft_group_has_leader", text, labels, registry=registry if labels else None
+        )
         self._up = gauge("rayft_server_up", "Whether the server answers")
         self._ails = gauge("rayft_server_ailing", "Whether it has no good graph at present")
         self._leads = gauge("rayft_leader", "Whether the server leads")
@@ -198,11 +202,9 @@ class Metrics:
         gauges = _ServerGauges(self._router.view.home, ["group"] * locator.has_groups)
         for group, facts in zip(groups, found, strict=True):
             gauges.add(facts, [group] * locator.has_groups)
-        if locator.catalog.further:
-            text = "Whether this gateway reaches a leader of the group"
-            led = Gauge("rayft_group_has_leader", text, ("group",), registry=gauges.registry)
+        if locator.catalog.further and locator.has_groups:
             for group in (one.number for one in locator.catalog.groups):
-                led.labels(group).set(bool(self._router.in_group(group).view.serving_leader))
+                gauges.led.labels(group).set(bool(self._router.in_group(group).view.serving_leader))
         return (generate_latest(self._registry) + generate_latest(gauges.registry)).decode()
 
     async def _facts(self, router: Router, login: Login | None) -> _Facts:
