@@ -12,7 +12,7 @@ import neo4j
 from bolt_cluster import BoltCluster
 from little_cluster import Server
 
-from rayft.actors.cli.administration_commands import _status_by
+from rayft.actors.cli.administration_commands import _rows_and_storage, _status_by
 from rayft.actors.cli.cluster_status import ClusterStatus
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
@@ -82,7 +82,11 @@ class Site(BoltCluster):
 
     def status(self) -> ClusterStatus:
         """What ``rayft status`` finds."""
-        return _status_by(lambda statement: self.run(str(statement), "neo4j"))
+
+        def ask(statement: object, *, group: int | None = None) -> list[list[Any]]:
+            return self.run(str(statement), "neo4j")
+
+        return _status_by(ask, *_rows_and_storage(ask))
 
     # ----------------------------------------------------------------- time and processes
 
