@@ -459,7 +459,8 @@ class Delivery:
         end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS
         while not (view.serving_leader or view.isolated) and (left := end - self._clock()) > 0:
             yield Pause(min(left, POLL_SECONDS), for_leader=True, group=self.group)
-        return routing_table(view, database)
+        groups = [one.view for one in self.locator.deliveries.values() if one is not self]
+        return routing_table(view, database, groups)
 
     def _leader(
         self, client: Client, deadline: float, after: int = 0, *, with_graph: bool = True

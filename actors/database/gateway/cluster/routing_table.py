@@ -17,7 +17,7 @@ With a database's name in the request, all four ask the routers that they know.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from rayft.actors.database.gateway.cluster.view import ClusterView
@@ -31,7 +31,9 @@ TTL_AT_A_LOSS_SECONDS = 1
 TTL_LASTING_SECONDS = 7 * 24 * 3600
 
 
-def routing_table(view: ClusterView, database: str) -> dict[str, Any]:
+def routing_table(
+    view: ClusterView, database: str, groups: Sequence[ClusterView] = ()
+) -> dict[str, Any]:
     """Build the routing table (Bolt's ``rt``) that drivers keep under the name ``database``.
 
     The table has the gateways of the servers that may answer reads and that the leader hears. The
@@ -40,6 +42,9 @@ def routing_table(view: ClusterView, database: str) -> dict[str, Any]:
     one death does not leave a driver without a read server. While nobody leads, none writes.
 
     An isolated gateway names the others, although it cannot reach them. Its client may.
+
+    ``view`` is that of the database's group. The gateways of the other ``groups`` route, too, and
+    stand in if it has none. So a driver finds a database that has left hosts which are gone by now.
     """
     if view.isolated:
         others = [
@@ -49,17 +54,24 @@ def routing_table(view: ClusterView, database: str) -> dict[str, Any]:
         servers = _servers(others, everybody, everybody)
         return {"ttl": TTL_AT_A_LOSS_SECONDS, "db": database, "servers": servers}
     leader = view.serving_leader
-    unheard = view.unheard - {leader} if leader else frozenset()
-    gateways = sorted(view.gateways.items())
-    addresses = {s: g.address for s, g in gateways if view.may_read(s) and s not in unheard}
-    everybody = list(addresses.values())
+    gateways = {server: one.address for server, one in sorted(view.gateways.items())}
+    addresses = {server: gateways[server] for server in gateways if _serves(view, server)}
+    hosts = {server for group in groups for server in group.servers if _serves(group, server)}
+    routers = [gateways[server] for server in gateways if server in addresses or server in hosts]
+    everybody = list(addresses.values()) or routers
     writers = [addresses[leader]] if leader in addresses else everybody if leader else []
     followers = [address for server, address in addresses.items() if server != leader]
     return {
         "ttl": view.table_seconds if leader in addresses else TTL_AT_A_LOSS_SECONDS,
         "db": database,
-        "servers": _servers(writers, followers if len(followers) > 1 else everybody, everybody),
+        "servers": _servers(writers, followers if len(followers) > 1 else everybody, routers),
     }
+
+
+def _serves(view: ClusterView, server: int) -> bool:
+    """Whether a server may answer reads, and its leader hears it if there is one."""
+    is_unheard = server in view.unheard and view.serving_leader not in (0, server)
+    return view.may_read(server) and not is_unheard
 
 
 def home_routing_table(table: dict[str, Any], hello: Mapping[str, Any]) -> dict[str, Any]:

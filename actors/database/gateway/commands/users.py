@@ -6,6 +6,7 @@ up knows of the change, so a client may log on anywhere at once.
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
@@ -203,12 +204,18 @@ def _sets_password_of(change: Change, name: str) -> bool:
 
 
 async def catch_up(caller: Caller, index: int) -> None:
-    """Wait a moment for all servers to apply the log up to ``index``.
+    """Wait a moment for all servers to have the change at ``index`` of the first group's log.
 
     A server that is late applies it before it serves a read that is as new.
     """
-    with suppress(GraphError):  # the gateway asks, since its client's login may have ended
-        await ask_all(Caller(caller.router), requests.ShowMyself, read_only=True, bookmark=index)
+
+    async def wait_for(group: int) -> None:
+        # A further group has committed its copy by now, at an index that a linearizable read finds.
+        state: dict[str, Any] = {"staleness_ms_max": 0} if group else {"bookmark": index}
+        with suppress(GraphError):  # the gateway asks, since its client's login may have ended
+            await ask_all(caller.as_cluster(group), requests.ShowMyself, read_only=True, **state)
+
+    await asyncio.gather(*map(wait_for, caller.groups()))
 
 
 FUNCTIONS: Final[dict[type, Any]] = {

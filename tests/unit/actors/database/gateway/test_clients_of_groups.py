@@ -52,7 +52,7 @@ class Cluster(BoltGroups):
         return name, PASSWORD
 
     def handle(self, server=1):
-        return rayft.connect(f"bolt://{self.address(server)}", auth=ADMIN)
+        return rayft.connect(f"neo4j://{self.address(server)}", auth=ADMIN)
 
     @contextmanager
     def lagging(self, group, name):
@@ -212,6 +212,8 @@ def test_a_group_without_a_majority_stops_only_its_own_databases(cluster, lost):
             assert f"{name}@b" in session.run("SHOW BRANCHES").value()
             written = session.run("SHOW DATABASES WHERE writer").value()
             assert name in written and stopped not in written
+        with cluster.handle(2) as db:
+            assert db.use(name).query(COUNT).single()[0] == 1
         with cluster.driver(auth=(name, "wrong")) as driver, pytest.raises(AuthError):
             driver.verify_connectivity()
         with pytest.raises(TransientError):
