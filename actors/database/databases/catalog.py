@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Final
 
 from msgspec import Struct, json, structs
 
-__all__ = ["FIRST_GROUP", "GROUP_MAX", "NO_GROUPS", "Catalog", "GroupRecord", "numbers_of"]
+__all__ = ["FIRST_GROUP", "GROUP_MAX", "NO_GROUPS", "Catalog", "GroupRecord", "Move", "numbers_of"]
 
 FIRST_GROUP: Final = 0
 # The log has 32 bits for the number of a database. Each group gives out a range of them.
@@ -27,6 +28,17 @@ class GroupRecord(Struct, frozen=True, omit_defaults=True):
     needed: int = 0  # the version of the last change that is not acknowledged without this group
 
 
+class Move(Struct, frozen=True, omit_defaults=True):
+    """The move of a database from one group to another (``moves/DESIGN.md``)."""
+
+    database: int
+    source: int
+    target: int
+    count: int  # the database's ``move_count`` afterwards
+    id: int = 0  # 0 while it waits for its turn
+    failure: str = ""  # why the source has kept the database
+
+
 class Catalog(Struct, frozen=True, omit_defaults=True):
     """The groups of a cluster, and the hosts of the further ones."""
 
@@ -37,6 +49,9 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
     # Both are set when the change is applied, from the first CREATE GROUP on.
     version: int = 0
     cluster_id: str = ""
+    moves: tuple[Move, ...] = ()
+    failed_moves: tuple[Move, ...] = ()  # the last few
+    last_move: int = 0  # the highest id so far
 
     @property
     def further(self) -> tuple[GroupRecord, ...]:
@@ -50,6 +65,15 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
 
     def group(self, number: int) -> GroupRecord | None:
         return next((group for group in self.groups if group.number == number), None)
+
+    def move_of(self, database: int) -> Move | None:
+        """The move of a database that is under way, or waits."""
+        return next((m for m in self.moves if m.database == database and not m.failure), None)
+
+    def groups_moving(self, databases: Container[int]) -> set[int]:
+        """The groups between which these databases move. Either one may serve them now."""
+        moves = (one for one in self.moves if one.database in databases and not one.failure)
+        return {group for one in moves if one.id for group in (one.source, one.target)}
 
     def with_group(self, group: GroupRecord) -> Catalog:
         """The catalog with a new or altered group."""

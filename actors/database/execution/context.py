@@ -81,6 +81,7 @@ class OpenTransaction(Struct, eq=False):
     recording: Recording | None = None  # if it may write
     statements: int = 0  # how many were answered
     has_outside_effects: bool = False  # it has read a file, or called a user's function
+    is_batched: bool = False  # it is a CALL IN TRANSACTIONS, which cannot be sent again
     commit_refreshes: int = 0  # how often its COMMIT has met a conflict
     bound: Bound | None = None  # of its first statement
     # The rights used so far, which COMMIT checks again if ``bound`` is outdated.

@@ -19,7 +19,6 @@ damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/`
 
 from __future__ import annotations
 
-import hashlib
 from bisect import bisect
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -40,17 +39,19 @@ from rayft.actors.database.databases.directory import (
     not_found,
 )
 from rayft.actors.database.databases.quota import Quota
+from rayft.actors.database.databases.scoped_keys import scoped_key
 from rayft.actors.database.databases.stalls import Stalls
 from rayft.actors.database.execution.isolation.conflicts import ConflictLog
 from rayft.actors.database.execution.isolation.locks import WriteLocks
 from rayft.actors.database.execution.state_parts import DatabaseState, pending_bytes
+from rayft.actors.database.moves.protocol import Stage, Transit
 from rayft.actors.database.past.past import database_of
 from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.shelf import FIRST_NUMBER
-from rayft.actors.database.rpc.redirects import elsewhere
+from rayft.actors.database.rpc.redirects import elsewhere, moving
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
-from rayft.actors.database.storage.uploaded_blocks import UPLOAD
+from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UPLOAD
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import borrowed_index, unfilled_index
 from rayft.graph.errors import GraphError
@@ -104,7 +105,7 @@ def owner_of(graph: int) -> int:
     """The number of the database whose graph, base or past state has this number, or ``UPLOAD``."""
     if graph <= FIRST_NUMBER:
         return database_of(graph)
-    return graph if graph == UPLOAD else max(graph, ~graph)
+    return UPLOAD if graph in (UPLOAD, ARRIVAL) else max(graph, ~graph)
 
 
 def _used_ids(root: Root) -> int:
@@ -137,6 +138,8 @@ class Database:
     # The first node id and relationship id that no branch of this database has ever committed.
     branch_ids = (0, 0)
     dropped = False
+    moved_to: int | None = None  # the group that has it now, if that is why it is dropped
+    drains_until = -inf  # till then, the leader begins no transaction that may write
     is_suspended = False
     used_at = -inf  # when a request last named the database
     newest_file = inf  # the head reads from no block file with a higher number
@@ -316,16 +319,15 @@ class Database:
 
     def scoped(self, idempotency_key: bytes) -> bytes:
         """The form of a client's key in the table of outcomes, which all databases share."""
-        number = self.record.key_scope or self.record.number
-        if not (number and idempotency_key):
-            return idempotency_key
-        digest = hashlib.blake2b(b"%d:%b" % (number, idempotency_key), digest_size=16).digest()
-        return b"\xff" + digest  # keys are UTF-8, which never has this byte
+        has_groups = self._databases.directory.catalog.version > 0
+        return scoped_key(self.record, idempotency_key, with_owner=has_groups)
 
     # ----------------------------------------------------------------- states
 
     def unavailable(self) -> GraphError:
-        """The error for a request to a database that is dropped or stopped."""
+        """The error for a request to a database that is dropped, moved or stopped."""
+        if self.moved_to is not None:
+            return elsewhere(self.moved_to)
         state = "has been dropped or replaced"
         if not self.dropped:
             state = f"is stopped. START DATABASE `{self.name}` starts it"
@@ -342,6 +344,22 @@ class Database:
     def takes_writes(self) -> bool:
         record = self.record
         return record.online and not (self.dropped or record.read_only or record is SYSTEM)
+
+    @property
+    def is_frozen(self) -> bool:
+        """Whether a move has stopped the writes to this database, or to its parent."""
+        transit, number = self._databases.transit, (self.parent or self).record.number
+        return transit is not None and (transit.stage, transit.move.database) == (
+            Stage.FROZEN,
+            number,
+        )
+
+    def check_not_moving(self) -> None:
+        """Raise ``Redirect`` if the database is frozen, or has moved. Every change must ask."""
+        if self.moved_to is not None:
+            raise self.unavailable()
+        if self.is_frozen:
+            raise moving()
 
     def check_writable(self) -> None:
         """Raise ``GraphError`` if the database is dropped, stopped or read-only."""
@@ -489,6 +507,7 @@ class Databases:
         self.suspended: set[int] = set()
         self.damage_error = damage_error  # for a suspended one, by its number
         self.restored_count = 0
+        self.transit: Transit | None = None  # this group's last move
         self._dropped_count = 0
         # Each with the log index of the next one, while they are kept (``kept_views.py``).
         self.replaced_views: deque[tuple[Database, View, int]] | None = None
@@ -522,6 +541,15 @@ class Databases:
         """Raise ``Redirect`` if a name stands for a database or a branch of another group."""
         if (group := self.directory.group_elsewhere(name)) is not None:
             raise elsewhere(group)
+
+    def check_not_frozen(self, name: str) -> None:
+        """Raise ``Redirect`` if a name stands for a database or a branch that is about to leave."""
+        if self.directory.named(name) is not None:
+            self.named(name).check_not_moving()
+
+    def with_branches(self, database: Database) -> list[Database]:
+        branches = self.directory.branches_of(database.record)
+        return [database, *(self._by_number[record.number] for record in branches)]
 
     def get(self, number: int) -> Database | None:
         """The database with a number, or the base of a branch."""
@@ -684,6 +712,22 @@ class Databases:
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
         self._set_directory(directory, change.dropped)
 
+    def replace(self, records: Sequence[DatabaseRecord], roots: Roots) -> None:
+        """Give a database that has moved, and then its branches, new objects with these graphs.
+
+        Transactions keep the old objects, so that none of them writes if the database comes back.
+        """
+        old = self.with_branches(self._by_number[records[0].number])
+        for database in old:
+            database.moved_to = records[0].group
+            self._drop(database)
+        for record in records:
+            database = self._add(record)
+            for one in filter(None, (database.base, database)):
+                one.reset(one.record, roots[one.record.number])
+        gone = tuple(branch.record.number for branch in old[1:])
+        self._set_directory(self.directory.changed(DirectoryChange(tuple(records), gone)), gone)
+
     def _add(self, record: DatabaseRecord) -> Database:
         database = self._by_number[record.number] = Database(record, self)
         if record.parent is not None:
@@ -711,10 +755,13 @@ class Databases:
         self._by_name = {}
         for number in dropped:
             if (database := self._by_number.pop(number, None)) is not None:
-                for listed in (self.branched, self.uncompacted, self.uncompared, self.unswept):
-                    listed.pop(database, None)
-                database.drop()
-                self._dropped_count += 1
+                self._drop(database)
+
+    def _drop(self, database: Database) -> None:
+        for listed in (self.branched, self.uncompacted, self.uncompared, self.unswept):
+            listed.pop(database, None)
+        database.drop()
+        self._dropped_count += 1
 
     def roots(self) -> ChangedRoots:
         """The committed graphs by number. A database that was never written has none."""

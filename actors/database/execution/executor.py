@@ -57,6 +57,7 @@ from rayft.actors.database.groups.status import awaiting_since
 from rayft.actors.database.past.states import Window
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.redirects import moving
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import (
     ANY_STALENESS,
@@ -151,7 +152,9 @@ class Executor:
             has_begun = transaction.view is not None or transaction.stage is not Stage.BLOCKED
             database = transaction.database
             is_backup = type(transaction.request) is Backup
-            if has_begun and not (database.is_available or is_backup):
+            # A read may end on its state of a database that has moved. The writer refuses writes.
+            may_end = is_backup or (database.moved_to is not None and not transaction.may_write)
+            if has_begun and not (database.is_available or may_end):
                 self.transactions.evict(transaction, database.unavailable)
 
     def set_users(self, users: Users, index: int) -> None:
@@ -191,6 +194,8 @@ class Executor:
             self.guard.check_access(request, database.record)
         if not database.record.online and type(request) in (Begin, FindDatabase):
             raise database.unavailable()
+        if self.databases.directory.catalog.moves and _waits_for_move(context, database):
+            raise moving()
         database.used_at = context.received
         context.database, context.bound_in = database, version
         if (transaction := context.transaction) is None:
@@ -556,6 +561,14 @@ class Executor:
             transaction.on(Event.ANSWER)
         else:
             reply.unwritten = transaction.on(Event.ANSWER_UNWRITTEN) is not None
+
+
+def _waits_for_move(context: RequestContext, database: Database) -> bool:
+    """Whether a transaction that may write had better begin once its database has moved."""
+    begin = context.request
+    may_write = type(begin) is Begin and not (begin.read_only or context.position)
+    is_draining = context.received < (database.parent or database).drains_until
+    return may_write and (is_draining or database.is_frozen)
 
 
 def _waits_for_log(transaction: OpenTransaction) -> bool:

@@ -65,6 +65,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.ShowPast: OpenTo.USER,
     requests.ReadPart: Right.READ,  # as RUN
     requests.ReadCopy: OpenTo.CLUSTER,
+    requests.MoveStep: OpenTo.CLUSTER,
     requests.TakeCopy: OpenTo.CLUSTER,
     requests.KeepCatalog: OpenTo.CLUSTER,
     # The leader checks these by what they ask for.

@@ -19,6 +19,7 @@ from typing import Any
 
 from ray.exceptions import ActorUnavailableError
 
+from rayft.actors.database.gateway.cluster.moving import keep_moving
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 # isort: split
@@ -178,6 +179,7 @@ class Gateway:
         if not process:
             locator = self._router.locator
             self._background(keep_publishing(Caller(self._router), lambda: locator.has_groups))
+            self._background(keep_moving(Caller(self._router)))
         if not is_sibling:
             self._background(self._make_administrator())
         log.info("listening", host=host, port=port, process=process, pid=os.getpid())

@@ -17,6 +17,7 @@ from rayft.actors.database.databases.catalog import (
 )
 from rayft.actors.database.databases.changes import no_group, refused
 from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.moves.queue import without_group
 
 __all__ = ["ChangeHosts", "CreateGroup", "DropGroup", "GroupChange", "Members", "decide_group"]
 
@@ -136,5 +137,6 @@ def _drop(group: GroupRecord, directory: Directory) -> Catalog:
             f"Group {number} has the databases {', '.join(held[:10])}. Move them away first: "
             f"DEALLOCATE DATABASES FROM GROUP {number}"
         )
+    catalog = without_group(directory, number)
     others = tuple(one for one in catalog.groups if one is not group)
     return _with_addresses(structs.replace(catalog, groups=others), catalog.addresses)

@@ -77,6 +77,7 @@ def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str
         numbers = (*records.dropped, *(record.number for record in records.stored))
         earlier = filter(None, map(before.directory.numbered, numbers))
         needing = {record.group for record in (*earlier, *records.stored)}
+        needing |= catalog.groups_moving(numbers)
     elif _revokes(users, before.users, after.users) or functions.keys() & before.functions.keys():
         needing = {group.number for group in catalog.groups}
     elif users != UserChange() or functions or catalog != before.directory.catalog:

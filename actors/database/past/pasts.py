@@ -13,6 +13,7 @@ from rayft.actors.database.past.past import Past, database_of, retained
 from rayft.actors.database.past.shelf import FIRST_NUMBER, Shelf
 from rayft.actors.database.past.states import END_OF_TIME, Recipe, State
 from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.roots import Roots
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 
@@ -74,10 +75,13 @@ class Pasts:
             self._unsaved.pop(past, None)
             self._built = {state: used for state, used in self._built.items() if state.past != past}
 
-    def load(self, number: int) -> Past | None:
-        """Take a past whose roots were put on the shelf. Raises ``CorruptionError``."""
-        if not (past := Past(number, self.shelf)).load():
+    def load(self, number: int, roots: Roots) -> Past | None:
+        """Take a database's past from among some roots. Raises ``CorruptionError``."""
+        shelf = Shelf()
+        shelf.restore(roots, {})
+        if not (past := Past(number, shelf)).load():
             return None
+        past.move_to(self.shelf)
         self._by_number[number], self._unsaved[past] = past, None
         return past
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, NoReturn
 
 from rayft.actors.database.storage.roots import StoredRoot, StoredRoots
+from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UPLOAD
 from rayft.bolt import status as codes
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.cypher.plan import IndexArea, IndexSearch
@@ -63,7 +64,8 @@ class WithoutHeapIndexes(StoredRoots):
         self._graphs = graphs
 
     def __getitem__(self, number: int) -> StoredRoot:
-        return _Graph(self._graphs[number])
+        stored = self._graphs[number]
+        return stored if number in (UPLOAD, ARRIVAL) else _Graph(stored)
 
     def __iter__(self) -> Iterator[int]:
         return iter(self._graphs)

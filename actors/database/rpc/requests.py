@@ -34,6 +34,7 @@ __all__ = [
     "FreeMemory",
     "Identify",
     "KeepCatalog",
+    "MoveStep",
     "Outcome",
     "Pull",
     "QueryStatistics",
@@ -486,6 +487,16 @@ class KeepCatalog(Request, kw_only=True, tag=64):
     """Have a host's server of the first group store the catalog (``storage/catalog_file.py``)."""
 
     catalog: bytes
+
+
+class MoveStep(Request, kw_only=True, tag=70):
+    """Have a leader take a step of a move. The reply's body is an ``Answer`` as MessagePack."""
+
+    step: bytes  # MessagePack: see ``moves/protocol.py``
+
+    @property
+    def size(self) -> int:
+        return len(self.step)
 
 
 # These may change what all groups share. The reply's ``head`` says so (``groups/status.py``).

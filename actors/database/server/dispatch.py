@@ -602,6 +602,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.ReadCatalog: Dispatcher._read_catalog,
     requests.ChangeGroups: Dispatcher._command,
     requests.ReadCopy: Dispatcher._read_copy,
+    requests.MoveStep: Dispatcher._command,
     requests.TakeCopy: Dispatcher._command,
     requests.KeepCatalog: lambda self, context: self._inform(context.request),
     requests.Unknown: Dispatcher._unknown,

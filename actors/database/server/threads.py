@@ -415,7 +415,8 @@ class MachineThread:
             and self.machine.has_graph
             and compaction.is_enabled
         )
-        if replica.restore_parts.wants_checkpoint or (self._is_owed and not self._saving):
+        has_blocks = replica.restore_parts.wants_checkpoint or replica.arrivals.wants_checkpoint
+        if has_blocks or (self._is_owed and not self._saving):
             self._wanted = self._needed = max(self._wanted, replica.applied_index)
             if self._is_owed and not compaction.lacks(replica.applied_index):
                 self.machine.ask_for_entry(replica.applied_index + 1)
@@ -503,6 +504,7 @@ class MachineThread:
         self._saving, self._has_image = False, not meta.is_checkpoint
         self.saved_count += 1
         self.machine.replica.restore_parts.adopt(self._snapshots.blocks.base)
+        self.machine.replica.arrivals.blocks.adopt(self._snapshots.blocks.base)
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
         archiving, archived = self.machine.archiving, self.machine.replica.archived.index

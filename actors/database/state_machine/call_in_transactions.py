@@ -27,6 +27,7 @@ from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.failures import for_client
 from rayft.actors.database.execution.stages import Event
+from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.statements.transaction_rows import transaction_name
@@ -46,6 +47,7 @@ class BatchedRun:
         self._executor = executor = machine.executor
         self._context = context
         self._transaction = context.transaction
+        self._transaction.is_batched = True
         self._root, self._index = view.root, view.index
         self._own = executor.context_of(context.transaction)
         self._statement = BatchedStatement(
@@ -107,7 +109,7 @@ class BatchedRun:
             assert batch.result is not None, "what was committed has been executed here"
             self._root, self._index = batch.database.view(), reply.index
             self._go_on(partial(statement.done, batch.result, self._batch_name))
-        elif reply.status is Status.FAILED:
+        elif reply.status is Status.FAILED and not is_redirect(reply):
             error = GraphError(reply.body.decode(), code=reply.head.decode())
             self._go_on(partial(statement.failed, error, self._batch_name))
         elif not statement.batches:  # nothing is done, so the gateway may send all of it again

@@ -36,6 +36,7 @@ from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import (
     ChangeDatabases,
     ChangeGroups,
+    MoveStep,
     Register,
     Restore,
     SetLanguage,
@@ -50,6 +51,7 @@ from rayft.actors.database.state_machine.forks.past_commands import PastCommands
 from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import DatabasesChanged
+from rayft.actors.database.state_machine.moving.mover import Mover
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.restoring.restorer import Restorer
 from rayft.actors.database.state_machine.sharing import Sharing
@@ -81,6 +83,7 @@ class CommandQueue:
         self.past_states = states = PastStates(replica, executor, host)
         self._branching = Branching(replica, executor, writer, host, states, self._resume)
         self._past = PastCommands(replica, executor, writer, states, self._resume)
+        self._mover = Mover(replica, executor, writer, host, self._resume)
         # Each with what a query thread has worked out for it, or None.
         self.waiting: deque[tuple[RequestContext, object]] = deque()
         self._proposed = 0  # the version that the last command has made
@@ -119,7 +122,8 @@ class CommandQueue:
         """Drop the branches and past states whose time is over, unless a command is on its way."""
         replica, version = self._replica, self._replica.version
         may_propose = self._writer.has_room() and not replica.is_pending(self._proposed)
-        if may_propose:
+        self._mover.sweep(may_propose=may_propose)
+        if may_propose and replica.version == version:
             self._branching.drop_expired()
         self._past.sweep(may_propose=may_propose and replica.version == version)
         if replica.version != version:
@@ -130,6 +134,9 @@ class CommandQueue:
         executor.guard.check(request)  # again, since it may have waited for its user's removal
         if isinstance(request, Restore):
             self._restorer.execute(context)
+            return
+        if isinstance(request, MoveStep):
+            self._mover.execute(context, prepared)
             return
         if isinstance(request, (ChangeGroups, TakeCopy)):
             if (command := self.sharing.decide(context)) is None:
@@ -144,6 +151,7 @@ class CommandQueue:
                 return
             if SEPARATOR in change.name or isinstance(change, ResetDatabase | ErasePast):
                 replica.databases.check_held(change.name)
+                replica.databases.check_not_frozen(change.name)
             record = replica.databases.directory.named(change.name)
             for action in privileges_for_databases(change):
                 executor.guard.require(request, action, record)
@@ -196,9 +204,9 @@ class CommandQueue:
         decided = decide(change, replica.databases.directory, self._circumstances(context))
         if decided is None:
             found = replica.databases.directory.named(change.name)
-            self._answer(
-                context, _UNCHANGED, [found.group] if found and not found.is_branch else []
-            )
+            moving = replica.databases.directory.catalog.groups_moving
+            groups = {found.group, *moving([found.number])} if found and not found.is_branch else ()
+            self._answer(context, _UNCHANGED, groups)
             return
         formats.require(formats.DATABASES, replica.format, "A change of databases")
         if any(record.nested_properties for record in decided.stored):

@@ -278,6 +278,6 @@ def _has_stopped(database: Database) -> bool:
 
 def _may_expire(database: Database) -> bool:
     """Whether time to live runs in a database's head, and the database takes writes."""
-    if not database.is_available or database.record.read_only:
+    if not database.is_available or database.record.read_only or database.is_frozen:
         return False
     return ttl.is_running(database.head.schema) and not database.head.changes.following

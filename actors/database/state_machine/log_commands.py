@@ -37,13 +37,15 @@ from functools import partial
 from itertools import starmap
 from typing import Any, NamedTuple
 
-from msgspec import MsgspecError, Struct, json
+from msgspec import MsgspecError, Struct, json, msgpack
 
 from rayft.actors.base import formats
 from rayft.actors.database.auth.users import UserChange
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.databases.standby_reports import StandbyReport
 from rayft.actors.database.groups.copies import Copy
+from rayft.actors.database.moves.manifest import MoveManifest
+from rayft.actors.database.moves.protocol import Transit
 from rayft.actors.database.past.journal import Mark
 from rayft.actors.raft.messages import EntryKind
 from rayft.graph.errors import CorruptionError
@@ -53,6 +55,7 @@ __all__ = [
     "FIRST_FORMATS",
     "FRAGMENT_BYTES",
     "NOBODY",
+    "BlocksArrived",
     "BranchMerged",
     "ClusterNamed",
     "Command",
@@ -63,6 +66,7 @@ __all__ = [
     "FunctionChanged",
     "LanguageChanged",
     "LogArchived",
+    "MoveAdvanced",
     "Named",
     "PastChange",
     "PastChanged",
@@ -111,6 +115,9 @@ FIRST_FORMATS = {
     24: formats.STANDBY_REPORTS,
     30: formats.REPAIR,
     31: formats.GROUPS,
+    40: formats.GROUPS,
+    41: formats.GROUPS,
+    42: formats.GROUPS,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -275,6 +282,21 @@ class StateCopied:
 
 
 @dataclass(frozen=True, slots=True)
+class BlocksArrived:
+    """The log command with blocks of a database that moves here (``storage/packed_blocks.py``)."""
+
+    records: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class MoveAdvanced:
+    """The log command that takes this group to the next stage of a move."""
+
+    transit: Transit
+    manifest: MoveManifest | None = None  # of the database that is served from here on
+
+
+@dataclass(frozen=True, slots=True)
 class BranchMerged:
     """The log command that applies write sets to a branch's parent, and then renews the branch."""
 
@@ -332,6 +354,8 @@ Command = (
     | LanguageChanged
     | DatabasesChanged
     | StateCopied
+    | BlocksArrived
+    | MoveAdvanced
     | BranchMerged
     | PastChanged
     | FormatRaised
@@ -363,6 +387,10 @@ def _change(kind: type[UserChange | DirectoryChange | Copy]) -> _Field:
 
 def _json(kind: type) -> _Field:
     return _Field(None, json.encode, json.Decoder(kind).decode)
+
+
+def _packed(kind: type) -> _Field:
+    return _Field(_COUNT, msgpack.encode, msgpack.Decoder(kind).decode)
 
 
 def _renews_a_branch(command: Command) -> bool:
@@ -418,6 +446,9 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _Field]]] = {
     24: (StandbyReported, {"transaction": _WHO, "report": _json(StandbyReport)}),
     30: (RestoreEnded, {**_ENDED, "database": _U32, "capture": _MODE}),
     31: (StateCopied, {"transaction": _WHO, "copy": _change(Copy)}),
+    40: (BlocksArrived, {"records": _BYTES}),
+    41: (MoveAdvanced, {"transit": _packed(Transit)}),
+    42: (MoveAdvanced, {"transit": _packed(Transit), "manifest": _packed(MoveManifest)}),
 }
 
 

@@ -19,10 +19,11 @@ What was forgotten is never called "not committed": of it nothing is known any m
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from itertools import chain, takewhile
+from itertools import chain, islice, takewhile
 
+from rayft.actors.database.databases.scoped_keys import HASHED, owner_prefix, without_owner
 from rayft.actors.database.state_machine.log_commands import Named, TransactionId
 
 __all__ = [
@@ -48,6 +49,8 @@ NAME_BYTES_MAX = 128
 # named transactions a second that is 20 minutes.
 NAMES_MAX = 131_072
 NAMES_BYTES_MAX = 8 * 2**20
+# Names that move with a database. More would push out the recent ones of its new group.
+MOVED_NAMES_MAX = NAMES_MAX // 4
 
 # A log that gets a million entries a second is full after nine years.
 _INDEX_BITS = 48
@@ -85,13 +88,33 @@ class NameTable:
         self._names[named.name] = (index, named.done)
         self._bytes += len(named.name)
         while len(self._names) > NAMES_MAX or self._bytes > NAMES_BYTES_MAX:
-            oldest = next(iter(self._names))
-            self.forgotten_to = self._names.pop(oldest)[0]
-            self._bytes -= len(oldest)
+            self._forget(next(iter(self._names)))
+
+    def _forget(self, name: bytes) -> None:
+        self.forgotten_to = max(self.forgotten_to, self._names.pop(name)[0])
+        self._bytes -= len(name)
+
+    def of_database(self, number: int) -> tuple[dict[bytes, bool], bool]:
+        """The newest outcomes that may be a database's, and whether those are all it ever had."""
+        prefixes = owner_prefix(number), HASHED
+        found = [name for name in self._names if name.startswith(prefixes)]
+        is_whole = len(found) <= MOVED_NAMES_MAX and not self.forgotten_to
+        return {name: self._names[name][1] for name in found[-MOVED_NAMES_MAX:]}, is_whole
+
+    def take(self, outcomes: Mapping[bytes, bool], index: int, *, is_whole: bool) -> None:
+        """Record the outcomes of a database that has moved here at a log index."""
+        excess = len(self._names) + len(outcomes.keys() - self._names.keys()) - NAMES_MAX
+        others = (name for name in self._names if name not in outcomes)
+        for name in list(islice(others, max(excess, 0))):  # one by one, this would be quadratic
+            self._forget(name)
+        for name, done in outcomes.items():
+            self.record(Named(name, done), index)
+        if not is_whole:
+            self.forgotten_to = index
 
     def find(self, name: bytes) -> tuple[int, bool] | None:
         """The log index at which a key was settled and whether it committed, if known."""
-        return self._names.get(name)
+        return self._names.get(name) or self._names.get(without_owner(name))
 
     def may_be_forgotten(self, since: int) -> bool:
         """Whether an idempotency key first used after log index ``since`` may be forgotten."""

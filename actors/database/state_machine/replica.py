@@ -32,16 +32,24 @@ from rayft.actors.base.errors import Outdated
 from rayft.actors.database.auth.identities import moved_homes
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.catalog import FIRST_GROUP, NO_GROUPS, numbers_of
-from rayft.actors.database.databases.directory import FIRST, Directory, DirectoryChange
+from rayft.actors.database.databases.directory import (
+    FIRST,
+    DatabaseRecord,
+    Directory,
+    DirectoryChange,
+)
 from rayft.actors.database.databases.standby_reports import Reports, StandbyReport, with_report
 from rayft.actors.database.execution.database import Database, Databases, View
 from rayft.actors.database.groups.copies import Copy, SharedState, stamped
+from rayft.actors.database.moves.manifest import MoveManifest
+from rayft.actors.database.moves.protocol import Stage, Transit
 from rayft.actors.database.past.past import reset_root
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
 from rayft.actors.database.state_machine.gathered import Gathered, apply_logged
 from rayft.actors.database.state_machine.log_commands import (
     NOBODY,
+    BlocksArrived,
     BranchMerged,
     ClusterNamed,
     Command,
@@ -52,6 +60,7 @@ from rayft.actors.database.state_machine.log_commands import (
     FunctionChanged,
     LanguageChanged,
     LogArchived,
+    MoveAdvanced,
     Named,
     PastChanged,
     RestoredBranches,
@@ -65,6 +74,7 @@ from rayft.actors.database.state_machine.log_commands import (
     Transactions,
     UsersChanged,
 )
+from rayft.actors.database.state_machine.moving.arrivals import Arrivals
 from rayft.actors.database.state_machine.outcomes import OutcomeTable
 from rayft.actors.database.state_machine.restoring.restore_parts import RestoreParts
 from rayft.actors.database.storage.damage import DamageError, Keeper
@@ -122,6 +132,7 @@ class Replica:
         # What the entry applied last says about digests of the graph.
         self.check: DigestAsked | DigestAgreed | None = None
         self.restore_parts = RestoreParts(keeper.offer)
+        self.arrivals = Arrivals()
         self.staged = StagedBytes()
         # What users have registered, by name; never changed in place.
         self.functions: Mapping[str, bytes] = {}
@@ -376,6 +387,8 @@ class Replica:
             self._change_databases(command.change)
         elif isinstance(command, StateCopied):
             self._take_copy(command.copy)
+        elif isinstance(command, BlocksArrived | MoveAdvanced):
+            self._apply_move(command)
         elif isinstance(command, BranchMerged):
             if command.write_sets and not ours:
                 self._apply_write_sets(self._numbered(command.parent), command.write_sets)
@@ -547,6 +560,54 @@ class Replica:
             raise CorruptionError("a log entry is damaged: it ends a backup that is not here")
         return restore_parts.graph()
 
+    # ----------------------------------------------------------------- moves
+
+    def _apply_move(self, command: BlocksArrived | MoveAdvanced) -> None:
+        if isinstance(command, BlocksArrived):
+            self.arrivals.add(command.records)
+            return
+        move, stage = command.transit.move, command.transit.stage
+        database = self.databases.get(move.database)  # it may have been dropped meanwhile
+        if database is not None and stage in (Stage.LEFT, Stage.SERVING):
+            for one in self.databases.with_branches(database):
+                self._led.pop(one, None)
+                self._written_at.pop(one.record.number, None)
+                self.pasts.end(one.record.number)
+            self._written_at[move.database] = self.applied_index
+            record = structs.replace(
+                database.record, group=move.target, move_count=move.count, ttl_runs=None
+            )
+            if command.manifest is None:
+                self.databases.replace([record], {record.number: Root.empty()})
+            else:
+                self._arrive(record, command.manifest, move.source)
+        self.databases.transit = command.transit
+        if stage in (Stage.SERVING, Stage.DISCARDED):
+            self.arrivals.clear()
+
+    def _arrive(self, record: DatabaseRecord, manifest: MoveManifest, source: int) -> None:
+        databases, index, roots = self.databases, self.applied_index, self.arrivals.graphs(manifest)
+        records = manifest.records_with(record)[: None if self.has_branches else 1]
+        self._written_at |= {one.number: index for one in records}
+        self.outcomes.names.take(manifest.keys, index, is_whole=manifest.has_all_keys)
+        databases.replace(records, roots)
+        family = databases.with_branches(self._numbered(record.number))
+        if any(manifest.branch_ids):
+            family[0].branch_ids, databases.branched[family[0]] = manifest.branch_ids, None
+        for database in family:
+            number = database.record.number
+            databases.uncompared[database] = None
+            if number in manifest.backlogged:
+                databases.backlogged[database] = None
+            if not database.record.past_seconds:
+                continue
+            with self._unless_damaged(database):
+                if (past := self.pasts.load(number, roots)) is None:
+                    self._begin_past(number)
+                else:
+                    past.arrive(source, manifest.index, index)
+                    past.retain(index, self._time_ms, database.view(), with_triggers=True)
+
     # ----------------------------------------------------------------- leading
 
     def lead(self, term: int) -> None:
@@ -663,7 +724,7 @@ class Replica:
         )
         if not meta.databases:
             return meta, {0: self.database.view()}
-        return meta, self.restore_parts.added_to(self.databases.roots())
+        return meta, self.arrivals.added_to(self.restore_parts.added_to(self.databases.roots()))
 
     def _directory_pages(self) -> Sequence[Mapping[Any, Any]]:
         """A page with branch ids, suspended databases and standby reports; then the directory."""
@@ -674,6 +735,8 @@ class Replica:
             first["suspended"] = sorted(self.databases.suspended)
         if backlogged := list(self.databases.backlogged):  # a reader may open a graph meanwhile
             first["backlogged"] = sorted(one.record.number for one in backlogged)
+        if self.databases.transit is not None:
+            first["transit"] = to_builtins(self.databases.transit)
         if self.standby:
             first["standby"] = to_builtins(self.standby)
         return [first, *self.databases.directory.pages()]
@@ -698,6 +761,9 @@ class Replica:
         self._fragments.clear()
         self.staged.clear()
         self.restore_parts.restore(roots)
+        self.arrivals.restore(roots)
+        transit = meta.databases[0].get("transit") if meta.databases else None
+        self.databases.transit = transit and convert(transit, Transit)
         self.applied_index = self._restored_at = meta.index
         self._written_at = {}
         self.applied_term = meta.term

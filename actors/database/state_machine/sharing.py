@@ -13,6 +13,7 @@ from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.groups.changes import GroupChange, Members, decide_group
 from rayft.actors.database.groups.copies import Copy, SharedState, difference, fitted
 from rayft.actors.database.groups.status import GroupStatus
+from rayft.actors.database.moves.queue import MoveChange, decide_moves
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.state_machine.commit.entry import transaction_id
 from rayft.actors.database.state_machine.host import Host
@@ -67,8 +68,13 @@ class Sharing:
         if isinstance(request, requests.TakeCopy):
             copy = fitted(Copy.decode(request.copy), replica.shared)
             return copy and StateCopied(copy, transaction_id(context))
-        change = json.decode(context.request_as(requests.ChangeGroups).change, type=GroupChange)
+        change = json.decode(
+            context.request_as(requests.ChangeGroups).change, type=GroupChange | MoveChange
+        )
         directory = replica.databases.directory
+        if isinstance(change, MoveChange):
+            decided = decide_moves(change, directory)
+            return None if decided is None else DatabasesChanged(decided, transaction_id(context))
         catalog = decide_group(change, directory, self._members(), self._host.server_id)
         if catalog == directory.catalog:
             return None

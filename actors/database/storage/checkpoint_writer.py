@@ -29,7 +29,7 @@ from rayft.actors.database.storage.checkpoint_catalog import CheckpointCatalog
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
 from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
-from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks
+from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks, UploadedGraph
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Directory, MendingSink, Steps
 from rayft.graph.storage.store import Root
@@ -153,13 +153,16 @@ class CheckpointWriter(MendingSink):
         """Write the blocks of a graph that the base lacks, and return the name of its top."""
         if isinstance(root, UploadedBlocks):
             return self._finish(root.write(self))
+        if isinstance(root, UploadedGraph):
+            self._copy_tree(root.top, root.blocks)
+            return root.top
         if not isinstance(root, StoredGraph):
             return self._write_graph(opened(root))
         self._copy_tree(root.top, root.checkpoint)
         self.taken_over.append(root)
         return root.top
 
-    def _copy_tree(self, top: bytes, source: Checkpoint) -> None:
+    def _copy_tree(self, top: bytes, source: Checkpoint | UploadedBlocks) -> None:
         """Copy the blocks that the base lacks from another checkpoint, without opening a graph."""
         row = self._base.table.get(top)
         if (row is not None and row.as_directory) or top in self._copied:

@@ -6,17 +6,28 @@ checkpoint stores them as one directory that lists all of them as leaves.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
 
 from rayft.actors.database.storage.packed_blocks import PackedBlock
-from rayft.graph.storage.base.blocks import Block, Directory, Extent, Listing, Sink, Source, Steps
+from rayft.graph.storage.base.blocks import (
+    Block,
+    Directory,
+    Extent,
+    Listing,
+    Shared,
+    Sink,
+    Source,
+    Steps,
+)
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import Lender, open_root, version_of
 
-__all__ = ["UPLOAD", "UploadedBlocks"]
+__all__ = ["ARRIVAL", "UPLOAD", "UploadedBlocks", "UploadedGraph"]
 
 # Their number among the roots of a checkpoint. No database, base of a branch or past state has it.
 UPLOAD = -(2**39)
+ARRIVAL = UPLOAD - 1  # likewise, for the blocks of a database that is moving here
 
 
 class _Held:
@@ -50,6 +61,10 @@ class UploadedBlocks:
         found.description, found._last = directory.data(), directory.data()
         found._blocks = {name: directory.block(name) for name in directory.leaves}
         return found
+
+    @property
+    def names(self) -> Collection[bytes]:
+        return self._blocks.keys()
 
     def add(self, blocks: Iterable[PackedBlock]) -> None:
         for block in blocks:
@@ -95,3 +110,15 @@ class UploadedBlocks:
             block.locate(source)
             if isinstance(block.extent, _Held):
                 self.held_bytes += block.extent.block.size
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class UploadedGraph:
+    """One of several graphs among uploaded blocks (``roots.StoredRoot``)."""
+
+    top: bytes
+    blocks: UploadedBlocks
+    shared: Shared
+
+    def open(self, lend: Lender | None = None) -> Root:
+        return open_root(self.top, self.blocks, shared=self.shared, lend=lend)

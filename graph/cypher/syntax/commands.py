@@ -146,6 +146,29 @@ class DropGroup(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class EnableGroup(Action):
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
+class MoveDatabase(Action):
+    name: Text
+    group: int
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ReallocateDatabases(Action):
+    emptied: int | None = None  # the group of DEALLOCATE
+    is_dry_run: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ShowMoves(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
 class ShowRaftInfo(Action):
     pass
 

@@ -9,6 +9,7 @@ from bolt_cluster import BoltCluster, _Servers
 
 from rayft.actors.base import formats
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.moving import keep_moving
 from rayft.actors.database.gateway.cluster.publishing import change_groups, keep_publishing, publish
 from rayft.actors.database.groups.changes import CreateGroup
 from rayft.actors.database.rpc.introduction import Introduction
@@ -34,8 +35,10 @@ class BoltGroups(BoltCluster):
                 router.meet(life)
         await publish(caller, [group])
         if group == 1:
-            callers = map(Caller, self.routers.values())
-            self._beginning += [asyncio.create_task(keep_publishing(one)) for one in callers]
+            for one in map(Caller, self.routers.values()):
+                self._beginning += map(
+                    asyncio.create_task, (keep_publishing(one), keep_moving(one))
+                )
         return group
 
     def leader_of(self, group: int) -> int:

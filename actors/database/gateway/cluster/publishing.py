@@ -19,6 +19,7 @@ from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.groups.changes import GroupChange
 from rayft.actors.database.groups.copies import diverged
 from rayft.actors.database.groups.status import GroupStatus
+from rayft.actors.database.moves.queue import MoveChange
 from rayft.actors.database.rpc import requests
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
@@ -55,7 +56,7 @@ async def read_catalog(caller: Caller) -> Catalog:
     return (await read_status(caller.as_cluster(FIRST_GROUP))).catalog
 
 
-async def change_groups(caller: Caller, change: GroupChange) -> bool:
+async def change_groups(caller: Caller, change: GroupChange | MoveChange) -> bool:
     """Have the first group change the catalog, and return whether that was needed."""
     request = requests.ChangeGroups(change=json.encode(change))
     return not (await caller.in_group(FIRST_GROUP).write(request)).body

@@ -20,6 +20,7 @@ from rayft.actors.database.gateway.commands import (
     erasure,
     groups,
     memgraph_roles,
+    moves,
     query_statistics,
     role_tables,
     servers,
@@ -70,6 +71,7 @@ async def _no_effect(context: Context, action: c.NoEffect) -> Table:
 FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]]] = {
     **servers.FUNCTIONS,
     **groups.FUNCTIONS,
+    **moves.FUNCTIONS,
     **erasure.FUNCTIONS,
     **users.FUNCTIONS,
     **user_tables.FUNCTIONS,

@@ -47,6 +47,7 @@ class SideReplica(Replica):
         self.pasts.restore(record for record in directory if record.number not in suspended)
         self.databases.suspend_without_past()
         self.restore_parts.restore(graphs)
+        self.arrivals.restore(graphs)
 
     def _apply_command(self, command: Command, index: int, *, ours: bool = False) -> None:
         if not isinstance(command, UsersChanged):

@@ -93,6 +93,8 @@ class Intake:
             or (key and any(key == c.request_as(Begin).idempotency_key for c in self._statements))
         ):
             self._run_statements()  # what comes now may depend on their outcome
+        if self.replica.databases.transit is not None:
+            database.check_not_moving()
         if type(request) is Settle:  # it is answered on a full disk, too, since it is small
             settle(context, self.replica, self.pipeline)
             return

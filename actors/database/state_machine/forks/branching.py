@@ -121,6 +121,7 @@ class Branching:
             self._answer(context, "unchanged")
             return
         parent = replica.databases.named(record.name)
+        parent.check_not_moving()
         self._writer.turn()  # or a stream of such statements would hold up writes for good
         if decided.stored:
             self._check_parent(parent)

@@ -52,8 +52,10 @@ class PastStates:
     def is_settled(self, database: Database, position: Position) -> bool:
         """Whether this server has a later write, so that no entry can alter a position's state."""
         past = self._replica.pasts.get(database.record.number)
-        own = past and past.translated(position, self._replica.databases.directory.group)
-        return past is not None and own is not None and not own.includes(*past.latest[:2])
+        if past is None:
+            return False
+        own = past.translated(position, self._replica.databases.directory.group)
+        return own is not None and not own.includes(*past.latest[:2])
 
     def window(self, database: Database) -> Window:
         """What can be read of a database's past now. Raises ``GraphError`` if it keeps none."""

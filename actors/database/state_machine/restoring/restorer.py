@@ -383,6 +383,7 @@ def _check_target(database: Database, asked: BeginRestore) -> None:
     """Raise ``GraphError`` unless a backup may be restored into a database. It may be stopped."""
     if database.dropped:
         raise database.unavailable()
+    database.check_not_moving()
     database.check_not_read_only()
     if asked.replace and _is_lost(database):
         return

@@ -4,6 +4,7 @@
 
     CREATE [OR REPLACE] DATABASE name [IF NOT EXISTS] [[SET] DEFAULT LANGUAGE CYPHER 5 | 25]
                                       [[SET] TOPOLOGY ...] [OPTIONS {key: value, ...}]
+    ALTER DATABASE name [IF EXISTS] SET GROUP 2
     ALTER DATABASE name [IF EXISTS] SET ACCESS READ ONLY | READ WRITE
                                     SET DEFAULT LANGUAGE CYPHER 5 | 25    SET TOPOLOGY ...
                                     SET OPTION key value                  REMOVE OPTION key
@@ -41,6 +42,7 @@ from rayft.graph.cypher.syntax.commands import (
     DatabaseOption,
     DropAlias,
     DropDatabase,
+    MoveDatabase,
     RenameDatabase,
     RestoreDatabase,
     RestorePart,
@@ -90,6 +92,10 @@ def _if_taken(reader: CommandReader) -> tuple[bool, bool]:
 
 def _alter(reader: CommandReader) -> Action:
     action = AlterDatabase(reader.dashed_name(), reader.accept("IF EXISTS"))
+    if reader.accept("SET GROUP"):
+        group = reader.integer("the number of a group")
+        _skip_wait(reader)
+        return MoveDatabase(action.name, group, action.if_exists)
     options: list[DatabaseOption] = []
     while True:
         clause = reader.expect(

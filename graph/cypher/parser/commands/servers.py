@@ -12,6 +12,8 @@
     SET SERVER 2 TO LEADER                           SET INSTANCE instance_2 TO MAIN
                                                      YIELD LEADERSHIP
     SHOW GROUPS    CREATE GROUP [ON SERVERS 4, 5, 6]    DROP GROUP 2 [IF EXISTS]
+    [DRYRUN] REALLOCATE DATABASES    [DRYRUN] DEALLOCATE DATABASES FROM GROUP 2
+    ENABLE GROUP 2    SHOW MOVES
     SHOW RAFT INFO    SHOW STORAGE INFO    SHOW VERSION
     SHOW QUERY STATISTICS    RESET QUERY STATISTICS
 
@@ -31,12 +33,15 @@ from rayft.graph.cypher.syntax.commands import (
     CreateGroup,
     DemoteServer,
     DropGroup,
+    EnableGroup,
     PromoteServer,
+    ReallocateDatabases,
     RemoveServer,
     ReplaceServer,
     ResetQueryStatistics,
     RestartServer,
     ShowGroups,
+    ShowMoves,
     ShowQueryStatistics,
     ShowRaftInfo,
     ShowServers,
@@ -115,6 +120,21 @@ def _drop_group(reader: CommandReader) -> Action:
     return DropGroup(reader.integer("the number of a group"), reader.accept("IF EXISTS"))
 
 
+def _enable_group(reader: CommandReader) -> Action:
+    return EnableGroup(reader.integer("the number of a group"))
+
+
+def _reallocate(reader: CommandReader) -> Action:
+    return ReallocateDatabases(None, reader.keywords[0] == "DRYRUN")
+
+
+def _deallocate(reader: CommandReader) -> Action:
+    if not reader.accept("FROM GROUP"):
+        reader.error("Databases belong to groups. To take a server out, write REMOVE SERVER 2")
+    group = reader.integer("the number of a group")
+    return ReallocateDatabases(group, reader.keywords[0] == "DRYRUN")
+
+
 def _with_id(action: Callable[[int], Action]) -> Callable[[CommandReader], Action]:
     return lambda reader: action(_server_id(reader))
 
@@ -152,6 +172,14 @@ SERVER_FORMS: Final = (
     Form("SHOW GROUPS", lambda _: ShowGroups()),
     Form("CREATE GROUP", _create_group, "CREATE GROUP [ON SERVERS 4, 5, 6]"),
     Form("DROP GROUP", _drop_group, "DROP GROUP 2 [IF EXISTS]"),
+    Form("ENABLE GROUP", _enable_group, "ENABLE GROUP 2"),
+    Form("[DRYRUN] REALLOCATE DATABASE|DATABASES", _reallocate, "[DRYRUN] REALLOCATE DATABASES"),
+    Form(
+        "[DRYRUN] DEALLOCATE DATABASE|DATABASES",
+        _deallocate,
+        "[DRYRUN] DEALLOCATE DATABASES FROM GROUP 2",
+    ),
+    Form("SHOW MOVES", lambda _: ShowMoves()),
     Form("SHOW RAFT INFO", _information(ShowRaftInfo())),
     Form("SHOW STORAGE INFO", _information(ShowStorageInfo())),
     Form("SHOW VERSION", _information(ShowVersion())),

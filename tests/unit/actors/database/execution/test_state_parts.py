@@ -34,6 +34,7 @@ OTHERS = {
         epoch is_checked _time_ms _command_after _last_compared _restored_at _written_at""",
     "of a write that is under way": """
         dangling pending staged restore_parts check _fragments _gathered _led""",
+    "of a move, whose database counts in the group that holds it": "arrivals transit",
     "of open transactions, or kept for a second for them": "replaced_views",
     "a function that hears of each entry, and keeps states only for running reads": "_listener",
     "it changes the graph": "steps merged",

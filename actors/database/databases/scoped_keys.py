@@ -1,0 +1,36 @@
+"""The form of clients' idempotency keys in the table of outcomes, which all databases share.
+
+The first database has its keys as they are. Any other has a hash behind a byte that UTF-8 never
+has. In a cluster with groups, the database's number comes first, so that its keys can move with it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Final
+
+from rayft.actors.database.databases.directory import DatabaseRecord
+
+__all__ = ["HASHED", "owner_prefix", "scoped_key", "without_owner"]
+
+HASHED: Final = b"\xff"
+_OWNED: Final = b"\xfe"
+
+
+def scoped_key(record: DatabaseRecord, key: bytes, *, with_owner: bool) -> bytes:
+    number = record.key_scope or record.number
+    if not (number and key):
+        return key
+    hashed = HASHED + hashlib.blake2b(b"%d:%b" % (number, key), digest_size=16).digest()
+    owner = record.number if record.parent is None else record.parent
+    return owner_prefix(owner) + hashed if with_owner and owner >= 0 else hashed
+
+
+def owner_prefix(database: int) -> bytes:
+    """How the keys of a database and its branches begin."""
+    return _OWNED + database.to_bytes(4, "little")
+
+
+def without_owner(scoped: bytes) -> bytes:
+    """The form that a key had before its cluster had groups."""
+    return scoped[5:] if scoped.startswith(_OWNED) else scoped

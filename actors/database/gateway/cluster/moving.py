@@ -1,0 +1,187 @@
+"""Takes the catalog's moves through their steps, and carries their blocks (``moves/DESIGN.md``).
+
+Nothing is kept here that another gateway would need. It asks both groups how far they are, and goes
+on from there. So the gateway may die at any step, and several may work on one move.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from itertools import count
+from math import inf
+from typing import Final
+
+from msgspec import msgpack
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.databases.catalog import FIRST_GROUP, Move
+from rayft.actors.database.gateway.cluster import publishing
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.publishing import (
+    FAILURES,
+    change_groups,
+    publish,
+    read_catalog,
+    read_status,
+)
+from rayft.actors.database.moves.protocol import Advance, Answer, Fetch, Look, Stage, Step, Store
+from rayft.actors.database.moves.queue import EndMove, FailMove
+from rayft.actors.database.rpc.requests import MoveStep
+from rayft.graph.errors import GraphError
+
+__all__ = ["MoveDriver", "keep_moving"]
+
+# A group has so long to answer a step, which is enough for several elections.
+STEP_SECONDS = 15.0
+# A step that a group puts off, such as for want of memory, is sent again for so long.
+OBSTACLE_SECONDS = 60.0
+_PAUSE_SECONDS: Final = 0.02
+# A move is given up after so many interruptions. Each attempt goes on where the last one was.
+_ATTEMPTS: Final = 4
+# Writes are stopped after a round that was so short, or no shorter than the last, or after so many.
+_SHORT_ROUND_SECONDS: Final = 0.1
+_ROUNDS_MAX: Final = 8
+_DECIDED: Final = Stage.LEFT, Stage.KEPT, Stage.SERVING, Stage.DISCARDED, Stage.OVER
+
+
+class _Decided(Exception):  # no error: the source's stage says how the move ends
+    """Somebody else has decided the move."""
+
+
+class MoveDriver:
+    """Drives one move. Its methods raise one of ``FAILURES`` if a group does not answer."""
+
+    def __init__(self, caller: Caller, move: Move) -> None:
+        self._caller = caller.as_cluster(FIRST_GROUP)
+        self._move = move
+        self._clock = caller.view.clock
+        self._problem = "Its writes had to wait for too long"
+
+    async def run(self) -> None:
+        """Move the database if that can be done, and take the move out of the catalog."""
+        move = self._move
+        for _ in range(0 if move.failure else _ATTEMPTS):
+            try:
+                with suppress(_Decided):
+                    await self._hand_over()
+                break
+            except FAILURES as error:
+                self._problem = str(getattr(error, "message", error))
+                log.warning("a move was interrupted", database=move.database, reason=self._problem)
+                if self._caller.view.serving_leader not in (0, self._caller.view.home):
+                    return  # that server's gateway goes on with it
+        await self.end(self._problem)
+
+    async def end(self, reason: str) -> None:
+        """Give the move up, unless the database has left. Then finish it either way."""
+        move, stage = self._move, Stage.KEPT
+        if not move.failure:
+            stage = (await self._ask(move.source, Advance(move, Stage.KEPT))).stage
+        if stage is Stage.LEFT:
+            await self._ask(move.target, Advance(move, Stage.SERVING))
+        elif stage is Stage.KEPT:
+            await change_groups(self._caller, FailMove(move.id, reason))
+            await self._ask(move.target, Advance(move, Stage.DISCARDED))
+        else:
+            return
+        await change_groups(self._caller, EndMove(move.id))
+        log.info("a move has ended", database=move.database, target=move.target, stage=stage.value)
+
+    async def serve_if_left(self) -> None:
+        """Have the target serve a database that has left its source. This needs only those two."""
+        move = self._move
+        if (await self._ask(move.source, Look(move))).stage is Stage.LEFT:
+            await self._ask(move.target, Advance(move, Stage.SERVING))
+
+    async def _hand_over(self) -> None:
+        move = self._move
+        await self._step(move.source, Look(move))
+        if (found := await self._step(move.target, Look(move))).stage is not Stage.READY:
+            # The target must have the database's record, and all that was revoked before.
+            await publish(self._caller, (move.source, move.target), STEP_SECONDS)
+            await self._step(move.target, Advance(move, Stage.READY, await self._copy(found.data)))
+        await self._step(move.source, Advance(move, Stage.LEFT))
+
+    async def _copy(self, known: bytes) -> bytes:
+        """Copy the blocks in rounds, the last one of the frozen database; return its top."""
+        move, pieces, rounds = self._move, count(), count(1)
+        copy = self._caller.view.key ^ self._caller.router.delivery.new_id()
+        began, last_seconds = self._clock(), inf
+        while True:
+            piece, known = (
+                await self._step(move.source, Fetch(move, copy, next(pieces), known)),
+                b"",
+            )
+            if piece.data:
+                await self._step(move.target, Store(move, piece.data))
+            if piece.top:
+                return piece.top
+            if piece.ends_round:
+                seconds, began = self._clock() - began, self._clock()
+                gains = _SHORT_ROUND_SECONDS < seconds < last_seconds
+                if not gains or next(rounds) >= _ROUNDS_MAX:
+                    await self._step(move.source, Advance(move, Stage.FROZEN))
+                last_seconds = seconds
+
+    async def _step(self, group: int, step: Step) -> Answer:
+        """Send a step until no obstacle is left. Raises ``_Decided``."""
+        deadline = self._clock() + OBSTACLE_SECONDS
+        while (answer := await self._ask(group, step)).obstacle:
+            if self._clock() > deadline:
+                raise GraphError(answer.obstacle)
+            await asyncio.sleep(_PAUSE_SECONDS * (10 if isinstance(step, Store) else 1))
+        if answer.stage in _DECIDED:
+            raise _Decided
+        return answer
+
+    async def _ask(self, group: int, step: Step) -> Answer:
+        request = MoveStep(step=msgpack.encode(step), timeout_ms=int(1000 * STEP_SECONDS))
+        try:
+            reply = await self._caller.in_group(group).write(request)
+        except GraphError:
+            raise
+        except FAILURES:
+            raise GraphError(f"No leader of group {group} has answered") from None
+        return msgpack.decode(reply.body, type=Answer)
+
+
+async def keep_moving(caller: Caller) -> None:
+    """Drive the moves whenever this gateway's server leads the first group.
+
+    While that group has no leader, the gateway beside a target's leader lets no database wait.
+    """
+    view, running = caller.view, dict[int, asyncio.Task[None]]()
+
+    async def drive(move: Move) -> None:
+        try:
+            await MoveDriver(caller, move).run()
+        except FAILURES:
+            await asyncio.sleep(publishing.ROUND_SECONDS)
+
+    async def look() -> None:
+        if view.serving_leader == view.home:
+            for move in (await read_catalog(caller)).moves:
+                if move.id and move.id not in running:
+                    running[move.id] = asyncio.create_task(drive(move))
+        for own in () if view.serving_leader else map(caller.in_group, caller.groups()):
+            if own.view.serving_leader == view.home:
+                for move in (await read_status(own)).catalog.moves:
+                    if move.id and move.target == own.group:
+                        await MoveDriver(caller, move).serve_if_left()
+
+    try:
+        while True:
+            seconds = publishing.ROUND_SECONDS
+            if running:
+                first = asyncio.FIRST_COMPLETED
+                await asyncio.wait(running.values(), timeout=seconds, return_when=first)
+                running = {move: task for move, task in running.items() if not task.done()}
+            else:
+                await asyncio.sleep(seconds)
+            if caller.router.locator.has_groups:
+                with suppress(*FAILURES):
+                    await look()
+    finally:
+        for task in running.values():
+            task.cancel()

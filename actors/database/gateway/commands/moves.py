@@ -1,0 +1,155 @@
+"""Commands that move databases between groups. They queue moves, and wait for their ends."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from itertools import islice
+from typing import Any, Final
+
+from rayft.actors.database.databases.catalog import FIRST_GROUP, Catalog
+from rayft.actors.database.databases.changes import refused
+from rayft.actors.database.databases.directory import (
+    SEPARATOR,
+    SYSTEM_DATABASE,
+    DatabaseRecord,
+    decode_records,
+    not_found,
+)
+from rayft.actors.database.gateway.cluster import moving
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.publishing import (
+    FAILURES,
+    change_groups,
+    publish,
+    read_catalog,
+    read_status,
+)
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.moves.balance import planned
+from rayft.actors.database.moves.queue import MOVES_MAX, AddMoves, SetDraining
+from rayft.actors.database.rpc import requests
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import GraphError
+
+__all__ = ["FUNCTIONS"]
+
+_COLUMNS: Final = ("database", "fromGroup", "toGroup")
+_POLL_SECONDS: Final = 0.1
+_FAILED: Final = "Neo.DatabaseError.Statement.ExecutionFailed"
+
+_Records = dict[int, DatabaseRecord]
+
+
+async def _records(caller: Caller, names: list[str] | None = None) -> _Records:
+    found = await caller.read(requests.ShowDatabases(names=names))
+    return {record.number: record for record in decode_records(found["records"])}
+
+
+async def _authorized(context: Context) -> Caller:
+    """Have the leader check the client's right to move databases; return the cluster's caller."""
+    await change_groups(context.caller, AddMoves({}))
+    return context.caller.as_cluster(FIRST_GROUP)
+
+
+async def _move(context: Context, action: c.MoveDatabase) -> Table:
+    cluster, name = await _authorized(context), context.string(action.name)
+    if SEPARATOR in name or name.lower() == SYSTEM_DATABASE:
+        raise refused(f"'{name[:100]}' cannot move by itself. A branch moves with its database")
+    records = await _records(cluster, [name]) if name else {}
+    if not (records or action.if_exists):
+        raise not_found(name)
+    for earlier in map((await read_catalog(cluster)).move_of, records):
+        if earlier is not None and earlier.id and earlier.source == action.group:
+            with suppress(*FAILURES):  # the source's answer is enough
+                await moving.MoveDriver(cluster, earlier).end("It was called off")
+            records = await _records(cluster, [name])
+    return await _execute(context.caller, records, dict.fromkeys(records, action.group))
+
+
+async def _reallocate(context: Context, action: c.ReallocateDatabases) -> Table:
+    cluster = await _authorized(context)
+    if not action.is_dry_run:
+        if action.emptied is not None:
+            await change_groups(context.caller, SetDraining(action.emptied, draining=True))
+        earlier = (await read_catalog(cluster)).moves
+        await _await_moves(cluster, {move.database for move in earlier})
+    catalog, records = await read_catalog(cluster), await _records(cluster)
+    targets = planned(records.values(), catalog, action.emptied)
+    if action.is_dry_run:
+        return _table(records, targets)
+    return await _execute(context.caller, records, targets)
+
+
+def _table(records: _Records, targets: dict[int, int]) -> Table:
+    rows = [[records[n].name, records[n].group, target] for n, target in targets.items()]
+    return list(_COLUMNS), sorted(row for row in rows if row[1] != row[2])
+
+
+async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -> Table:
+    cluster, waiting = caller.as_cluster(FIRST_GROUP), iter(targets.items())
+    while some := dict(islice(waiting, MOVES_MAX // 2)):
+        await change_groups(caller, AddMoves(some))
+        catalog, now = await _await_moves(cluster, set(some))
+        if left := [now[n] for n, target in some.items() if n in now and now[n].group != target]:
+            reasons = {move.database: move.failure for move in catalog.failed_moves}
+            last = max(left, key=lambda one: one.number in reasons)
+            reason = reasons.get(last.number, "Another statement has given it another group")
+            others = f" Nor have {len(left) - 1} others." if len(left) > 1 else ""
+            raise GraphError(
+                f"The database '{last.name}' has not moved, and group {last.group} goes on serving "
+                f"it.{others} {reason.removesuffix('.')}. Run the statement again when that is "
+                "mended.",
+                code=_FAILED,
+            )
+    await publish(cluster)
+    return _table(records, targets)
+
+
+async def _await_moves(cluster: Caller, numbers: set[int]) -> tuple[Catalog, _Records]:
+    """Wait until these databases have no move, for as long as the groups have leaders."""
+    clock = cluster.view.clock
+    led_at = clock()
+    while clock() - led_at < 4 * moving.STEP_SECONDS:
+        with suppress(*FAILURES):
+            catalog = await read_catalog(cluster)
+            own = [one for one in catalog.moves if one.database in numbers and not one.failure]
+            if not own:
+                return catalog, await _records(cluster)
+            groups = {group for one in own for group in (one.source, one.target)}
+            near = [one for one in catalog.moves if groups & {one.source, one.target}]
+            groups |= {g for one in near if not one.failure for g in (one.source, one.target)}
+            if all(cluster.in_group(group).view.serving_leader for group in groups):
+                led_at = clock()
+        await asyncio.sleep(_POLL_SECONDS)
+    raise GraphError(
+        "A move is recorded, but one of its groups or the first group has no leader. It ends by "
+        "itself when they are back. SHOW MOVES and SHOW GROUPS show how things stand.",
+        code=codes.COMMIT_OUTCOME_UNKNOWN,
+    )
+
+
+async def _enable(context: Context, action: c.EnableGroup) -> Table | None:
+    is_changed = await change_groups(context.caller, SetDraining(action.number, draining=False))
+    return None if is_changed else ([], [])
+
+
+async def _show(context: Context, action: c.ShowMoves) -> Table:
+    caller = context.caller.in_any_group()
+    catalog, records = (await read_status(caller)).catalog, await _records(caller)
+    rows: list[list[Any]] = []
+    for move in (*(one for one in catalog.moves if not one.failure), *catalog.failed_moves):
+        if (record := records.get(move.database)) is not None:
+            status = "failed" if move.failure else "moving" if move.id else "waiting"
+            rows.append([record.name, move.source, move.target, status, move.failure or None])
+    return [*_COLUMNS, "status", "reason"], rows
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.MoveDatabase: _move,
+    c.ReallocateDatabases: _reallocate,
+    c.EnableGroup: _enable,
+    c.ShowMoves: _show,
+}

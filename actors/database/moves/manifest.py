@@ -1,0 +1,33 @@
+"""What a group needs besides blocks, to hold a database that comes from another group."""
+
+from __future__ import annotations
+
+from msgspec import Struct, structs
+
+from rayft.actors.database.databases.directory import SEPARATOR, DatabaseRecord
+
+__all__ = ["MoveManifest"]
+
+
+class MoveManifest(Struct, frozen=True):
+    """A frozen database as of ``index`` in the log of its source."""
+
+    index: int
+    records: tuple[DatabaseRecord, ...]  # its own, and then those of its branches
+    branch_ids: tuple[int, int]  # see ``Database.branch_ids``
+    backlogged: tuple[int, ...]  # the numbers of those in which triggers wait
+    keys: dict[bytes, bool]  # whether each idempotency key was committed, the oldest first
+    has_all_keys: bool
+    # The top blocks of the graphs, bases and pasts, by their numbers in a checkpoint.
+    tops: dict[int, bytes] = {}
+
+    def records_with(self, shared: DatabaseRecord) -> list[DatabaseRecord]:
+        """The records with the names and settings of the target's one, which may be newer."""
+        own, *branches = self.records
+        records = [
+            structs.replace(shared, uuid=own.uuid, capture=own.capture, ttl_runs=own.ttl_runs)
+        ]
+        for branch in branches:
+            name = f"{shared.name}{SEPARATOR}{branch.name.partition(SEPARATOR)[2]}"
+            records.append(structs.replace(branch, name=name, parent_names=shared.names))
+        return records

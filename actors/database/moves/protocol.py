@@ -1,0 +1,115 @@
+"""The steps of a move, and the stages through which they take its two groups (``DESIGN.md``).
+
+Each group keeps its last move in its own log, as a ``Transit``. Any step may come twice, late, or
+from several gateways. It takes effect only if ``advanced`` allows that.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from rayft.actors.database.databases.catalog import Move
+
+__all__ = [
+    "Advance",
+    "Answer",
+    "Fetch",
+    "Look",
+    "Stage",
+    "Step",
+    "Store",
+    "Transit",
+    "advanced",
+    "stage_of",
+]
+
+
+class Stage(Enum):
+    """How far a move has come in one group."""
+
+    COPYING = "copying"  # both groups begin here
+    FROZEN = "frozen"  # the source takes no writes
+    LEFT = "left"  # the source has given the database up. This decides the move
+    KEPT = "kept"  # the source has given the move up. So does this
+    READY = "ready"  # the target has all blocks of the frozen state
+    SERVING = "serving"  # the target holds the database
+    DISCARDED = "discarded"  # the target has let go of the blocks
+    OVER = "over"  # the group has gone on to a later move
+
+
+_FOLLOWS: Final = {
+    Stage.FROZEN: (Stage.COPYING,),
+    Stage.LEFT: (Stage.FROZEN,),
+    Stage.KEPT: (Stage.COPYING, Stage.FROZEN),
+    Stage.READY: (Stage.COPYING,),
+    Stage.SERVING: (Stage.READY,),
+    Stage.DISCARDED: (Stage.COPYING, Stage.READY),
+}
+
+
+class Transit(Struct, frozen=True):
+    """A group's last move. From READY on, ``top`` names the block that lists all others."""
+
+    move: Move
+    stage: Stage
+    top: bytes = b""
+
+
+class _Step(Struct, frozen=True, tag=True):
+    move: Move
+
+
+class Look(_Step, frozen=True):
+    """Ask a group for its stage. The target also names the blocks that it has."""
+
+
+class Fetch(_Step, frozen=True):
+    """Ask the source for a piece of a copy. Piece 0 begins a copy without the ``known`` blocks."""
+
+    copy: int
+    piece: int
+    known: bytes = b""
+
+
+class Store(_Step, frozen=True):
+    """Have the target commit some blocks."""
+
+    blocks: bytes
+
+
+class Advance(_Step, frozen=True):
+    """Have a group go on to a stage, if that can follow its own."""
+
+    stage: Stage
+    top: bytes = b""
+
+
+Step: TypeAlias = Look | Fetch | Store | Advance
+
+
+class Answer(Struct, frozen=True, omit_defaults=True):
+    """A group's stage after a step, and what the step has asked for."""
+
+    stage: Stage
+    obstacle: str = ""  # why the step must be sent again a little later
+    data: bytes = b""  # blocks, or their names
+    ends_round: bool = False  # all blocks of one state of the database have been sent
+    top: bytes = b""  # set if that state is the frozen one
+
+
+def stage_of(transit: Transit | None, move: Move) -> Stage:
+    """A move's stage in a group. The ids of one group's moves rise, and they never overlap."""
+    if transit is None or transit.move.id < move.id:
+        return Stage.COPYING
+    return transit.stage if transit.move.id == move.id else Stage.OVER
+
+
+def advanced(transit: Transit | None, step: Advance) -> Transit | None:
+    """What a group is to log for a step; None if the step is repeated, or comes too late."""
+    if stage_of(transit, step.move) not in _FOLLOWS.get(step.stage, ()):
+        return None
+    top = transit.top if transit is not None and step.stage is Stage.SERVING else step.top
+    return Transit(step.move, step.stage, top)

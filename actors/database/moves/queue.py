@@ -1,0 +1,145 @@
+"""The catalog's queue of moves, and the decision of the first group's leader on each change.
+
+A move gets its id, and so begins, once neither of its groups has another move under way. It stays
+in the queue until both groups are done with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final, TypeAlias
+
+from msgspec import Struct, structs
+
+from rayft.actors.database.databases.catalog import Catalog, Move
+from rayft.actors.database.databases.changes import no_group, refused
+from rayft.actors.database.databases.directory import DEFAULT_DATABASE, Directory, DirectoryChange
+
+__all__ = [
+    "MOVES_MAX",
+    "AddMoves",
+    "EndMove",
+    "FailMove",
+    "MoveChange",
+    "SetDraining",
+    "decide_moves",
+    "without_group",
+]
+
+# Each change of the queue goes through the logs of all groups, with the whole queue.
+MOVES_MAX: Final = 256
+_FAILED_MAX: Final = 16
+
+
+class AddMoves(Struct, frozen=True, tag=True):
+    """Give databases new targets, by their numbers. A move that only waits is replaced."""
+
+    targets: dict[int, int]
+
+
+class SetDraining(Struct, frozen=True, tag=True):
+    group: int
+    draining: bool
+
+
+class FailMove(Struct, frozen=True, tag=True):
+    """Record that the source has kept its database. Only the target has work left."""
+
+    id: int
+    reason: str
+
+
+class EndMove(Struct, frozen=True, tag=True):
+    """Record that the target serves the database or, after a failure, has discarded it."""
+
+    id: int
+
+
+MoveChange: TypeAlias = AddMoves | SetDraining | FailMove | EndMove
+
+
+def decide_moves(change: MoveChange, directory: Directory) -> DirectoryChange | None:
+    """What a change does to the directory; None if nothing. Raises ``GraphError``."""
+    catalog, stored = directory.catalog, []
+    if isinstance(change, AddMoves):
+        for number, target in change.targets.items():
+            catalog = _added(catalog, directory, number, target)
+    elif isinstance(change, SetDraining):
+        if (group := catalog.group(change.group)) is None:
+            raise no_group(change.group)
+        catalog = catalog.with_group(structs.replace(group, draining=change.draining))
+        if all(one.draining for one in catalog.groups):
+            raise refused("No other group takes databases. CREATE GROUP makes one")
+    elif (move := next((one for one in catalog.moves if one.id == change.id), None)) is None:
+        return None
+    elif isinstance(change, FailMove):
+        catalog = _failed(catalog, move, change.reason)
+    else:
+        catalog = _with(catalog, (one for one in catalog.moves if one is not move))
+        if not move.failure and (record := directory.numbered(move.database)) is not None:
+            stored.append(structs.replace(record, group=move.target, move_count=move.count))
+    return None if catalog == directory.catalog else DirectoryChange((*stored,), catalog=catalog)
+
+
+def without_group(directory: Directory, number: int) -> Catalog:
+    """The catalog without the moves of a group that is being dropped. Raises ``GraphError``."""
+    catalog = directory.catalog
+    for move in catalog.moves:
+        record = directory.numbered(move.database)
+        if record is not None and not move.failure and number in (move.source, move.target):
+            raise refused(
+                f"The database '{record.name}' is moving from group {move.source} to group "
+                f"{move.target}. Wait for that; SHOW MOVES lists the moves"
+            )
+    moves = (
+        structs.replace(one, failure="Its group was dropped") if one.source == number else one
+        for one in catalog.moves
+        if one.target != number and (one.id or one.source != number)
+    )
+    return _with(catalog, moves)
+
+
+def _added(catalog: Catalog, directory: Directory, number: int, target: int) -> Catalog:
+    if (group := catalog.group(target)) is None:
+        raise no_group(target)
+    if (record := directory.numbered(number)) is None:  # it was dropped just now
+        return catalog
+    if (earlier := catalog.move_of(number)) is not None and earlier.id:
+        if target in (earlier.source, earlier.target):
+            return catalog
+        raise refused(
+            f"The database '{record.name}' is moving to group {earlier.target}. Wait for that, or "
+            f"call it off: ALTER DATABASE `{record.name}` SET GROUP {earlier.source}"
+        )
+    moves = [one for one in catalog.moves if one is not earlier]
+    if record.group != target:
+        if record.name == DEFAULT_DATABASE:
+            raise refused(f"The default database '{record.name}' stays in the first group")
+        if group.draining:
+            raise refused(f"Group {target} is being emptied. ENABLE GROUP {target} ends that")
+        if len(moves) >= MOVES_MAX:
+            raise refused(f"{MOVES_MAX} moves wait already. Try again when they have ended")
+        moves.append(Move(number, record.group, target, record.move_count + 1))
+        failed = tuple(one for one in catalog.failed_moves if one.database != number)
+        catalog = structs.replace(catalog, failed_moves=failed)
+    return _with(catalog, moves)
+
+
+def _failed(catalog: Catalog, move: Move, reason: str) -> Catalog:
+    if move.failure:
+        return catalog
+    failed = structs.replace(move, failure=reason)
+    catalog = structs.replace(catalog, failed_moves=(*catalog.failed_moves, failed)[-_FAILED_MAX:])
+    return _with(catalog, (failed if one is move else one for one in catalog.moves))
+
+
+def _with(catalog: Catalog, queue: Iterable[Move]) -> Catalog:
+    """The catalog with another queue, in which each move has begun whose groups are free."""
+    moves, last_id = list(queue), catalog.last_move
+    busy = {one.target for one in moves if one.id}
+    busy |= {one.source for one in moves if one.id and not one.failure}
+    for place, move in enumerate(moves):
+        if not move.id and busy.isdisjoint((move.source, move.target)):
+            moves[place] = structs.replace(move, id=(last_id := last_id + 1))
+            busy |= {move.source, move.target}
+    return structs.replace(catalog, moves=tuple(moves), last_move=last_id)

@@ -1,0 +1,70 @@
+"""The blocks of a database that is moving to this group.
+
+They come through the log, and checkpoints store them, as with a restore. Unlike those of a restore
+they outlast a change of leader, because the source may by then have given the database up.
+"""
+
+from __future__ import annotations
+
+from msgspec import msgpack
+
+from rayft.actors.database.moves.manifest import MoveManifest
+from rayft.actors.database.state_machine.restoring.restore_parts import CHECKPOINT_BYTES
+from rayft.actors.database.storage.checkpoint import StoredGraph
+from rayft.actors.database.storage.packed_blocks import split_records
+from rayft.actors.database.storage.roots import ChangedRoots, Roots
+from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UploadedBlocks, UploadedGraph
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Directory, Shared, blocks_of
+
+__all__ = ["Arrivals"]
+
+
+class Arrivals:
+    """The blocks that have been applied so far. Only the state machine's thread changes it."""
+
+    def __init__(self) -> None:
+        self.blocks = UploadedBlocks()
+        self._uncaptured_bytes = 0
+
+    @property
+    def wants_checkpoint(self) -> bool:
+        """Whether a checkpoint would free the memory, or the files, of such blocks."""
+        return self._uncaptured_bytes >= CHECKPOINT_BYTES
+
+    def add(self, records: bytes) -> None:
+        blocks = split_records(records)
+        self.blocks.add(blocks)
+        self._uncaptured_bytes += sum(block.size for block in blocks)
+
+    def clear(self) -> None:
+        if self.blocks.names:
+            self.blocks, self._uncaptured_bytes = UploadedBlocks(), CHECKPOINT_BYTES
+
+    def check(self, top: bytes) -> None:
+        """Raise ``CorruptionError`` unless all blocks below ``top`` are here. In any thread."""
+        blocks = self.blocks
+        for name in blocks_of(top, blocks):
+            if blocks.find(name) is None:
+                raise CorruptionError(f"block {name.hex()} of the database has not arrived")
+
+    def manifest(self, top: bytes) -> MoveManifest:
+        return msgpack.decode(Directory(self.blocks, top).data(), type=MoveManifest)
+
+    def graphs(self, manifest: MoveManifest) -> Roots:
+        """The roots that a manifest names. None of them is opened."""
+        shared = Shared()
+        return {n: UploadedGraph(top, self.blocks, shared) for n, top in manifest.tops.items()}
+
+    def added_to(self, roots: ChangedRoots) -> ChangedRoots:
+        """The roots of a checkpoint of this moment, with the blocks that have come so far."""
+        blocks, self._uncaptured_bytes = self.blocks.fork() if self.blocks.names else None, 0
+        if blocks is None and ARRIVAL not in roots.stored:
+            return roots
+        return ChangedRoots(roots.stored, {**roots.changes, ARRIVAL: blocks})
+
+    def restore(self, roots: Roots) -> None:
+        """Go on with the blocks in the roots of a snapshot."""
+        self.blocks = UploadedBlocks()
+        if isinstance(stored := roots.get(ARRIVAL), StoredGraph):
+            self.blocks = UploadedBlocks.stored(stored.top, stored.checkpoint)

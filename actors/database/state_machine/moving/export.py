@@ -1,0 +1,114 @@
+"""Reads a database that is to move as blocks, with its branches and their pasts.
+
+A copy goes in *rounds*. Each takes one committed state, and has only the blocks that the earlier
+rounds lacked. The round of the frozen state ends with a block that lists all tops and has the
+manifest. Nothing here knows what a block holds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from msgspec import msgpack, structs
+
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.moves.manifest import MoveManifest
+from rayft.actors.database.moves.protocol import Answer, Fetch, Stage
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.checkpoint import StoredGraph
+from rayft.actors.database.storage.packed_blocks import PackedBlock, split_names
+from rayft.actors.database.storage.roots import Roots, StoredRoot, opened
+from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.storage.base.blocks import Block, Listing, Steps, blocks_of
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import write_root
+
+__all__ = ["Export"]
+
+# A piece ends at this size before compression, or after so many steps. It becomes one log command.
+PIECE_BYTES = 2 * 2**20
+_PIECE_STEPS: Final = 50_000
+
+
+class Export:
+    """One copy of a database. It is the graphs' ``Sink``, and one thread at a time uses it."""
+
+    def __init__(self, first: Fetch) -> None:
+        self.key = first.move.id, first.copy
+        self.piece = -1  # the number of the newest piece
+        self.answer: Answer | None = None  # that piece; None while it is being made
+        self._known = set(split_names(first.known))
+        self._walked: set[bytes] = set()  # the blocks of stored graphs that were looked at
+        self._round: Iterator[None] | None = None
+        self._records: list[bytes] = []
+        self._size = 0
+        self._top = b""
+
+    def go_on(self, replica: Replica, database: Database, stage: Stage) -> None:
+        """Begin the next piece, and a round if none is under way. In the state machine's thread."""
+        if self._round is None:
+            family = replica.databases.with_branches(database)
+            roots = _roots(replica, family)
+            manifest = _manifest(replica, family) if stage is Stage.FROZEN else None
+            self._round = self._write(roots, manifest)
+        self.piece, self.answer = self.piece + 1, None
+
+    def next_piece(self, stage: Stage) -> Answer:
+        """Make the piece that ``go_on`` has begun, in any thread. Raises ``CorruptionError``."""
+        for _ in islice(self._round or (), _PIECE_STEPS):
+            if self._size >= PIECE_BYTES:
+                break
+        data, self._records, self._size = b"".join(self._records), [], 0
+        self.answer = Answer(stage, data=data, ends_round=self._round is None, top=self._top)
+        return self.answer
+
+    def keep(self, name: bytes) -> bool:
+        return name in self._known
+
+    def put(self, name: bytes, data: bytes) -> None:
+        if name not in self._known:
+            self._known.add(name)
+            self._records.append(PackedBlock.of(name, data).record)
+            self._size += len(data)
+
+    def _write(self, roots: Roots, manifest: MoveManifest | None) -> Iterator[None]:
+        tops = {}
+        for number, root in roots.items():
+            tops[number] = yield from self._write_root(root)
+        if manifest is not None:
+            listing = Listing()
+            listing.directories += tops.values()
+            listing.data(msgpack.encode(structs.replace(manifest, tops=tops)))
+            self._top = listing.put(self)
+        self._round = None
+
+    def _write_root(self, root: Root | StoredRoot) -> Steps[bytes]:
+        if not isinstance(root, StoredGraph):
+            return (yield from write_root(opened(root, unfilled_index), self))
+        checkpoint = root.checkpoint
+        for name in blocks_of(root.top, checkpoint, self._walked):
+            Block(name, checkpoint.find(name)).keep(self)
+            yield
+        return root.top
+
+
+def _roots(replica: Replica, family: list[Database]) -> Roots:
+    roots: dict[int, Root | StoredRoot] = {}
+    for database in family:
+        for one in filter(None, (database.base, database)):
+            roots[one.record.number] = one.committed() or one.view()
+        if (past := replica.pasts.get(database.record.number)) is not None:
+            roots |= past.saved_roots()
+    return roots
+
+
+def _manifest(replica: Replica, family: list[Database]) -> MoveManifest:
+    return MoveManifest(
+        replica.applied_index,
+        tuple(one.record for one in family),
+        family[0].branch_ids,
+        tuple(one.record.number for one in family if one in replica.databases.backlogged),
+        *replica.outcomes.names.of_database(family[0].record.number),
+    )

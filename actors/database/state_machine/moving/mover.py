@@ -1,0 +1,203 @@
+"""A leader's side of a move: it answers each step, or proposes it (``moves/DESIGN.md``).
+
+Steps wait in the queue of commands. So each is decided from the committed state, after all that an
+earlier command has proposed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from itertools import islice
+from math import inf
+from typing import Final
+
+from msgspec import msgpack
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.databases.catalog import Move
+from rayft.actors.database.databases.changes import refused
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.moves.protocol import (
+    Advance,
+    Answer,
+    Fetch,
+    Look,
+    Stage,
+    Step,
+    Store,
+    Transit,
+    advanced,
+    stage_of,
+)
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import MoveStep
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import (
+    BlocksArrived,
+    MoveAdvanced,
+    encode,
+)
+from rayft.actors.database.state_machine.moving.export import Export
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.restoring.restore_parts import CHECKPOINT_BYTES
+from rayft.actors.database.storage.packed_blocks import split_records
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["Mover"]
+
+# A database that has been frozen for so long under one leader gets its writes back.
+FROZEN_SECONDS_MAX = 10.0
+# Before a database is frozen, its open transactions have so long to end, and new ones wait.
+DRAIN_SECONDS: Final = 0.25
+# A copy that nobody fetches holds its state for so long.
+_IDLE_SECONDS_MAX: Final = 120.0
+# No further blocks are taken while so many bytes of them wait for a checkpoint.
+_HELD_BYTES_MAX: Final = 3 * CHECKPOINT_BYTES
+# A copy that begins anew is told of so many blocks that have arrived, and sends the others again.
+_NAMES_MAX: Final = 500_000
+
+
+class Mover:
+    """Executes the steps of moves, in the state machine's thread. ``resume`` queues one again."""
+
+    def __init__(
+        self,
+        replica: Replica,
+        executor: Executor,
+        writer: Writer,
+        host: Host,
+        resume: Callable[[RequestContext, object], None],
+    ) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._writer = writer
+        self._host = host
+        self._resume = resume
+        self._clock = executor.runtime.clock
+        self._export: Export | None = None
+        self._fetched_at = -inf
+        self._seen: tuple[Transit | None, float] = None, 0.0  # the last transit, and since when
+
+    def execute(self, context: RequestContext, prepared: object) -> None:
+        """Answer or propose a step. Raises ``GraphError``."""
+        step: Step = msgpack.decode(context.request_as(MoveStep).step, type=Step)
+        transit = self._replica.databases.transit
+        stage = stage_of(transit, step.move)
+        if isinstance(step, Advance) and (after := advanced(transit, step)) is not None:
+            self._advance(context, stage, after, is_checked=prepared is not None)
+        elif isinstance(step, Fetch) and stage in (Stage.COPYING, Stage.FROZEN):
+            self._fetch(context, step, stage)
+        elif isinstance(step, Store) and stage is Stage.COPYING:
+            self._store(context, step)
+        else:
+            names = self._replica.arrivals.blocks.names if isinstance(step, Look) else ()
+            self._answer(context, Answer(stage, data=b"".join(islice(names, _NAMES_MAX))))
+
+    def sweep(self, *, may_propose: bool) -> None:
+        """Give up a move that has stopped writes for too long. That needs no other group."""
+        transit, now = self._replica.databases.transit, self._clock()
+        if now - self._fetched_at > _IDLE_SECONDS_MAX or not self._replica.leading_term:
+            self._export = None
+        if transit != self._seen[0]:
+            self._seen = transit, now
+        is_overdue = may_propose and now - self._seen[1] > FROZEN_SECONDS_MAX
+        if is_overdue and transit is not None and transit.stage is Stage.FROZEN:
+            log.warning("a move has stopped writes for too long", database=transit.move.database)
+            self._export = None
+            kept = MoveAdvanced(Transit(transit.move, Stage.KEPT))
+            self._writer.propose_directory(encode(kept), [])
+
+    def _advance(
+        self, context: RequestContext, stage: Stage, after: Transit, *, is_checked: bool
+    ) -> None:
+        arrivals, manifest = self._replica.arrivals, None
+        if after.stage is Stage.FROZEN:
+            if obstacle := self._drain(self._held(after.move)):
+                self._answer(context, Answer(stage, obstacle))
+                return
+        elif after.stage is Stage.READY and not is_checked:
+
+            def check() -> None:
+                arrivals.check(after.top)
+                self._host.submit(partial(self._resume, context, after))
+
+            self._beside(context, check)
+            return
+        elif after.stage is Stage.SERVING:
+            manifest = arrivals.manifest(after.top)
+        else:
+            self._export = None
+        self._writer.turn()
+        reply = partial(context.reply, Status.DONE, body=msgpack.encode(Answer(after.stage)))
+        self._writer.propose_directory(encode(MoveAdvanced(after, manifest)), [(context, reply)])
+
+    # ----------------------------------------------------------------- in the source
+
+    def _held(self, move: Move) -> Database:
+        databases = self._replica.databases
+        database = databases.get(move.database)
+        if database is None or not databases.directory.holds(database.record):
+            raise refused("The database has been dropped or replaced", codes.DATABASE_NOT_FOUND)
+        return database
+
+    def _drain(self, database: Database) -> str:
+        """Let a database's transactions end; return what its freezing must still wait for."""
+        family, now = self._replica.databases.with_branches(database), self._clock()
+        running = [one for one in self._executor.transactions.all() if one.database in family]
+        if any(one.is_batched and one.running for one in running):
+            return "A statement with CALL IN TRANSACTIONS has been running all the time"
+        if now >= database.drains_until + FROZEN_SECONDS_MAX:  # otherwise it has had its time
+            database.drains_until = now + 2 * DRAIN_SECONDS
+        is_early = now < database.drains_until - DRAIN_SECONDS
+        return "Transactions are open" if is_early and any(t.may_write for t in running) else ""
+
+    def _fetch(self, context: RequestContext, step: Fetch, stage: Stage) -> None:
+        export, self._fetched_at = self._export, self._clock()
+        if export is None or export.key != (step.move.id, step.copy):
+            export = Export(step)
+        if step.piece == export.piece:  # its answer was lost
+            self._answer(context, export.answer or Answer(stage, "Reading blocks takes too long"))
+        elif step.piece == export.piece + 1:
+            export.go_on(self._replica, self._held(step.move), stage)
+            self._export = export
+            self._beside(context, lambda: self._answer(context, export.next_piece(stage)))
+        else:
+            raise refused("The leader that was sending the blocks was lost", codes.LEADER_SWITCH)
+
+    # ----------------------------------------------------------------- in the target
+
+    def _store(self, context: RequestContext, step: Store) -> None:
+        for block in split_records(step.blocks):
+            block.unpack()
+        if self._writer.room.disk_refusal:
+            raise no_room(self._writer.room.disk_refusal)
+        try:
+            if self._replica.arrivals.blocks.held_bytes > _HELD_BYTES_MAX:
+                raise no_room("The leader has not written the blocks to its disk yet.")
+            self._writer.room.reserve(2 * len(step.blocks))  # in the log, and in the replica
+        except GraphError as error:
+            self._answer(context, Answer(Stage.COPYING, error.message))
+            return
+        reply = partial(context.reply, Status.DONE, body=msgpack.encode(Answer(Stage.COPYING)))
+        self._writer.turn()
+        self._writer.propose(encode(BlocksArrived(step.blocks)), [(context, reply)])
+
+    # ----------------------------------------------------------------- helpers
+
+    def _answer(self, context: RequestContext, answer: Answer) -> None:
+        self._executor.reply(context, context.reply(body=msgpack.encode(answer)))
+
+    def _beside(self, context: RequestContext, work: Callable[[], None]) -> None:
+        def run() -> None:
+            try:
+                work()
+            except Exception as error:
+                self._executor.fail(context, error)
+
+        self._executor.runtime.run_reads(run)
