@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import ExitStack
 from pathlib import Path
 from threading import Event, Thread
 
 from rayft.actors.base import formats
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.moving import keep_moving
 from rayft.actors.database.gateway.cluster.publishing import change_groups, publish
 from rayft.actors.database.groups.changes import CreateGroup
 from rayft.actors.database.rpc.codec import decode_replies, encode_replies
@@ -45,6 +47,7 @@ class FurtherGroup:
         self._router.meet(life)
         await change_groups(caller, CreateGroup("0" * 32, {SERVER_ID: ADDRESS}, (SERVER_ID,)))
         await publish(caller, [GROUP], 60)
+        self._moving = asyncio.create_task(keep_moving(caller))
 
     def _sweep(self) -> None:
         while not self._ended.wait(SWEEP_SECONDS):

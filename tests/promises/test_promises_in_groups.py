@@ -1,4 +1,4 @@
-"""Each promise holds on each way in a database of a further group."""
+"""Each promise holds on each way in a database of a further group, also if it has moved there."""
 
 from __future__ import annotations
 
@@ -11,12 +11,18 @@ from tests.promises.test_promises import CASES, HANDED_OVER, USERS, Check, fill
 ONLY_OPENED = "in the caller's thread"  # ``rayft.open`` has no groups
 
 
-@pytest.fixture(scope="module", params=[GROUP], ids=["created there"])
+@pytest.fixture(
+    scope="module",
+    params=[pytest.param(GROUP, marks=pytest.mark.slow), 0],
+    ids=["created there", "moved there"],
+)
 def server(request, tmp_path_factory):
     with running(tmp_path_factory.mktemp("promises"), USERS, further=True) as server:
         server.handle.query(f"CREATE DATABASE main OPTIONS {{group: {request.param}}}")
         server.main, server.handle = "main", server.handle.use("main")
         fill(server, request.param)
+        for name in ("main", "other") if request.param != GROUP else ():
+            server.handle.query(f"ALTER DATABASE {name} SET GROUP {GROUP}")
         yield server
 
 

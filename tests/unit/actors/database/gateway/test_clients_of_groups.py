@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import neo4j
@@ -161,6 +162,30 @@ def test_a_write_is_read_after_another_group_has_replaced_its_bookmark(cluster, 
         db.use(name).query("CREATE ()")
         db.use(between).query("CREATE ()")
         assert db.use(name).query(COUNT, read="bookmark").single()[0] == 2
+
+
+def test_a_write_is_read_though_a_follower_of_the_old_group_still_has_the_database(cluster):
+    name, bookmarks = cluster.create(2), neo4j.GraphDatabase.bookmark_manager()
+    with cluster.lagging(2, name) as server:
+        other = server % 3 + 1
+        cluster.run(f"ALTER DATABASE {name} SET GROUP 1", server=other)
+        cluster.run("CREATE ()", name, other, bookmark_manager=bookmarks)
+        assert cluster.run(BY_BOOKMARK, name, server) == [[0]]
+        assert cluster.run(BY_BOOKMARK, name, server, bookmark_manager=bookmarks) == [[1]]
+
+
+def test_statements_that_no_driver_retries_wait_for_a_move_and_count_once(cluster):
+    name, count = cluster.create(0), 0
+    with ThreadPoolExecutor(1) as thread, cluster.handle(3) as db:
+        moved = thread.submit(cluster.run, f"ALTER DATABASE {name} SET GROUP 2")
+        is_over = False
+        while not is_over:
+            is_over = moved.done()
+            cluster.run("CREATE ()", name, 2)
+            db.use(name).query("CREATE ()")
+            count += 2
+            assert cluster.run(COUNT, name, default_access_mode="READ") == [[count]]
+        assert moved.result() == [[name, 0, 2]]
 
 
 def test_branches_the_past_and_options_are_those_of_the_database(cluster):
