@@ -76,10 +76,11 @@ _DATABASES = (
 
 
 _ID = click.IntRange(1, SERVER_ID_MAX)
+_GROUP = click.IntRange(FIRST_GROUP, GROUP_MAX)
 _in_group = click.option(
     "--group",
     metavar="N",
-    type=click.IntRange(FIRST_GROUP, GROUP_MAX),
+    type=_GROUP,
     default=FIRST_GROUP,
     help="The group of servers to change, if the cluster has several.  [default: the first]",
 )
@@ -114,11 +115,12 @@ def _group() -> None:
 
 
 @_group.command("servers")
+@click.option("--group", metavar="N", type=_GROUP, help="Show only this group.  [default: all]")
 @address_option
-def _servers(address: str) -> None:
+def _servers(group: int | None, address: str) -> None:
     """Show the servers of the cluster."""
     with _asking(address) as ask:
-        rows = _rows_of_all_groups(ask)
+        rows = _rows_of_all_groups(ask) if group is None else _rows(partial(ask, group=group))
         _print_table(["group"] * ("group" in rows[0]) + SERVER_COLUMNS, rows)
 
 

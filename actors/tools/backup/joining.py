@@ -144,7 +144,7 @@ def join(parts: Mapping[int, Part], only: str = "") -> Iterator[bytes]:
 
 
 def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, Part]) -> DatabaseRecord | None:
-    """A database's record in the part that counts; None if it is newer than its group's part."""
+    """A database's record in the part that counts; None if its group does not know it."""
 
     def newest(directories: Iterable[Directory]) -> DatabaseRecord | None:
         found = filter(None, (one.numbered(listed.number) for one in directories))
@@ -153,7 +153,10 @@ def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, Part]) -> DatabaseR
     placed = newest(part.directory for part in parts.values()) or listed
     if placed.group not in parts:
         raise GroupMissing(placed)
-    there = parts[placed.group].directory.numbered(listed.number)
+    holder = parts[placed.group].directory
+    there = holder.numbered(listed.number)
+    if there is None and holder.catalog.version > parts[FIRST_GROUP].directory.catalog.version:
+        return None  # it was dropped after the end of the first group's archived log
     saved = newest(part.saved for part in parts.values())
     if there is not None and there.group == placed.group:  # an earlier copy would lack writes
         saved = saved if saved is not None and saved.move_count >= there.move_count else None

@@ -9,7 +9,7 @@ A backup and the log behind it belong together. The backup is made at a server t
 is archived by then, and the next log file names it (``LogHead.backup``). If entries are gone before
 they were archived, the chain ends, and the next one begins with a new backup (``wants_backup``).
 A reset of a database asks for a backup, too: it replays only on one that is older than its state.
-So does a restore, which replays only on one from before its upload.
+So do a restore and the arrival from another group, which replay only on one from before the upload.
 
 Changes of users and roles are archived, since they hold denials. The hashes of passwords are
 blanked unless the schedule saves users.
@@ -27,10 +27,12 @@ from io import BytesIO
 from rayft.actors.database.auth.passwords import blank_hashes
 from rayft.actors.database.state_machine.committed_entries import CommandAssembler, whole_count
 from rayft.actors.database.state_machine.log_commands import (
+    MoveAdvanced,
     RestoreEnded,
     StateCopied,
     UsersChanged,
     class_of,
+    decode,
     is_reset,
 )
 from rayft.actors.database.storage.backup_file import BackupHead
@@ -281,10 +283,18 @@ class LogArchiver:
         self._head, self._sections, self._fresh = head, sections, self._fresh[end:]
         self._latest_ms = max(self._latest_ms, head.latest_ms)
         for command in CommandAssembler().of(ready):
-            if is_reset(command.payload) or class_of(command.payload) is RestoreEnded:
+            if _needs_backup(command.payload):
                 self._reset_index = command.index
         if sum(map(len, sections)) >= FILE_BYTES:
             self._next_file(head)
+
+
+def _needs_backup(payload: bytes) -> bool:
+    """Whether a command may build on entries from before the last backup."""
+    if class_of(payload) is MoveAdvanced:
+        command = decode(payload)
+        return isinstance(command, MoveAdvanced) and command.manifest is not None
+    return is_reset(payload) or class_of(payload) is RestoreEnded
 
 
 def _without_passwords(entries: list[Entry]) -> list[Entry]:

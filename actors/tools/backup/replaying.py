@@ -22,6 +22,8 @@ from rayft.actors.database.databases.directory import (
     DatabaseRecord,
     DirectoryChange,
 )
+from rayft.actors.database.moves.protocol import Stage
+from rayft.actors.database.state_machine.log_commands import BlocksArrived, MoveAdvanced
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.backup_file import (
     DatabasesHead,
@@ -31,10 +33,12 @@ from rayft.actors.database.storage.backup_file import (
     write_graph,
 )
 from rayft.actors.database.storage.backup_manifest import graph_records
+from rayft.actors.database.storage.uploaded_blocks import ARRIVAL
 from rayft.actors.raft.messages import Entry
 from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.backup.scratch import Scratch
+from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 
 __all__ = ["ReplayedBackup"]
@@ -87,21 +91,28 @@ class ReplayedBackup(Replica):
         if self._scratch.is_due(len(entry.data)):
             heads = {one.record.number: one.head for one in self.databases.open}
             kept = self.pasts.shelf.changes.items()
-            self._scratch.store(heads | {n: root for n, root in kept if isinstance(root, Root)})
+            heads |= {n: root for n, root in kept if isinstance(root, Root)}
+            arriving = {ARRIVAL: self.arrivals.blocks} if self.arrivals.blocks.names else {}
+            self._scratch.store({**heads, **arriving})
 
-    def _change_databases(self, change: DirectoryChange) -> None:
-        directory = self.databases.directory
-        for record in change.stored:
-            before = directory.numbered(record.number)
-            if directory.holds(record):
-                self._departed.pop(record.number, None)
-            elif before is not None and self._has_graph(before):
-                branches = directory.branches_of(before)
-                bases = (structs.replace(one, number=~one.number) for one in branches)
-                self._departed[record.number] = {
-                    one: self._numbered(one.number).view() for one in (before, *branches, *bases)
-                }
-        super()._change_databases(change)
+    def _apply_move(self, command: BlocksArrived | MoveAdvanced) -> None:
+        transit = command.transit if isinstance(command, MoveAdvanced) else None
+        database = transit and self.databases.get(transit.move.database)
+        if transit and database and transit.stage is Stage.SERVING:
+            self._departed.pop(transit.move.database, None)
+            try:
+                self.arrivals.check(transit.top)
+            except CorruptionError:
+                raise GraphError(f"the move of {database.name} began before that backup") from None
+        elif transit and database and transit.stage is Stage.LEFT and not database.is_suspended:
+            kept = self._departed[transit.move.database] = {}
+            for one in self.databases.with_branches(database):
+                kept[one.record] = one.view()
+                if one.base is not None:
+                    kept[structs.replace(one.record, number=~one.record.number)] = one.base.view()
+        self.has_branches = self._keeps_branches  # a move brings all that they need
+        super()._apply_move(command)
+        self.has_branches = False
 
     def _has_graph(self, record: DatabaseRecord) -> bool:
         databases = self.databases

@@ -78,7 +78,7 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
 
 async def _places(first: Caller, only: str) -> dict[int, tuple[str, int, bool]]:
     """By the number of a database: its name, how often it has moved, and whether it is moving."""
-    moving = {move.database for move in getattr(await read_catalog(first), "moves", ())}
+    moving = {move.database for move in (await read_catalog(first)).moves if move.id}
     request = requests.ShowDatabases(names=[only] if only else None)
     records = decode_records((await first.as_cluster(FIRST_GROUP).read(request))["records"])
     return {one.number: (one.name, one.move_count, one.number in moving) for one in records}

@@ -156,3 +156,28 @@ def test_a_server_that_is_not_met_yet_is_asked_again(monkeypatch: pytest.MonkeyP
     asked.clear()
     with pytest.raises(NotNow):
         administration_commands._Running("127.0.0.1:1").restart(2)
+
+
+@pytest.mark.parametrize("behind", [9, 10**9])
+def test_a_host_must_catch_up_in_all_its_groups(behind: int) -> None:
+    groups = [
+        Cluster(row(1, "leader"), row(2), row(3)),
+        Cluster(row(2), row(3, "leader"), row(4), behind=behind),
+    ]
+
+    class Hosts(Cluster):
+        def restart(self, server_id: int) -> None:
+            assert {r["match_index"] for one in groups for r in one.servers.values()} == {100}
+            for group in (group for group in groups if server_id in group.servers):
+                group.restart(server_id)
+
+        def rows(self) -> list[dict[str, Any]] | None:
+            found = [group.rows() for group in groups]
+            listed = [{**r, "group": n} for n, own in enumerate(found) for r in own or ()]
+            return listed if all(found) else None
+
+    if behind < 100:
+        assert Hosts().run()[-1] == "Restarted: 2, 4, 1, 3. Each group has a leader."
+    else:
+        with pytest.raises(NotHealthy, match="group 1: server 2 is back, but has not caught up"):
+            Hosts().run()
