@@ -243,7 +243,7 @@ def decide(
         return None
     for record in filter(None, map(directory.numbered, decided.dropped)):
         own = [branch.name for branch in directory.branches_of(record)]
-        if branches := own or getattr(change, "branches", ()):
+        if branches := own or getattr(change, "branches", []):
             raise refused(
                 f"The database '{record.name}' has the branches {', '.join(branches[:10])}. Drop "
                 "them first, with DROP BRANCH"

@@ -67,7 +67,7 @@ class Sharing:
         formats.require(formats.GROUPS, replica.format, "A further group")
         if isinstance(request, requests.TakeCopy):
             copy = fitted(Copy.decode(request.copy), replica.shared)
-            return copy and StateCopied(copy, transaction_id(context))
+            return None if copy is None else StateCopied(copy, transaction_id(context))
         change = json.decode(
             context.request_as(requests.ChangeGroups).change, type=GroupChange | MoveChange
         )
