@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import DirectoryRefused, RayftError, explain_disk_error
+from rayft.actors.base.group_places import group_directories
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
@@ -312,6 +313,7 @@ def _patience_with_head(plan: LaunchPlan) -> float:
     server = plan.servers[0]
     identity = DataDirectory.inspect(server.directory, server.member.server_id)
     is_member = identity is not None and bool(identity.cluster_id)
+    is_member |= bool(group_directories(server.directory))
     if not server.channel_port or not (is_member or server.joins):
         return inf
     if os.environ.get(STARTED_ANEW) == End.CUT_OFF.name:

@@ -6,9 +6,10 @@ import json
 from typing import Any
 
 import pytest
-from grouped import grouped_cluster
+from grouped import GroupedCluster, grouped_cluster
 from running import RAY_WORKER_PORTS, Command, connect, eventually, free_ports, new_place, values
 
+import rayft
 from rayft.actors.database.storage.catalog_file import stored_catalog
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
@@ -73,3 +74,35 @@ def test_hosts_outside_the_first_group_are_replaced_and_restart_without_it() -> 
         run("CREATE ()", "sales")
         assert run(COUNT, "sales") == [[2]]
         assert run("SHOW GROUPS YIELD status") == [["no leader"], ["online"]]
+
+
+@pytest.mark.slow
+def test_users_functions_and_the_past_of_a_further_group_survive_restarts() -> None:
+    with new_place() as place:
+        hosts, ada = place.path / "coordination.json", place.path / "administrator"
+        hosts.write_text('[[1, "127.0.0.1", 7001], [2, "127.0.0.1", 7002, "join"]]')
+        ada.write_text("ada:a long password")
+        ada.chmod(0o600)
+        files = f"--coordination_config_file={hosts}", f"--auth_administrator_file={ada}"
+        cluster = GroupedCluster(place, *files, "--auth_enabled", "--allow_user_functions")
+        cluster.auth = "ada", "a long password"
+        cluster.start()
+        assert cluster.read(2, COUNT) == [[0]]  # by a host that is in no group yet
+        cluster.run("CREATE GROUP ON SERVERS 2")
+        cluster.run("CREATE DATABASE sales OPTIONS {pastRetention: '1 hour'}")
+        with rayft.connect(f"bolt://{cluster.address(1)}") as db:
+            db.register(lambda number: 2 * number, "twice")
+        cluster.run("CREATE ()", "sales")
+        cluster.run("CREATE BRANCH try", "sales")
+        before = cluster.pid_in(1, 2)
+        cluster.run("RESTART SERVER 2")
+        eventually(lambda: cluster.pid_in(1, 2) not in (None, before), "it has restarted")
+        cluster.run("CREATE (:TTL {ttl: 1})", "sales")
+        cluster.run("FREE MEMORY")  # which writes checkpoints
+        cluster.stop()
+        cluster.start()
+        assert cluster.run("MATCH (n) RETURN twice(count(n))", "sales@try") == [[2]]
+        assert [row[0] for row in cluster.run("SHOW PAST")] == ["sales"]
+        cluster.run("ENABLE TTL EVERY '1s'", "sales")
+        eventually(lambda: cluster.run(COUNT, "sales") == [[1]], "the node has expired")
+        cluster.stop()

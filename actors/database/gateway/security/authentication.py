@@ -321,7 +321,8 @@ class Authenticator:
                 if found is not None and (found.users or settled):
                     return found
                 empty = empty or found
-                if empty and not caller.router.locator.has_groups:  # else it may be in no group
+                is_member = caller.view.may_read(server)
+                if found and is_member and not caller.router.locator.has_groups:
                     break
             if self._clock() > deadline:
                 if empty is not None:
