@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random
 
+from tests.simulation.groups.run import run_with_groups
 from tests.simulation.simulation import (
     Options,
     Result,
@@ -40,25 +41,29 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--branches", action="store_true", help="databases and their branches")
     parser.add_argument("--readers", action="store_true", help="with reader actors")
     parser.add_argument("--meetings", action="store_true", help="transactions that wait")
+    parser.add_argument("--groups", action="store_true", help="moves and revocations")
     given = parser.parse_args(arguments)
+    show = print if given.trace else None
+    if given.seed is not None and given.groups:
+        return _one(run_with_groups(given.seed, show))
     if given.seed is not None:
         draw = Swarm.with_databases if given.databases else given.witness and Swarm.with_witness
         draw = Swarm.with_checkpoints if given.checkpoints else draw
         draw = Swarm.with_branches if given.branches else draw
         draw = Swarm.with_readers if given.readers else draw
         draw = Swarm.with_meetings if given.meetings else draw
-        return _one(given.seed, given.trace, draw(given.seed) if draw else None)
+        return _one(run_seed(given.seed, Options(draw(given.seed) if draw else None, show)))
     run = run_with_databases if given.databases else run_with_witness if given.witness else run_seed
     run = run_with_checkpoints if given.checkpoints else run
     run = run_with_branches if given.branches else run
     run = run_with_readers if given.readers else run
     run = run_with_meetings if given.meetings else run
+    run = run_with_groups if given.groups else run
     return _many(run, given.first, given.seeds, given.jobs)
 
 
-def _one(seed: int, trace: bool, swarm: Swarm | None) -> int:
-    result = run_seed(seed, Options(swarm, show=print if trace else None))
-    print(f"seed {seed}\n{result.swarm.show()}")
+def _one(result: Result) -> int:
+    print(f"seed {result.seed}\n{result.swarm.show()}")
     for name, count in result.count.items():
         print(f"  {count:7} {name}")
     print(f"events {result.events}, operations {result.operations}, trace {result.digest}")
@@ -106,6 +111,7 @@ def report(result: Result) -> str:
     kind = " --branches" if result.swarm.branches else kind
     kind = " --meetings" if result.swarm.meetings else kind
     kind = " --readers" if result.swarm.readers else kind
+    kind = " --groups" if result.swarm.groups else kind
     return (
         f"seed {result.seed} failed, {result.failure.kind}: {result.failure.check}\n"
         f"    {result.failure.text}\n"

@@ -433,6 +433,7 @@ class Checks:
         bases = [database.base for database in databases if database.base is not None]
         graphs = [digest(_committed(database, leads=leads)) for database in (*databases, *bases)]
         graphs.append(repr(databases.branch_ids()).encode())
+        graphs += [repr(databases.transit).encode(), *sorted(replica.arrivals.blocks.names)]
         pasts = filter(None, (databases.pasts.get(one.number) for one in databases.directory))
         graphs.append(repr([(past.oldest, past.latest) for past in pasts]).encode())
         state = (

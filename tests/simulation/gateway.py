@@ -78,6 +78,7 @@ class SimulatedGateway:
                 cluster_id=identity.cluster_id,
                 format=process.assembly.settings.newest_format,
                 witness=process.assembly.is_witness,
+                group=self.world.group,
             )
         # What was asked before is taken for lost, so its numbers count no more.
         stream = next(self._streams)

@@ -64,6 +64,8 @@ from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
 from tests.simulation import lock_mutations, reader_mutations
+from tests.simulation.groups import mutations as group_mutations
+from tests.simulation.groups.run import run_with_groups
 from tests.simulation.process import Process
 from tests.simulation.simulation import (
     Result,
@@ -843,6 +845,10 @@ _ALL = (
     *(
         Mutation(patch, str(patch.__doc__), "any replica that serves reads", run=run_with_readers)
         for patch in reader_mutations.PATCHES
+    ),
+    *(
+        Mutation(patch, str(patch.__doc__), "any change across two logs", run=run_with_groups)
+        for patch in group_mutations.PATCHES
     ),
 )
 

@@ -23,13 +23,14 @@ from rayft.actors.database.rpc.codec import encode_replies
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, SendNote
 from rayft.actors.database.rpc.pulse import Beat
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import RaftInfo, Request
+from rayft.actors.database.rpc.requests import KeepCatalog, RaftInfo, Request
 from rayft.actors.database.server.administration_server import GatewayMet, PeerMet
 from rayft.actors.database.server.assembly import Assembly, Surroundings
 from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.state_machine.events import ReadRequest
 from rayft.actors.raft.messages import PeerDown
+from rayft.bolt.packer import Packer
 from rayft.graph.cypher.codegen import policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
@@ -199,6 +200,7 @@ class Process:
             newest_format=host.newest_format,
             read_lease_ms=swarm.read_lease_ms,
             queries=QuerySettings(readers=swarm.readers),
+            group=self.world.group,
         )
 
     def _surroundings(self) -> Surroundings:
@@ -462,5 +464,5 @@ class Process:
         self.run(lambda: self.assembly.forget_gateway(key))
 
     def _inform(self, request: Request) -> Reply:
-        assert isinstance(request, RaftInfo)
-        return Reply(request.id, Status.DONE)
+        assert isinstance(request, RaftInfo | KeepCatalog)
+        return Reply(request.id, Status.DONE, body=Packer().pack(None))

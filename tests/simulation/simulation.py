@@ -90,6 +90,8 @@ class Result:
 class World:
     """Everything that is simulated, and the way to everything else."""
 
+    group = 0
+
     def __init__(self, seed: int, options: Options) -> None:
         self.random = Random(seed)
         drawn = Swarm.draw(self.random)

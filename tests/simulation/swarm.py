@@ -105,6 +105,7 @@ class Swarm:
     branches: bool = False  # and yet others use, merge and drop branches, and use the past
     log_damage: bool = False  # bits flip only in logs, and again once the last one is repaired
     readers: int = 0  # of each server (``readers.py``)
+    groups: bool = False  # the run is one of ``groups/run.py``
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:

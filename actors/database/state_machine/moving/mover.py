@@ -54,7 +54,7 @@ __all__ = ["Mover"]
 # A database that has been frozen for so long under one leader gets its writes back.
 FROZEN_SECONDS_MAX = 10.0
 # Before a database is frozen, its open transactions have so long to end, and new ones wait.
-DRAIN_SECONDS: Final = 0.25
+DRAIN_SECONDS = 0.25
 # A copy that nobody fetches holds its state for so long.
 _IDLE_SECONDS_MAX: Final = 120.0
 # No further blocks are taken while so many bytes of them wait for a checkpoint.
