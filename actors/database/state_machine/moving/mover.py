@@ -51,7 +51,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Mover"]
 
-# A database that has been frozen for so long under one leader gets its writes back.
+# A database that has been frozen for so long gets its writes back.
 FROZEN_SECONDS_MAX = 10.0
 # Before a database is frozen, its open transactions have so long to end, and new ones wait.
 DRAIN_SECONDS = 0.25
