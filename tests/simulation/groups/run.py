@@ -7,6 +7,7 @@ write that was acknowledged must be there once, with its trigger's write and its
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -16,7 +17,6 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.database.execution.failures import timed_out
 from rayft.actors.database.gateway.cluster import moving, publishing
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.http.bolt_client import BoltFailure
@@ -49,7 +49,7 @@ EPISODES = 3
 SEEDS = -(-len(CASES) // EPISODES)  # so many have all cases
 _PATIENCE_SECONDS = 15
 _FAILURES = BoltFailure, GatewayLost
-_EXPECTED = codes.NOT_A_LEADER, timed_out().code
+_EXPECTED = re.compile(r"\.TransientError\.|NotALeader|TransactionTimedOut")
 _TUNED = (
     (mover, "FROZEN_SECONDS_MAX", 0.6),
     (mover, "DRAIN_SECONDS", 0.01),
@@ -178,7 +178,7 @@ class _Run:
             except _FAILURES as error:
                 if isinstance(error, GatewayLost) or error.code == codes.COMMIT_OUTCOME_UNKNOWN:
                     self._unknown.add(number)
-                elif ".TransientError." not in error.code and error.code not in _EXPECTED:
+                elif not _EXPECTED.search(error.code):
                     fail("Needless error", f"{error.code}: {error}")
             if summary:
                 self._bookmarks += [(summary["bookmark"], len(written))] * (database == _SHOP)
