@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
+import sys
 from typing import Any
 
 import pytest
 from grouped import GroupedCluster, grouped_cluster
 from running import RAY_WORKER_PORTS, Command, connect, eventually, free_ports, new_place, values
 
-import rayft
 from rayft.actors.database.storage.catalog_file import stored_catalog
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
@@ -90,8 +90,9 @@ def test_users_functions_and_the_past_of_a_further_group_survive_restarts() -> N
         assert cluster.read(2, COUNT) == [[0]]  # by a host that is in no group yet
         cluster.run("CREATE GROUP ON SERVERS 2")
         cluster.run("CREATE DATABASE sales OPTIONS {pastRetention: '1 hour'}")
-        with rayft.connect(f"bolt://{cluster.address(1)}") as db:
-            db.register(lambda number: 2 * number, "twice")
+        code = "import rayft; rayft.connect().register(lambda number: 2 * number, 'twice')"
+        program = place.run_program([sys.executable, "-c", code])
+        assert program.wait() == 0, program.output
         cluster.run("CREATE ()", "sales")
         cluster.run("CREATE BRANCH try", "sales")
         before = cluster.pid_in(1, 2)

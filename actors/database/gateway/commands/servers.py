@@ -87,8 +87,11 @@ async def _show_servers(context: Context, action: c.ShowServers) -> Table:
 
 async def _restart(context: Context, action: c.RestartServer) -> Table:
     checked(action)
+    # Any server restarts its whole host, but only a member of a group knows the client's rights.
+    host, callers = action.server_id, map(context.caller.in_group, context.caller.groups())
+    knowing = (one for one in callers if host in one.view.servers and one.view.may_read(host))
     try:
-        fields, rows = await context.caller.ask(action.server_id, requests.Restart())
+        fields, rows = await next(knowing, context.caller).ask(host, requests.Restart())
     except ServerLost:
         raise GraphError(
             f"Server {action.server_id} is not running, so it cannot be restarted. SHOW SERVERS "
