@@ -331,11 +331,11 @@ def not_found(name: str) -> GraphError:
     )
 
 
-def encode_page(page: Mapping[Any, Any]) -> bytes:
-    """Encode one of ``Directory.pages``, or another map, for a checkpoint."""
-    return json.encode(
-        {k: v.stored_fields() if isinstance(v, DatabaseRecord) else v for k, v in page.items()}
-    )
+def encode_page(page: object) -> bytes:
+    """Encode one of ``Directory.pages``, or another value, for a checkpoint."""
+    if isinstance(page, dict) and all(isinstance(one, DatabaseRecord) for one in page.values()):
+        page = {number: record.stored_fields() for number, record in page.items()}
+    return json.encode(page)
 
 
 def encode_records(records: Sequence[DatabaseRecord]) -> bytes:
