@@ -55,7 +55,7 @@ class Members(Struct, frozen=True):
 
     addresses: dict[int, str]  # by server id; empty where the log has none yet
     witnesses: tuple[int, ...] = ()
-    last_used_id: int = 0
+    last_used_id: int = 0  # 0 while no log entry has the members
 
     def correction(self, group: GroupRecord) -> ChangeHosts | None:
         """What the entry of a running group lacks. A server that is to join stays in it."""
@@ -63,8 +63,9 @@ class Members(Struct, frozen=True):
         wanted = {one: address for one, address in self.addresses.items() if one not in left_out}
         added = {one: address for one, address in wanted.items() if one not in group.servers}
         gone = tuple(one for one in group.servers if one not in wanted and one <= self.last_used_id)
-        is_right = group.started and not added and not gone
-        return None if is_right else ChangeHosts(group.number, added, gone, started=True)
+        started = group.started or self.last_used_id > 0
+        is_right = started == group.started and not added and not gone
+        return None if is_right else ChangeHosts(group.number, added, gone, started)
 
 
 def decide_group(change: GroupChange, directory: Directory, first: Members, leader: int) -> Catalog:

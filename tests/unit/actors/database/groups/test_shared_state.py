@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from pathlib import Path
 from random import Random
 
 import pytest
 from msgspec import json, structs
 
+from rayft.actors.base.config import Member
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth import role_changes as r
 from rayft.actors.database.auth import user_changes as u
@@ -21,6 +23,8 @@ from rayft.actors.database.groups.status import awaiting_since
 from rayft.actors.database.server.reclaimer import servers_on_host
 from rayft.actors.database.state_machine import log_commands as log
 from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.launch.group_plans import group_plans
+from rayft.actors.launch.options import ServerPlan
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
@@ -190,6 +194,15 @@ def test_a_group_keeps_a_database_that_the_first_group_has_lost(history):
 def test_a_group_that_has_lost_its_log_does_not_begin_again():
     with pytest.raises(GraphError, match="has lost its directories"):
         Group().follow_up(Group(CREATE, g.ChangeHosts(1, started=True)))
+
+
+@pytest.mark.parametrize("started", [False, True])
+def test_a_host_founds_a_group_only_until_that_has_started(started):
+    catalog = Group(CREATE, CREATE, g.ChangeHosts(1, started=started)).directory.catalog
+    host = ServerPlan(Member(4, "10.0.0.4", 7001), Path("data/server_4"), 7687, channel_port=17001)
+    (plan,) = group_plans(host, catalog)
+    assert (plan.directory, plan.channel_port) == (Path("data/group_1/server_4"), 17101)
+    assert plan.joins is started
 
 
 def test_groups_leaders_and_databases_are_spread():
