@@ -147,7 +147,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             if lifts and not _shapes_plan(written, text, match.start(group)):
                 value = _string(written) if group == "string" else _number(written, before)
             else:
-                value = _integer(written) if before in _COUNTS else None
+                value = _integer(written) if before in _COUNTS and depth == floor else None
             if value is None:
                 before = "bound" if before == "{" else group
                 continue

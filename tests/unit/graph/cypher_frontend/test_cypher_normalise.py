@@ -134,6 +134,7 @@ KEPT = [
     "RETURN 1 STARTS WITH 'a', 2",
     "MATCH (n) SET n.x = set RETURN n.x + 1",
     "WITH 1 AS set RETURN NOT set, 2 * set, 3",
+    "RETURN COLLECT { MATCH (m) RETURN m SKIP 1 LIMIT 2 }",
     "RETURN 1 LIMIT -1",
     "RETURN 1 LIMIT 1.5",
     "RETURN 1 SKIP 'a'",
