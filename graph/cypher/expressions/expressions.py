@@ -54,6 +54,7 @@ from rayft.graph.cypher.expressions.logic import (
     CoalesceNode,
     JunctionNode,
     NotNode,
+    TryNode,
     XorNode,
     true_rows,
 )
@@ -180,6 +181,8 @@ def _unary(expression: syntax.Unary, scope: Scope) -> Compiled:
     operand = compile_expression(expression.operand, scope)
     if expression.operator == "NOT":
         return NotNode(operand)
+    if expression.operator == "TRY":
+        return TryNode(operand)
     return NegateNode(operand) if expression.operator == "-" else PlusNode(operand)
 
 

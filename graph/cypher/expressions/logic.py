@@ -21,7 +21,7 @@ from rayft.graph.cypher.runtime.evaluation import (
     narrow,
     scatter,
 )
-from rayft.graph.errors import CypherTypeError
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values import semantics
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
@@ -32,6 +32,7 @@ __all__ = [
     "CoalesceNode",
     "JunctionNode",
     "NotNode",
+    "TryNode",
     "XorNode",
     "as_bools",
     "true_rows",
@@ -171,6 +172,22 @@ class NotNode(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         true, valid = as_bools(self.operand_node.evaluate(chunk, context))
         return Vector(Kind.BOOL, ~true, valid)
+
+
+class TryNode(Compiled):
+    """An early test, which a filter repeats. If it fails for a value, the whole chunk passes."""
+
+    __slots__ = ("test",)
+
+    def __init__(self, test: Compiled) -> None:
+        super().__init__(test)
+        self.test = test
+
+    def evaluate(self, chunk: Chunk, context: Context) -> Vector:
+        try:
+            return Vector(Kind.BOOL, *as_bools(self.test.evaluate(chunk, context)))
+        except (CypherArgumentError, CypherTypeError):
+            return Vector(Kind.BOOL, np.ones(chunk.length, np.bool_))
 
 
 class CaseNode(Compiled):

@@ -80,13 +80,12 @@ def plan_projection(
     own = scope.keys() - imported.keys() if last else None
     items = _items(projection, own or scope, ("@", " ") if last else ("@",))
     names = [name for name, _ in items]
-    order = [
-        (_with_columns(item.expression, items), item.descending) for item in projection.order_by
-    ]
+    aggregates = groups(projection)
+    lost = scope.keys() - {*names, *imported} if aggregates or projection.distinct else set()
+    order = [(_with_columns(i.expression, items, lost), i.descending) for i in projection.order_by]
     clause = _Clause(context, plan, scope, items, order, where, _result_scope(items, scope))
     if where is not None:
-        clause.where = _with_columns(where, items)
-    aggregates = groups(projection)
+        clause.where = _with_columns(where, items, lost)
     visible = _aggregate(clause, imported) if aggregates else _project(clause, projection.distinct)
     if projection.distinct:
         rows = max(clause.plan.rows * 0.5, 1.0)
@@ -126,8 +125,11 @@ def _result_scope(items: Items, scope: Scope) -> Scope:
     return result
 
 
-def _with_columns(expression: Expression, items: Items) -> Expression:
-    """``expression`` with every projected expression in it replaced by its column."""
+def _with_columns(expression: Expression, items: Items, lost: set[str]) -> Expression:
+    """``expression`` with every projected expression in it replaced by its column.
+
+    ``lost``: the variables from before that it cannot read in any other way.
+    """
     columns = {e: name for name, e in items if not isinstance(e, Variable)}
     # A variable that is projected under another name, unless the name is still what it was.
     names = {name for name, _ in items}
@@ -136,7 +138,7 @@ def _with_columns(expression: Expression, items: Items) -> Expression:
     moved = {name for name, e in items if isinstance(e, Variable) and e.name != name}
     if moved and expression not in columns:
         stale = [e for e in columns if moved & free_variables(e) and not trees.aggregates(e)]
-        columns = {e: name for e, name in columns.items() if e not in stale}
+        columns = {e: n for e, n in columns.items() if e not in stale or lost & free_variables(e)}
 
     def visit(node: object) -> object:
         if isinstance(node, Query):  # a subquery has its own aggregates and variables

@@ -142,7 +142,7 @@ _TEXTS: dict[type, Callable[[Any], str]] = {
     s.ListLiteral: lambda e: f"[{listed(e.items)}]",
     s.MapLiteral: lambda e: _entries(e.items),
     s.MapProjection: lambda e: f"{_operand(e.subject)} {_entries(e.items)}",
-    s.Unary: lambda e: f"{e.operator}{' ' * (e.operator == 'NOT')}{_operand(e.operand)}",
+    s.Unary: lambda e: f"{e.operator}{' ' * e.operator.isalpha()}{_operand(e.operand)}",
     s.Binary: _binary,
     s.Arithmetic: _chain,
     s.Comparison: _chain,

@@ -99,7 +99,10 @@ class MapProjection(Expression):
 
 @dataclass(frozen=True, slots=True)
 class Unary(Expression):
-    """A unary operation, whose ``operator`` is ``NOT``, ``-`` or ``+``."""
+    """A unary operation, whose ``operator`` is ``NOT``, ``-`` or ``+``.
+
+    The planner also writes ``TRY``: a test that may let rows pass where its operand fails.
+    """
 
     operator: str
     operand: Expression

@@ -47,9 +47,11 @@ def selected_sooner(fresh: Fresh, first: Operation, last: Operation) -> list[Any
         if has_pattern(tuple(items[name] for name in mentioned(test) if name in items)):
             continue
         moved = substituted(test, items)
+        if moved is not None and not free_variables(moved):
+            break  # a test of parameters may guard their use in the later ones
         if moved is None or _is_large(moved) or not is_condition(moved, last.before.columns):
             continue
-        if free_variables(moved) and (found := _with_test(first, moved)) is not None:
+        if (found := _with_test(first, moved)) is not None:
             return [*found, replace(clause, where=all_of(t for t in tests if t is not test))]
     return None
 

@@ -5,21 +5,21 @@ fails. So each new step is tested with the one before it. The list may hold the 
 nodes of the path, or a value of each. ``allReduce`` is tested on the path so far in the same way.
 
 The predicate stays unless those tests say all of it, as they do for the pairs of one repeated step.
+It also stays if it may fail, since only a path that matches may raise an error.
 """
 
 from __future__ import annotations
 
-from itertools import takewhile
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.effects import is_random_condition
+from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
+from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, is_condition
 from rayft.graph.cypher.plan import EDGE, FROM, PREVIOUS, STEP, STEP_COLUMNS, WALKED
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph
 from rayft.graph.cypher.syntax.trees import REDUCED_PAIR, bound_variables, conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,
-    descendants,
     free_variables,
     has_pattern,
     rename_variables,
@@ -32,8 +32,7 @@ __all__ = ["prune_while_growing"]
 # has than the path has relationships.
 _Lists = dict[s.Expression, tuple[tuple[str, str], int]]
 _RELATIONSHIPS, _NODES = ((PREVIOUS, EDGE), 0), ((FROM, STEP), 1)
-# These functions accept every value of their types.
-_DEFINED_EVERYWHERE = frozenset(("abs", "coalesce", "elementid", "id", "labels", "size", "type"))
+_TYPES = {PREVIOUS: RELATIONSHIP, EDGE: RELATIONSHIP, FROM: NODE, STEP: NODE}
 
 
 def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> None:
@@ -48,39 +47,21 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
             paths.append(lists)
     for each in [predicate.expression for predicate in graph.predicates]:
         tests = [test for lists in paths for test in _pair_tests(each, lists)]
-        is_whole = all(map(_may_be_early, tests))
-        if not is_whole:
-            tests = [c for test in tests for c in takewhile(_may_be_early, conjuncts(test))]
         for test in tests or (_prefix_tests(each, own) if edge.left in bound else ()):
             names = free_variables(test)
             if names - {*STEP_COLUMNS} - bound or has_pattern(each) or is_random_condition(each):
                 continue
+            if asserts(each):
+                continue
+            is_total = is_condition(test, _TYPES) and WALKED not in names
+            test = test if is_total else s.Unary("TRY", test)
             of_nodes, of_relationships = names & {FROM, STEP, WALKED}, names & {PREVIOUS, EDGE}
             if of_relationships and not of_nodes:
                 edge.pair_test = all_of([*conjuncts(edge.pair_test), test])
             elif of_nodes and not of_relationships:
                 edge.test = all_of([*conjuncts(edge.test), test])
-            if is_whole and bool(of_nodes) != bool(of_relationships) and _pair_tests(each, own):
+            if is_total and bool(of_nodes) != bool(of_relationships) and _pair_tests(each, own):
                 graph.discard([each])
-
-
-def _may_be_early(test: s.Expression) -> bool:
-    """Whether a test neither divides by a value of the steps nor gives one to a function.
-
-    Those fail for some values, and the steps that are tested may belong to no match.
-    """
-    for node in descendants(test):
-        operands: Any = ()
-        match node:
-            case s.Binary("/" | "%", _, divisor):
-                operands = divisor
-            case s.Arithmetic(values, signs) if {"/", "%"} & {*signs}:
-                operands = values
-            case s.FunctionCall(name, values) if name not in _DEFINED_EVERYWHERE:
-                operands = values
-        if not free_variables(operands).isdisjoint(STEP_COLUMNS):
-            return False
-    return True
 
 
 def _call(function: str, name: str) -> s.Expression:

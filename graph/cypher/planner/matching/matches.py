@@ -11,6 +11,7 @@ from collections.abc import Container, Iterable, Sequence
 from typing import Any
 
 from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.types import is_total_match, pattern_types
 from rayft.graph.cypher.syntax import (
     Binary,
     Clause,
@@ -91,6 +92,11 @@ def _joins(group: list[Clause], clause: Clause) -> bool:
     # A subquery may have variables of its own that are named like those of a later clause.
     if not before or has_pattern(tuple((match.patterns, match.where) for match in before)):
         return False
+    paths = tuple(path for match in (*before, clause) for path in match.patterns)
+    if any(map(_searches, paths)):  # a condition that may fail must see only its clause's rows
+        types = pattern_types(paths)
+        if not all(is_total_match(m.patterns, m.where, types) for m in (*before, clause)):
+            return False
     names = free_variables(tuple(match.patterns for match in before))
     again = free_variables(clause.patterns) & names
     relationships = {step.variable for match in before for step in _steps(match.patterns)}

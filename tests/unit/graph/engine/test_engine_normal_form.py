@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher.codegen import NEVER
+from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.operators import memoize
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.engine import Engine
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import CypherTypeError, GraphError
 from rayft.graph.privileges import Restrictions, privileges
 from rayft.graph.restricted.view import RestrictedRoot
 from tests.block_store import BlockStore
@@ -48,10 +48,17 @@ def test_an_unread_value_still_fails(graph, text):
         "WITH a MATCH (a)-->(b:B {id: 0}) WHERE 1 / b.k > 0",
         "WITH a MATCH (a)-->(b:B {id: 0}) WITH b WHERE 1 / b.k > 0",
         "CALL (a) { MATCH (a)-->(b:B {id: 0}) WHERE 1 / b.k > 0 RETURN b }",
+        "MATCH (a)-[*1..2]->(b:B {id: 0}) WHERE 1 / b.k > 0",
     ],
 )
 def test_an_earlier_condition_still_guards_a_later_one(graph, rest):
     assert graph.run(f"MATCH (a:A) WHERE a.k > 90 {rest} RETURN b") == []
+
+
+@pytest.mark.parametrize("between", ["AND", "WITH a WHERE"])
+def test_a_condition_on_a_parameter_still_guards_its_use(graph, between):
+    text = f"MATCH (a:A) WITH a WHERE $n <> 0 {between} 0 < a.k < 1 / $n RETURN a"
+    assert graph.run(text, n=0) == []
 
 
 @pytest.mark.parametrize("between", ["WITH a", "CALL (a) { MATCH (a)--() RETURN 1 AS one }"])
@@ -88,6 +95,8 @@ def test_a_memo_of_any_size_gives_the_same_rows(monkeypatch, room_bytes):
         "UNWIND [1, 2] AS x WITH x, -x AS y WITH x AS y, y AS z, count(*) AS n ORDER BY y LIMIT 1"
         " RETURN y",
         "WITH {k: 1} AS a, {k: 2} AS b WITH b AS a, a.k AS k WHERE a.k = 2 RETURN k",
+        "MATCH (a:A {k: 1})-->(b) WITH b AS a, id(a) AS i WHERE id(a) <> i RETURN a.k",
+        "WITH 0 AS a, 5 AS b, 1 AS c WITH DISTINCT b AS a, a + c AS k WHERE a + c > 0 RETURN k",
         "MATCH (a:A {k: 1}) WITH a, a.k AS b, count(*) * COUNT { (a)-->(b) } AS n RETURN n",
         "MATCH (a:A {k: 1}) CALL (a) { WITH 0 AS z RETURN *, COUNT { (a)-->() } AS n } RETURN n",
         "WITH count(*) AS n WHERE EXISTS { MATCH (a) WITH count(*) AS m WHERE m > 1 RETURN m }"
@@ -134,6 +143,28 @@ def test_steps_that_belong_to_no_match_raise_no_error(rest, value):
     graph = Graph("CREATE (:A)-[:R {x: 4}]->(b)-[:R {x: 2}]->(:End), (b)-[:R {x: 0}]->()")
     test = f"all(i IN range(0, size(s) - 2) WHERE s[i].x > s[i + 1].x AND {value} = 2)"
     assert graph.column(f"MATCH (a:A) WITH a SKIP 0 MATCH (a)-[s{rest} {test} RETURN 1") == [1]
+
+
+@pytest.mark.parametrize("policy", [ALWAYS, NEVER])
+@pytest.mark.parametrize(
+    "test",
+    [
+        "all(i IN range(0, size(s) - 2) WHERE s[i].x - s[i + 1].x = 2)",
+        "all(i IN range(0, length(p) - 1) WHERE abs(nodes(p)[i].x) < abs(nodes(p)[i + 1].x))",
+        "allReduce(left = 7, r IN s | left - r.x, left > 0)",
+    ],
+)
+def test_a_value_of_a_wrong_type_fails_only_on_a_path_that_matches(test, policy):
+    graph = Graph(
+        "CREATE (:A {x: 1})-[:R {x: 4}]->(b {x: 2})-[:R {x: 2}]->({x: 3, end: 1}),"
+        " (b)-[:R {x: 9}]->({x: 0, end: 1}), (b)-[:R {x: 'x'}]->({x: 'x', end: 2})"
+    )
+    graph.engine = Engine()
+    graph.engine.code_generation = policy
+    text = f"MATCH (a:A) WITH a SKIP 0 MATCH p = (a)-[s*]->(z {{end: $e}}) WHERE {test} RETURN z.x"
+    assert graph.column(text, e=1) == [3]
+    with pytest.raises(CypherTypeError):
+        graph.run(text, e=2)
 
 
 def test_unwind_keeps_the_elements_of_a_list_together(graph):
