@@ -28,10 +28,6 @@ Version 5 has the change log in CHANGES, if there is one: where it stands, and t
 Version 6 has the graph catalog in PROJECTIONS, and is written if that is not empty.
 Version 7 has TRIGGERS, a section for each, and is written if there is one.
 
-A *divided* image gives the large values of a chunk in several sections, so that its reader holds
-only a portion at a time. The first one has zeros in the place of those that follow. Only the
-process that writes such an image reads it.
-
 An image is the same graph whatever its bytes: two servers may write different images of equal
 roots. ``digest.py`` compares roots.
 """
@@ -55,7 +51,7 @@ from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Chunked, Epoch
-from rayft.graph.storage.cells.columns import INTEGER, NULL, OBJECT, STRING, TAGS, Column
+from rayft.graph.storage.cells.columns import NULL, OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.storage.cells.portions import portions, sizes_of
 from rayft.graph.storage.cells.properties import Properties
@@ -121,12 +117,12 @@ _Section = tuple[_Tag, bytes | Iterator[bytes]]
 # writing
 
 
-def write_snapshot(root: Root, *, divided: bool = False) -> Iterator[bytes]:
+def write_snapshot(root: Root) -> Iterator[bytes]:
     """Yield the snapshot image of ``root`` in sections. ``root`` must not change meanwhile."""
     version = _version(root)
     yield _HEADER.pack(_MAGIC, version, 0)
     count = 0
-    for tag, raw in _sections(root, version, divided):
+    for tag, raw in _sections(root, version):
         count += 1
         frame = bytearray()
         for part in [raw] if isinstance(raw, bytes) else raw:
@@ -163,14 +159,14 @@ def _version(root: Root) -> int:
     return 2 if plain else 3
 
 
-def _sections(root: Root, version: int, divided: bool) -> Iterator[_Section]:
+def _sections(root: Root, version: int) -> Iterator[_Section]:
     yield _Tag.META, _meta(root, version)
     yield from _bitmap_sections(_Tag.NODES, 0, root.alive)
     for number, members in sorted(root.labels_members.arrays.items()):
         yield from _bitmap_sections(_Tag.LABEL, number, members)
     for number, chunks, tags, _ in _sparse_batches(root.labels_members.sparse):
         yield _Tag.LABEL, _bitmap_section(number, chunks, tags.reshape(-1, CHUNK_IDS))
-    yield from _property_sections(_Tag.NODE_COLUMN, root.node_columns, divided)
+    yield from _property_sections(_Tag.NODE_COLUMN, root.node_columns)
     for numbers in _batches(root.table):
         out = bytearray()
         for chunk in numbers:
@@ -181,7 +177,7 @@ def _sections(root: Root, version: int, divided: bool) -> Iterator[_Section]:
             for array, form in zip(cells, ("<i4", "<i8", "<i8"), strict=True):
                 out += array[offsets].astype(form).tobytes()
         yield _Tag.RELATIONSHIPS, bytes(out)
-    yield from _property_sections(_Tag.RELATIONSHIP_COLUMN, root.relationship_columns, divided)
+    yield from _property_sections(_Tag.RELATIONSHIP_COLUMN, root.relationship_columns)
     if version >= 5:
         yield from ((_Tag.CHANGES, part) for part in log_parts(root.changes))
     yield from ((_Tag.PROJECTIONS, part) for part in catalog_parts(root.projections))
@@ -224,10 +220,9 @@ def _bitmap_section(number: int, chunks: list[int], members: Iterable[Any]) -> b
     return bytes(out)
 
 
-def _property_sections(tag: _Tag, columns: Properties, divided: bool) -> Iterator[_Section]:
+def _property_sections(tag: _Tag, columns: Properties) -> Iterator[_Section]:
     for key, chunks, tags, cells, heap in _property_batches(columns):
-        for piece in _portions(tags, cells, heap) if divided else [(tags, cells)]:
-            yield tag, _column_section(key, chunks, *piece, heap)
+        yield tag, _column_section(key, chunks, tags, cells, heap)
 
 
 def _property_batches(
@@ -240,22 +235,6 @@ def _property_batches(
             yield key, chunks, tags, cells[tags != NULL], column.heap
     for batch in _sparse_batches(columns.sparse):
         yield *batch, columns.sparse.heap
-
-
-def _portions(tags: TagArray, cells: IntArray, heap: Heap) -> Iterator[tuple[TagArray, IntArray]]:
-    """Divide a section's tags and cells by the bytes of their values."""
-    rows = np.flatnonzero(tags != NULL)
-    in_heap = tags[rows] >= STRING
-    numbers = distinct(cells[in_heap])
-    spans = [numbers[part] for part in portions(sizes_of(heap, numbers))[1:]]
-    is_later = in_heap & (cells >= spans[0][0]) if spans else np.zeros(len(rows), dtype=bool)
-    first = tags.copy()
-    first[rows[is_later]] = INTEGER
-    yield first, np.where(is_later, 0, cells)
-    for span in spans:
-        chosen, some = in_heap & (span[0] <= cells) & (cells <= span[-1]), np.zeros_like(tags)
-        some[rows[chosen]] = tags[rows[chosen]]
-        yield some, cells[chosen]
 
 
 def _column_section(
@@ -335,7 +314,6 @@ def read_snapshot(
     *,
     grown: Callable[[Root, int], None] = lambda root, size_bytes: None,
     fills_indexes: bool = True,
-    divided: bool = False,
 ) -> Root:
     """Read a root from an image, which may come in pieces of any size.
 
@@ -355,7 +333,7 @@ def read_snapshot(
             f"snapshot of version {version}, but this server reads versions up to {VERSION}; "
             "upgrade it"
         )
-    loader = _Loader(version, divided=divided)
+    loader = _Loader(version)
     count = 0
     while True:
         tag, raw = _read_section(source, count)
@@ -454,14 +432,12 @@ class _Source:
 class _Loader:
     """Builds a root from a snapshot image, section by section."""
 
-    def __init__(self, version: int, *, divided: bool = False) -> None:
+    def __init__(self, version: int) -> None:
         self.version = version
-        self.divided = divided
         self.root = Root.empty()
         self.indexes: list[IndexInfo] = []
         self.constraints: list[ConstraintInfo] = []
         self.begun = False
-        self._last_chunks: object = None  # of the last section of a column
 
     def load(self, tag: _Tag, reader: ByteReader) -> None:
         if self.begun is (tag == _Tag.META):
@@ -554,9 +530,7 @@ class _Loader:
     def _property(self, columns: Properties, key: int, reader: ByteReader) -> None:
         numbers = reader.array("<u8", reader.u32()).tolist()
         tags = reader.array(np.uint8, len(numbers) * CHUNK_IDS)
-        place = columns is self.root.node_columns, key, numbers
-        goes_on, self._last_chunks = self.divided and place == self._last_chunks, place
-        if np.count_nonzero(tags) > DENSE_CELLS_MIN * len(numbers) and not goes_on:
+        if np.count_nonzero(tags) > DENSE_CELLS_MIN * len(numbers):
             self._column(columns.array_to_load(key), numbers, tags, reader)
             return
         rows, chunks = np.flatnonzero(tags), np.array(numbers, dtype=np.int64)
@@ -566,7 +540,7 @@ class _Loader:
             raise CorruptionError("a chunk occurs twice or is out of range")
         ids, held = (chunks[rows >> CHUNK_BITS] << CHUNK_BITS) + rows % CHUNK_IDS, TaggedCells()
         cells = _read_cells(held, tags[rows], reader)
-        if columns.write(key, ids, held.vector_of(tags[rows], cells)) and not goes_on:
+        if columns.write(key, ids, held.vector_of(tags[rows], cells)):
             raise CorruptionError("an entity has a property twice")
 
     def _column(

@@ -35,7 +35,6 @@ from rayft.actors.tools.backup.leases import Lease
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.graph.library.apoc import conversions
 from rayft.graph.library.triggers import variables
-from rayft.graph.storage import snapshot
 from tests.life import site
 from tests.life.running import live
 
@@ -119,7 +118,7 @@ def reserve_is_not_used(patch: MonkeyPatch) -> None:
 
 @mutation(_ERASURE)
 def erasure_keeps_the_graphs(patch: MonkeyPatch) -> None:
-    patch.setattr(erasure._Scratch, "_add", lambda *_: None)
+    patch.setattr(erasure.PurgedGraphs, "purge", lambda _, graph: graph.top)
 
 
 @mutation(f"create_database {_ERASURE}", servers=1)
@@ -143,8 +142,8 @@ def the_past_has_no_backlogs(patch: MonkeyPatch) -> None:
 
 
 @mutation("erase_beside_large_values", servers=1)
-def erasure_holds_whole_chunks(patch: MonkeyPatch) -> None:
-    patch.setattr(snapshot, "_portions", lambda tags, cells, _: [(tags, cells)])
+def erasure_writes_clean_blocks_again(patch: MonkeyPatch) -> None:
+    patch.setattr(erasure.PurgedGraphs, "keep", lambda self, name: name in self.series.places)
 
 
 @mutation("audit_deletions_by_apoc", servers=1)

@@ -19,6 +19,8 @@ from rayft.actors.database.storage.block_files import (
 from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
 from rayft.actors.database.storage.damage import Damage, Keeper
 from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.file_series import FileSeries
+from rayft.actors.database.storage.merging import lasting_file_bytes
 from rayft.actors.database.storage.spares import Spares
 from rayft.graph.errors import CorruptionError
 
@@ -31,6 +33,8 @@ class Draft:
 
     base: Checkpoint
     file: BlockWriter
+    lasting: FileSeries  # for the leaves of the files that it empties
+    prepared: FileSeries | None  # finished files, whose blocks it need not write
 
 
 class BlockDirectory:
@@ -51,6 +55,8 @@ class BlockDirectory:
         self._lock = threading.RLock()
         self._base_name = ""
         self._drafts: set[Draft] = set()
+        self._series: set[FileSeries] = set()
+        self._prepared: FileSeries | None = None
         self._open: WeakValueDictionary[int, BlockFile] = WeakValueDictionary()
         self._next_number = max(self._numbers(), default=0) + 1
 
@@ -148,17 +154,42 @@ class BlockDirectory:
     def begin(self) -> Draft:
         """Begin a checkpoint. Its base's files and its own are kept until ``end``."""
         with self._lock:
-            file = BlockWriter(self._disk, self._directory, self._next_number, self._on_bad_block)
-            self._next_number += 1
-            draft = Draft(self.base, file)
+            draft = Draft(self.base, self._new_file(), self.begin_series(), self._prepared)
             self._drafts.add(draft)
             return draft
 
     def end(self, draft: Draft) -> None:
         """End a checkpoint whose manifest is in the directory now, or never will be."""
         draft.file.close()
+        draft.lasting.close()
         with self._lock:
             self._drafts.discard(draft)
+            self.end_series(draft.lasting)
+
+    def _new_file(self) -> BlockWriter:
+        with self._lock:
+            number, self._next_number = self._next_number, self._next_number + 1
+        return BlockWriter(self._disk, self._directory, number, self._on_bad_block)
+
+    def begin_series(self) -> FileSeries:
+        """Begin a series of files, which are kept until ``end_series``."""
+        with self._lock:
+            series = FileSeries(self._new_file, lasting_file_bytes(self.base.size))
+            self._series.add(series)
+            return series
+
+    def prepare(self, series: FileSeries) -> None:
+        """Let the checkpoints that begin before ``end_series`` take a finished series' files."""
+        with self._lock:
+            if series in self._series:
+                self._prepared = series
+                self._open.update(series.files)
+
+    def end_series(self, series: FileSeries) -> None:
+        with self._lock:
+            self._series.discard(series)
+            if series is self._prepared:
+                self._prepared = None
 
     def remove_unused(self, stored: Callable[[], Iterable[Checkpoint]]) -> None:
         """Remove the files that no draft and no checkpoint in the directory (``stored``) uses.
@@ -166,10 +197,13 @@ class BlockDirectory:
         No draft begins or ends between the two looks, so each file is found by one of them.
         """
         with self._lock:
+            present = set(self._numbers())  # first, because a series may begin a file meanwhile
             used = {draft.file.number for draft in self._drafts}
+            for series in (*self._series, *(draft.prepared for draft in self._drafts)):
+                used.update(series.numbers if series else ())
             for checkpoint in (self.base, *(draft.base for draft in self._drafts), *stored()):
                 used.update(checkpoint.files)
-            unused = sorted(set(self._numbers()) - used)
+            unused = sorted(present - used)
         for number in unused:
             if (file := self._open.get(number)) is not None:
                 file.is_left = True

@@ -15,8 +15,8 @@ from typing import Any
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NoDiskRoom
-from rayft.actors.database.storage.block_directory import BlockDirectory
-from rayft.actors.database.storage.block_files import SYNC_BYTES, BlockWriter, MappedBlock, Place
+from rayft.actors.database.storage.block_directory import BlockDirectory, Draft
+from rayft.actors.database.storage.block_files import SYNC_BYTES, MappedBlock, Place
 from rayft.actors.database.storage.block_table import Row
 from rayft.actors.database.storage.checkpoint import (
     Checkpoint,
@@ -59,26 +59,25 @@ class Written:
 
 
 class CheckpointWriter(MendingSink):
-    """Writes the checkpoint that follows ``base``. It is the graphs' ``Sink``.
+    """Writes the checkpoint of a ``draft``. It is the graphs' ``Sink``.
 
     ``rest`` is called after each piece of work, and may sleep.
     """
 
     def __init__(
         self,
-        base: Checkpoint,
-        file: BlockWriter,
+        draft: Draft,
         blocks: BlockDirectory,
         rest: Callable[[], None],
         root_version: int,
     ) -> None:
         self._root_version = root_version
-        self._base = base
-        self._file = file
+        self._base = base = draft.base
+        self._file, self._lasting, self._prepared = draft.file, draft.lasting, draft.prepared
         self._blocks = blocks
         self._rest = rest
         self._table = base.table.copy()
-        self._added: dict[bytes, Place] = {}
+        self._added = dict(draft.prepared.places) if draft.prepared else {}
         self._copied: set[bytes] = set()  # directories of other checkpoints
         self._looked_at = -SYNC_BYTES  # the size of the file when the disk last had room
         self.taken_over: list[StoredGraph] = []  # that were given, and have the same top here
@@ -102,6 +101,8 @@ class CheckpointWriter(MendingSink):
         return self._file.add(name, data)
 
     def find(self, name: bytes) -> MappedBlock | None:
+        if self._prepared and (found := self._prepared.find(name)):
+            return found
         place = self._added.get(name)
         return self._base.find(name) if place is None else MappedBlock(self._file, place)
 
@@ -129,11 +130,13 @@ class CheckpointWriter(MendingSink):
         mended = self._write_copies()
         new_bytes = self._file.size
         moved = mended + self._merge()
-        moved_bytes = self._file.size - new_bytes
+        moved_bytes = self._file.size - new_bytes + self._lasting.size
         settled = table.settled.place
         is_damaged = settled is not None and settled[0] in self.mended
         table.finish(self._add, must_settle=is_damaged or settled in moved)
-        files = {**base.files, **self._file.finish()}
+        self._lasting.finish()
+        files = {**base.files, **self._file.finish(), **self._lasting.files}
+        files.update(self._prepared.files if self._prepared else {})
         checkpoint = Checkpoint(Manifest.of(catalog.top, table, files), files, base.shared)
         if table.settled is not base.table.settled:
             table.settled = checkpoint.map_settled()  # in place of the copy in memory
@@ -265,10 +268,11 @@ class CheckpointWriter(MendingSink):
 
         used = {number: size for number, size in table.used.items() if number in files}
         sizes = {number: file.size for number, file in files.items()}
-        room = self._blocks.room_bytes()
+        room, is_large = self._blocks.room_bytes(), False
         if self._blocks.frees_space:
             emptied = files_to_empty(used, self._blocks.to_empty, room)
             moved = [place for file in emptied for place in places_in(file)]
+            is_large = sum([used[file] for file in emptied]) >= self._lasting.file_bytes // 2
         else:
             room -= limits.DISK_FREE_BYTES_MIN // 2
             moved = blocks_to_move(used, sizes, places_in, self._file.size, room)
@@ -276,7 +280,9 @@ class CheckpointWriter(MendingSink):
             files[place[1]].is_left = True
             if place != settled:
                 with suppress(CorruptionError):  # it is reported, and stays where it is
-                    name, file, offset, _ = self._file.add(place[0], self._base.read_at(place))
-                    table.set(self._row(name)._replace(file=file, offset=offset))
+                    row = self._row(place[0])  # a directory dies with any write below it
+                    target = self._lasting if is_large and not row.as_directory else self._file
+                    _, file, offset, _ = target.add(row.name, self._base.read_at(place))
+                    table.set(row._replace(file=file, offset=offset))
                 self._rest()
         return moved

@@ -18,7 +18,7 @@ from math import inf
 
 from rayft.actors.database.storage.block_files import Place, padded
 
-__all__ = ["blocks_to_move", "files_to_empty"]
+__all__ = ["blocks_to_move", "files_to_empty", "lasting_file_bytes"]
 
 # A file is small if its live blocks have fewer bytes than this, or than a part of all live blocks.
 SMALL_BYTES = 16 * 2**20
@@ -57,6 +57,11 @@ def blocks_to_move(
         moved.append(place)
         left -= padded(place[3])
     return moved
+
+
+def lasting_file_bytes(live_bytes: int) -> int:
+    """The least size of a file that does not count as small until the data has grown a little."""
+    return max(SMALL_BYTES, live_bytes // SMALL_PARTS) * 9 // 8
 
 
 def files_to_empty(used: Mapping[int, int], wanted: Iterable[int], room: float) -> list[int]:

@@ -213,13 +213,13 @@ class SnapshotStore:
         draft = self.blocks.begin()
         try:
             version = root_version(meta.log_format)
-            writer = CheckpointWriter(draft.base, draft.file, self.blocks, rest, version)
+            writer = CheckpointWriter(draft, self.blocks, rest, version)
             written = writer.write(roots, meta.databases, saved)
             name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
         except (NoDiskRoom, CorruptionError) as error:
             self._lacking_bytes = error.size_bytes if isinstance(error, NoDiskRoom) else 0
             self.blocks.end(draft)
-            self._remove_unused_blocks()
+            self.remove_unused_blocks()
             raise
         self._lacking_bytes = 0
         with self._lock:
@@ -231,7 +231,7 @@ class SnapshotStore:
         for graph in writer.taken_over:
             graph.checkpoint = written.checkpoint
         self.blocks.end(draft)
-        self._remove_unused_blocks()
+        self.remove_unused_blocks()
         self._renew_spares()
         return written
 
@@ -399,7 +399,7 @@ class SnapshotStore:
 
     def begin_incoming(self, directory: str) -> Incoming:
         """Begin to receive a snapshot whose file is to wait in ``directory``."""
-        self._remove_unused_blocks()  # those of a transfer that was given up may be many
+        self.remove_unused_blocks()  # those of a transfer that was given up may be many
         return Incoming(self._disk, f"{directory}/{_INCOMING}", self.blocks)
 
     def finish_incoming(self, incoming: Incoming, directory: str) -> str:
@@ -439,7 +439,7 @@ class SnapshotStore:
     def remove_older(self, name: str) -> None:
         """Remove the snapshots before ``name`` once that is loaded, and all unused block files."""
         self._remove_older_files(name)
-        self._remove_unused_blocks()
+        self.remove_unused_blocks()
         self._renew_spares()
 
     def set_aside(self, folder: str) -> None:
@@ -458,7 +458,7 @@ class SnapshotStore:
                     self._disk.remove(self._path(other))
                     self._forget(other)
 
-    def _remove_unused_blocks(self) -> None:
+    def remove_unused_blocks(self) -> None:
         def stored() -> list[Checkpoint]:
             with self._lock:
                 names = self.names()

@@ -33,9 +33,11 @@ __all__ = [
     "Sink",
     "Source",
     "Steps",
+    "Store",
     "block_name",
     "blocks_of",
     "put",
+    "put_readable",
 ]
 
 # 192 bits of SHA-256: nobody can make two blocks with one name, and names keep arrays aligned.
@@ -83,6 +85,10 @@ class Source(Protocol):
 
     def find(self, name: bytes) -> Extent | None:
         """The place of a block, or None if it is missing. Does not read the block."""
+
+
+class Store(Sink, Source, Protocol):
+    """A sink from which each block can be read at once."""
 
 
 def block_name(data: bytes | memoryview) -> bytes:
@@ -149,6 +155,12 @@ class Block:
     def malformed(self) -> CorruptionError:
         """The error for a block whose checksum fits, but whose contents make no sense."""
         return CorruptionError(f"block {self.name.hex()} of the stored graph is malformed")
+
+
+def put_readable(store: Store, data: bytes) -> Block:
+    """Give a block to a store, and return it with its place."""
+    name = put(store, data)
+    return Block(name, _found(store, name))
 
 
 class Shared(WeakValueDictionary[Hashable, Any]):

@@ -5,7 +5,8 @@ A page is a block with at most 4,096 consecutive values::
     u32 offset of each value, and of the end; u8 kind of each value; the values
 
 A string is its UTF-8 and a zero byte, a packed list its numbers, and any other value has the form
-of ``value_codec.py``. A page of strings without zeros can thus be decoded by one ``split``.
+of ``value_codec.py``. A page of strings without zeros can thus be decoded by one ``split``. So
+can one in which an erasure has left nulls, since a null is a single zero byte.
 
 Queries work on Python objects, and to make one takes ten times as long as to fetch it. So decoded
 values are kept, up to a number of bytes for the whole process (``DECODED``). When that is reached,
@@ -20,7 +21,7 @@ import threading
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Any, NamedTuple
 from weakref import WeakSet
 
@@ -132,7 +133,8 @@ class Page:
         """Decode the values with some numbers, which ascend."""
         offsets, kinds, data = self._views or self._read()
         low, high = numbers[0] - self.first, numbers[-1] - self.first + 1
-        if 1 < high - low <= _STRINGS_PER_SINGLE * len(numbers) and not any(kinds[low:high]):
+        is_dense = 1 < high - low <= _STRINGS_PER_SINGLE * len(numbers)
+        if is_dense and (not any(kinds[low:high]) or self._are_strings_amid_nulls(numbers)):
             joined = data[offsets[low] : offsets[high] - 1]
             try:
                 texts = str(joined, "utf-8", "surrogatepass").split("\0")
@@ -144,6 +146,30 @@ class Page:
                 start = numbers[0]
                 return [texts[number - start] for number in numbers]
         return list(map(self.value, numbers))
+
+    def _are_strings_amid_nulls(self, numbers: list[int]) -> bool:
+        kinds = (self._views or self._read())[1]
+        if kinds[numbers[0] - self.first] != _STRING:
+            return False
+        is_other = np.asarray(kinds) != _STRING
+        is_asked = is_other[np.array(numbers) - self.first].any()
+        return not is_asked and np.array_equal(is_other, self.nulls())
+
+    def nulls(self) -> BoolArray:
+        """Which of the values are null."""
+        offsets, kinds, data = map(np.asarray, self._views or self._read())
+        found: BoolArray = (kinds == _ENCODED) & (np.diff(offsets) == 1) & (data[offsets[:-1]] == 0)
+        return found
+
+    def with_nulls(self, is_replaced: BoolArray) -> bytes:
+        """The bytes of a page that has nulls in place of some of these values."""
+        offsets, kinds, data = self._views or self._read()
+        places = np.flatnonzero(is_replaced).tolist()
+        between = pairwise([-1, *places, self.count])
+        kept = [data[offsets[before + 1] : offsets[after]] for before, after in between]
+        ends = np.where(is_replaced, 1, np.diff(offsets)).cumsum().astype("<u4")
+        new_kinds = np.where(is_replaced, _ENCODED, kinds).astype(np.uint8)
+        return bytes(4) + ends.tobytes() + new_kinds.tobytes() + encode_value(None).join(kept)
 
     def value_bytes(self) -> tuple[IntArray, npt.NDArray[np.uint8]]:
         """The offset of each value and of the end, and the bytes of all values."""

@@ -205,7 +205,7 @@ class TaggedCells:
         """Rebuild the heap if most of it is garbage, even though nobody compacts this root."""
         live = self.counts[STRING] + self.counts[OBJECT]
         if self.heap.count > 2 * live + _GARBAGE_SPARE and self._has_room_to_rebuild():
-            self._rebuild_heap(self._used(), retire=False)
+            self._rebuild_heap(self.used_tags(), retire=False)
 
     def _has_room_to_rebuild(self) -> bool:
         """Garbage in blocks takes no memory, while a new heap does until it is stored."""
@@ -227,7 +227,7 @@ class TaggedCells:
     def compact(self, part: float) -> None:
         """Move the values to a new heap if more than the fraction ``part`` of it is garbage."""
         heap, size = self.heap, self.heap.size_bytes
-        used = self._used()
+        used = self.used_tags()
         unused = np.flatnonzero(used == NULL)[1:]
         sample = heap.peek(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
         garbage = sum(map(value_bytes, sample)) * len(unused) // max(len(sample), 1)
@@ -242,7 +242,7 @@ class TaggedCells:
             return 0
         heap = self.heap
         count, size = heap.filled(), heap.size_bytes
-        is_used = self._used()[1:count] != NULL
+        is_used = self.used_tags()[1:count] != NULL
         used, unused = (np.flatnonzero(mask) + 1 for mask in (is_used, ~is_used))
 
         def sampled(numbers: IntArray) -> int:
@@ -252,7 +252,7 @@ class TaggedCells:
         # A sample of the fewer values misses less.
         return sampled(used) if len(used) <= len(unused) else max(size - sampled(unused), 0)
 
-    def _used(self) -> TagArray:
+    def used_tags(self) -> TagArray:
         """For each number of the heap, the tag of the cells that have it; NULL if none does."""
         used = np.zeros(self.heap.count, dtype=np.uint8)
         for tags, cells in self._all_cells():

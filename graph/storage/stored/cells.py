@@ -21,7 +21,9 @@ from rayft.graph.storage.base.blocks import (
     Sink,
     Source,
     Steps,
+    Store,
     put,
+    put_readable,
 )
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import Chunked
@@ -29,10 +31,10 @@ from rayft.graph.storage.cells.columns import Column
 from rayft.graph.storage.cells.sparse_cells import PAGE_NAMES, SparseCells
 from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, CellArrays, Rows, SparseChunk
 from rayft.graph.storage.cells.tables import CellTable
-from rayft.graph.storage.cells.tagged_cells import OBJECT, STRING, TAGS, TaggedCells
+from rayft.graph.storage.cells.tagged_cells import NULL, OBJECT, STRING, TAGS, TaggedCells
 from rayft.graph.storage.reading.state import RootState
-from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, write_chunks
-from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, write_heap
+from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, purge_chunks, write_chunks
+from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, purged_heap, write_heap
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
 
 __all__ = [
@@ -41,6 +43,7 @@ __all__ = [
     "open_array",
     "open_cells",
     "open_entities",
+    "purge_cells",
     "write_array",
     "write_cells",
 ]
@@ -207,3 +210,21 @@ def adopt_cells(root: RootState, source: Source) -> None:
         else:
             for chunk in list(chunks.values()):
                 chunk.rows.adopt(source)
+
+
+# purging
+
+
+def purge_cells(root: RootState, store: Store) -> Steps[None]:
+    """Replace the blocks of an opened root that have former cells, or values of such cells."""
+    for owner in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
+        if _uses_heap(owner):
+            owner.heap = yield from purged_heap(owner.heap, owner.used_tags() != NULL, store)
+    for dense in arrays_of(root):
+        yield from purge_chunks(dense, store)
+    for table in _tables(root):
+        for number, chunk in table.sparse.chunks.copy().items():
+            if chunk.edit_count:
+                block = put_readable(store, chunk.arrays().encode())
+                table.sparse.chunks[number] = SparseChunk(None, Rows.in_block(block, chunk.size))
+                yield

@@ -22,7 +22,9 @@ from rayft.graph.storage.base.blocks import (
     Sink,
     Source,
     Steps,
+    Store,
     put,
+    put_readable,
 )
 from rayft.graph.storage.cells.chunked import (
     CHUNK_IDS,
@@ -38,7 +40,7 @@ from rayft.graph.storage.cells.chunked import (
 )
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
 
-__all__ = ["adopt_chunks", "open_chunks", "write_chunks"]
+__all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
 
 # An array of one chunk is small enough for the heap. Its patch may fill half of it.
 _LONE_CELLS_MAX = CHUNK_IDS // 2
@@ -142,3 +144,17 @@ def adopt_chunks(piece: Chunked, source: Source) -> None:
         twin.digest, twin.codes, twin.counts = chunk.digest, chunk.codes, chunk.counts
     if exchanged:
         piece.exchange(exchanged)
+
+
+def purge_chunks(piece: Chunked, store: Store) -> Steps[None]:
+    """Give a new base to each chunk of an opened array whose patch hides a cell."""
+    for number, chunk in piece.chunks.copy().items():
+        assert chunk.stored is not None
+        base, patch, layout, _ = chunk.stored
+        if patch and base is not ZEROS:
+            arrays, under = chunk.arrays, base_chunk(base, layout).arrays
+            hidden = _differences(arrays, under)
+            if any(array[hidden].any() for array in under):
+                base = put_readable(store, b"".join([array.data for array in arrays]))
+                piece.chunks[number] = CellChunk.unread(StoredChunk(base, b"", layout))
+            yield

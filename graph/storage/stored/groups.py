@@ -44,12 +44,21 @@ from rayft.graph.storage.base.blocks import (
     Sink,
     Source,
     Steps,
+    Store,
     put,
 )
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
 
-__all__ = ["adopt_groups", "malformed_patch", "nodes_of", "open_groups", "write_groups"]
+__all__ = [
+    "adopt_groups",
+    "malformed_patch",
+    "nodes_of",
+    "open_groups",
+    "purge_groups",
+    "write_groups",
+]
 
 # A run is written again with the later ones if it is at most so many times as large as they are.
 _MERGE_RATIO = 16
@@ -229,3 +238,15 @@ def _stored_run(run: AdjacencyRun, source: Source) -> AdjacencyRun:
         return _run_in(block, run.size)
     run.locate(source)
     return run
+
+
+def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -> Steps[None]:
+    """Write each group of an opened adjacency that has dead entries anew, as one run."""
+    groups = adjacency.groups = adjacency.groups.copy()
+    for number in [number for number, group in groups.items() if group.dead]:
+        entries = groups.pop(number).entries(None, table)
+        if size := len(entries[0]):
+            block = _write_run(RunArrays.of(entries), store)
+            block.locate(store)
+            groups[number] = Group(None, (_run_in(block, size),))
+        yield

@@ -11,9 +11,19 @@ from functools import partial
 
 import numpy as np
 
-from rayft.graph.storage.base.blocks import Block, Directory, Listing, Sink, Source, Steps, put
+from rayft.graph.storage.base.blocks import (
+    Block,
+    Directory,
+    Listing,
+    Sink,
+    Source,
+    Steps,
+    Store,
+    put,
+    put_readable,
+)
 from rayft.graph.storage.cells.hashes import BLOCK_ENTRIES, Entries, HashRun, entries_of
-from rayft.graph.storage.cells.heap import Heap, HeapBlocks
+from rayft.graph.storage.cells.heap import Heap, HeapBlocks, value_bytes
 from rayft.graph.storage.cells.portions import peeked
 from rayft.graph.storage.cells.stored_values import (
     PAGE_VALUES_MAX,
@@ -22,8 +32,9 @@ from rayft.graph.storage.cells.stored_values import (
     page_of_records,
 )
 from rayft.graph.storage.cells.temporal_cells import known_records
+from rayft.graph.values.vector import BoolArray
 
-__all__ = ["adopt_heap", "open_heap", "write_heap"]
+__all__ = ["adopt_heap", "open_heap", "purged_heap", "write_heap"]
 
 # A last page with fewer bytes is written again with the values after it.
 _PAGE_BYTES_MIN = 32 * 1024
@@ -177,3 +188,33 @@ def adopt_heap(heap: Heap, source: Source) -> None:
         run.leave_old_places()
     if blocks.pages and all(located) and blocks is not heap.adopted:
         heap.adopt(blocks)
+
+
+def purged_heap(heap: Heap, is_used: BoolArray, store: Store) -> Steps[Heap]:
+    """An opened heap with nulls for its unused values. All others keep their numbers."""
+    if is_used[1:].all():
+        return heap
+    clean, pages, runs = Heap(), list(heap.written.pages), []
+    clean.size_bytes, clean.packs, clean.retired = heap.size_bytes, heap.packs, heap.retired
+    for place, page in enumerate(pages):
+        is_garbage = ~is_used[page.first : page.first + page.count]
+        if is_garbage.any() and (is_garbage := is_garbage & ~page.nulls()).any():
+            lost = page.values((np.flatnonzero(is_garbage) + page.first).tolist())
+            freed = sum(map(value_bytes, lost)) - len(lost) * value_bytes(None)
+            clean.size_bytes = max(clean.size_bytes - freed, 0)
+            data = page.with_nulls(is_garbage)
+            pages[place] = Page(put_readable(store, data), page.first, page.count, len(data))
+        yield
+    for run in heap.written.runs:  # a short string can be guessed from its hash
+        blocks, lasts = [], []
+        for place, block in enumerate(run.blocks):
+            entries = np.frombuffer(run.view(place), np.uint64)
+            if len(kept := entries[is_used.take(entries.astype(np.uint32), mode="clip")]):
+                is_same = len(kept) == len(entries)
+                blocks.append(block if is_same else put_readable(store, kept.tobytes()))
+                lasts.append(kept.item(-1) >> 32)
+            yield
+        runs.append(HashRun(run.start, run.stop, blocks, lasts))
+    clean.written = HeapBlocks(tuple(pages), tuple(runs))
+    clean.adopt(clean.written)
+    return clean

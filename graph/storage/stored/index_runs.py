@@ -27,7 +27,9 @@ from rayft.graph.storage.base.blocks import (
     Sink,
     Source,
     Steps,
+    Store,
     put,
+    put_readable,
 )
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.runs import (
@@ -42,7 +44,7 @@ from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.storage.index.sorted_entries import Part, SortedEntries
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["adopt_entries", "open_entries", "write_entries"]
+__all__ = ["adopt_entries", "open_entries", "purged_entries", "write_entries"]
 
 # A segment has 2 ** this many entries, and fewer if they are wide, but whole pages of marks.
 _SEGMENT_BITS = 16
@@ -331,3 +333,37 @@ def adopt_entries(entries: SortedEntries, source: Source) -> None:
         stored = run if isinstance(run, StoredRun) else run.stored
         parts.append((stored if stored is not None and stored.locate(source) else run, live))
     entries.parts = tuple(parts)
+
+
+def purged_entries(entries: SortedEntries, store: Store) -> Steps[SortedEntries]:
+    """Opened entries without the removed ones."""
+    parts: list[Part] = []
+    for run, live in entries.parts:
+        assert isinstance(run, StoredRun)
+        if live is None or live.count:
+            parts.append((run if live is None else (yield from _purged(run, live, store)), None))
+    return SortedEntries(tuple(parts), entries.recent, entries.size, entries.changes)
+
+
+def _purged(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:
+    """Segments have a fixed size, so all from the first removed entry on are written again."""
+    step, width = 1 << run.bits, run.width
+    leading = next(live.spans(0, run.size))
+    whole = 0 if leading.start else leading.stop // step
+    blocks, lasts = run.blocks[:whole], run.lasts[:whole]
+    owners, entries, count = list[memoryview](), list[memoryview](), whole * step
+    for span in live.spans(count, run.size):  # none crosses the end of a segment
+        number, start = divmod(span.start, step)
+        data, end = run.blocks[number].read(), start + len(span)
+        keys = data[8 * min(run.size - number * step, step) :]
+        while start < end:
+            stop = min(end, start + step - count % step)
+            owners.append(data[8 * start : 8 * stop])
+            entries.append(keys[width * start : width * stop])
+            count, start = count + stop - start, stop
+            if not count % step or count == live.count:
+                blocks.append(put_readable(store, b"".join(owners + entries)))
+                lasts.append(entries[-1][-width:].tobytes().rstrip(b"\0"))
+                owners, entries = [], []
+                yield
+    return StoredRun(live.count, width, run.bits, run.entry(leading.start), lasts, blocks)

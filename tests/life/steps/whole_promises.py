@@ -8,13 +8,12 @@ import pytest
 from neo4j.exceptions import ClientError
 
 from rayft.actors.database.server.repair import erasure
-from rayft.graph.storage import snapshot
-from rayft.graph.storage.cells import portions
+from rayft.graph.storage.cells import stored_values
 from tests.life.life import Life, step
 from tests.life.steps.data import new_text
 
 # The limits are made small, so that a megabyte of texts stands for a graph beyond the memory limit.
-_PORTION_BYTES = 50_000
+_PAGE_BYTES = 50_000
 _TEXTS, _TEXT_BYTES = 300, 4_000
 
 _AUDIT = """
@@ -34,20 +33,25 @@ _SHOWS = (
 
 @step(0.2)
 def erase_beside_large_values(life: Life) -> None:
-    """A server holds one portion of a graph's values at a time while it writes them anew."""
-    site, text, sections, load = life.site, "x" * _TEXT_BYTES, [], snapshot._Loader.load
-    life.run("CREATE DATABASE letters")
-    life.run(f"UNWIND range(1, {_TEXTS}) AS i CREATE ({{text: $text + i}})", "letters", text=text)
-    with site.hurrying(), pytest.MonkeyPatch.context() as patch:
+    """A server writes only the pages with deleted values anew, and holds one at a time."""
+    site, text, blocks, put = life.site, "x" * _TEXT_BYTES, {}, erasure.PurgedGraphs.put
+
+    def counted(purged: erasure.PurgedGraphs, name: bytes, data: bytes) -> None:
+        blocks.setdefault(purged.series, []).append(len(data))
+        put(purged, name, data)
+
+    with pytest.MonkeyPatch.context() as patch:
         patch.setattr(erasure, "ARCHIVE_SECONDS", 0.0)
-        patch.setattr(erasure, "GROWN_BYTES", 2 * _PORTION_BYTES)
-        patch.setattr(portions, "PORTION_BYTES", _PORTION_BYTES)
-        patch.setattr(
-            snapshot._Loader, "load", lambda *given: (sections.append(given[2].end), load(*given))
-        )
-        life.run("ERASE DELETED DATA FROM letters")
-    assert sum(sections) > _TEXTS * _TEXT_BYTES, "no server has written the texts anew"
-    assert max(sections) < 2 * _PORTION_BYTES, f"a server has held {max(sections)} bytes at once"
+        patch.setattr(stored_values, "_PAGE_BYTES", _PAGE_BYTES)
+        patch.setattr(erasure.PurgedGraphs, "put", counted)
+        life.run("CREATE DATABASE letters")
+        fill = f"UNWIND range(0, {_TEXTS}) AS i CREATE ({{text: $text + i}})"
+        life.run(fill, "letters", text=text)
+        life.run("MATCH (n {text: $text + 7}) DELETE n", "letters", text=text)
+        with site.hurrying():
+            life.run("ERASE DELETED DATA FROM letters")
+    written = max(map(sum, blocks.values()))
+    assert _TEXT_BYTES < written < 3 * _PAGE_BYTES, f"a server has written {written} bytes"
     kept = "MATCH (n) WHERE n.text STARTS WITH $text RETURN count(DISTINCT n.text)"
     assert life.run(kept, "letters", text=text) == [[_TEXTS]]
     life.run("DROP DATABASE letters")

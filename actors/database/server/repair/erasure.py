@@ -1,17 +1,18 @@
 """One server's part of ERASE DELETED DATA.
 
 A deleted value can stay in three places. Live blocks have it as garbage: in a heap, beneath a
-patch, in an index. Files have dead blocks, and the log has the write. So each graph is written anew
-from its contents, by way of an image, which knows nothing of how the graph was stored. Then the
-files with dead blocks are emptied, and the log is cut. What may still hold values is reported, as
-each part of the state says (``execution/state_parts.py``).
+patch, in an index. Files have dead blocks, and the log has the write. So each graph is purged,
+which replaces the blocks with garbage. Then the files with dead blocks are emptied, and the log is
+cut. What may still hold values is reported, as each part of the state says
+(``execution/state_parts.py``).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
+from itertools import takewhile
 from typing import NamedTuple
 
 from rayft.actors.base import limits
@@ -30,19 +31,16 @@ from rayft.actors.database.storage import spares
 from rayft.actors.database.storage.block_files import file_name
 from rayft.actors.database.storage.checkpoint import StoredGraphs
 from rayft.actors.database.storage.disk import Disk
-from rayft.actors.database.storage.roots import Roots, StoredRoot, opened
-from rayft.actors.database.storage.snapshots import FORMATS, SnapshotMeta, SnapshotStore
+from rayft.actors.database.storage.purged_graphs import PurgedGraphs
+from rayft.actors.database.storage.roots import opened
+from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.actors.database.storage.wal_format import SPARE
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import adopt
 
 __all__ = ["Erasure"]
 
-# Graphs move from memory to the scratch folder whenever they have grown by so much.
-GROWN_BYTES = 32 * 2**20
 # One round rewrites so many databases, and begins no further one after so many bytes.
 ROUND_DATABASES, ROUND_BYTES = 256, 128 * 2**20
 # So long a server waits to catch up, and for others to be done with its old files.
@@ -104,6 +102,7 @@ class Erasure:
                 yield from self._erase(wanted, holders)
         except (GraphError, NoDiskRoom, DirectoryRefused) as error:
             holders.append(["server", self._server, f"It has not finished: {error}. Try again."])
+            self._snapshots.remove_unused_blocks()
         for name in _names(self._disk, ""):
             if name.startswith(_ASIDE):
                 remedy = f"Delete the folder {name} in its data directory, which has old files."
@@ -126,9 +125,12 @@ class Erasure:
             numbers = [one.number for one in self._chosen(wanted) if not one.is_branch]
             branches = set[str]()  # those that exist when the last graph is clean
             while numbers:
-                del numbers[: (yield from self._rewrite(numbers[:ROUND_DATABASES], holders))]
-                branches = {one.name for one in self._chosen(wanted) if one.is_branch}
-                yield from self._space.checkpoint()
+                with closing(PurgedGraphs(self._snapshots)) as purged:
+                    some = numbers[:ROUND_DATABASES]
+                    del numbers[: (yield from self._rewrite(purged, some, holders))]
+                    branches = {one.name for one in self._chosen(wanted) if one.is_branch}
+                    yield from self._space.checkpoint()
+                del purged  # which keeps the old files open
             remedy = "It has the blocks that its parent had. Drop it, or reset or merge it."
             holders += [["branch", name, remedy] for name in sorted(branches)]
             while not self._thread.remove_saved_indexes(set()):
@@ -155,13 +157,15 @@ class Erasure:
         records = self._replica.databases.directory
         return [one for one in records if wanted.database in (None, one.number, one.parent)]
 
-    def _rewrite(self, numbers: list[int], holders: list[_Holder]) -> Job[int]:
+    def _rewrite(
+        self, purged: PurgedGraphs, numbers: list[int], holders: list[_Holder]
+    ) -> Job[int]:
         """Replace the graphs of the first of these databases by new ones; return of how many."""
-        (index, base), format = self._snapshots.base(), self._replica.format
-        side = SideReplica(StoredGraphs(base), index, format, set(numbers))
-        scratch = _Scratch(self._disk, format)
-        with self._rebuilder.keeping(index):
-            numbers = yield from self._runner.in_thread(partial(scratch.rewrite, side, numbers))
+        graphs, format = StoredGraphs(purged.base), self._replica.format
+        side = SideReplica(graphs, purged.index, format, set(numbers))
+        with self._rebuilder.keeping(purged.index):
+            found = yield from self._runner.in_thread(partial(_purge, purged, side, numbers))
+            numbers = list(found)
             taken = yield from self._rebuilder.take_over(side, numbers)
         while not self._thread.remove_saved_indexes(taken):
             yield
@@ -170,7 +174,7 @@ class Erasure:
             if number not in taken:
                 remedy = f"It is damaged or too busy on server {self._server}. Try again."
                 holders.append(["database", name, remedy])
-            holders += _remaining(scratch.holders.get(number, []), database)
+            holders += _remaining(found[number], database)
         return len(numbers)
 
     def _await_removal(self, segments: set[str], files: set[str]) -> Job[None]:
@@ -199,74 +203,35 @@ def _remaining(holders: list[Holder], database: Database) -> list[_Holder]:
     return [[holder.kind, holder.name, holder.remedy] for holder in holders]
 
 
-class _Scratch:
-    """Writes graphs anew into files of their own, so that they need not fit in memory."""
+def _purge(purged: PurgedGraphs, side: SideReplica, numbers: list[int]) -> dict[int, list[Holder]]:
+    """Give the first of these databases purged graphs, and return the holders of each.
 
-    def __init__(self, disk: Disk, format: int) -> None:
-        self.holders: dict[int, list[Holder]] = {}  # by the numbers of their databases
-        self._disk = disk
-        self._format = format
-        self._graphs: dict[int, Root | StoredRoot] = {}
-        self._bytes = self._stored_bytes = self._checkpoints = 0
-
-    def rewrite(self, side: SideReplica, numbers: list[int]) -> list[int]:
-        """Give the first of these databases new graphs, and return their numbers.
-
-        A past is rewritten if it has one period, as after ERASE PAST. Several share their blocks.
-        """
-        self._store = SnapshotStore(self._disk, _SCRATCH)
-        self._store.blocks.frees_space = True
-        done = []
-        try:
-            for number in numbers:
-                if self._bytes < ROUND_BYTES:
-                    self._add_database(side, number)
-                    done.append(number)
-            self._write({})
-        finally:
-            _clear_scratch(self._disk)
-        for file in self._store.blocks.base.files.values():
-            file.is_left = True
-        for number, graph in self._graphs.items():
-            if (past := side.pasts.get(~number)) is not None:
-                past.exchange_root(past.periods[0], graph)
-            elif (database := side.databases.get(number)) and not database.is_suspended:
-                database.replace_graph(graph)
-        return done
-
-    def _add_database(self, side: SideReplica, number: int) -> None:
-        database, past = side.databases.get(number), side.pasts.get(number)
-        if database is not None:
+    A past is purged if it has one period, as after ERASE PAST. Several share their blocks.
+    """
+    holders, tops = dict[int, list[Holder]](), dict[int, bytes]()
+    with closing(purged.series):
+        for number in takewhile(lambda _: purged.series.size < ROUND_BYTES, numbers):
+            database, past = side.databases.get(number), side.pasts.get(number)
+            holders[number] = []
+            if database is None:
+                continue
             try:
-                root = self._add(number, database.committed())
-                state = database.state(root or open_graph(database.record, None))
-                self.holders[number] = [one for part in PARTS for one in part.holders(state)]
+                graphs = {number: (graph := database.committed())}
+                root = opened(graph or open_graph(database.record, None), unfilled_index)
+                state = database.state(root)
+                holders[number] = [one for part in PARTS for one in part.holders(state)]
                 if past is not None and len(past.periods) == 1:
-                    self._add(~number, past.roots_of(past.periods[0])[0])
+                    graphs[~number] = past.roots_of(past.periods[0])[0]
+                tops.update({n: purged.purge(one) for n, one in graphs.items() if one is not None})
             except CorruptionError:
                 side.databases.suspend(database)
-
-    def _add(self, number: int, graph: Root | StoredRoot | None) -> Root | None:
-        def grown(root: Root, size_bytes: int) -> None:
-            self._bytes += size_bytes
-            if self._bytes - self._stored_bytes >= GROWN_BYTES:
-                self._write({number: root})
-                adopt(root, self._store.blocks.base)
-
-        if graph is None:
-            return None
-        image = write_snapshot(opened(graph, unfilled_index), divided=True)
-        root = read_snapshot(image, grown=grown, fills_indexes=False, divided=True)
-        self._graphs[number] = root
-        return root
-
-    def _write(self, unfinished: Roots) -> None:
-        self._stored_bytes, self._checkpoints = self._bytes, self._checkpoints + 1
-        format = self._format
-        meta = SnapshotMeta(self._checkpoints, 0, "", "", FORMATS[format], log_format=format)
-        written = self._store.write(meta, {**self._graphs, **unfinished})
-        assert written is not None, "it is a checkpoint"
-        self._graphs.update({number: written.graphs[number] for number in self._graphs})
+        clean = purged.finish(tops)
+    for number, graph in clean.items():
+        if (past := side.pasts.get(~number)) is not None:
+            past.exchange_root(past.periods[0], graph)
+        elif (database := side.databases.get(number)) and not database.is_suspended:
+            database.replace_graph(graph)
+    return holders
 
 
 def _names(disk: Disk, folder: str) -> list[str]:
@@ -276,5 +241,6 @@ def _names(disk: Disk, folder: str) -> list[str]:
 
 
 def _clear_scratch(disk: Disk) -> None:
+    """Remove what an interrupted erasure of release 0.5.0 has left."""
     for name in _names(disk, _SCRATCH):
         disk.remove(f"{_SCRATCH}/{name}")

@@ -24,15 +24,12 @@ from rayft.actors.database.server.repair import erasure
 from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.state_machine import log_archiving
 from rayft.actors.database.state_machine.log_commands import LogArchived
+from rayft.actors.database.storage import merging
+from rayft.actors.database.storage.block_files import BlockWriter
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.tools.backup.locations import location_of
 from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
-from rayft.graph.storage import snapshot
-from rayft.graph.storage.cells import portions, properties
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.index import sorted_entries
-from rayft.graph.storage.index.sort_keys import END
-from rayft.graph.storage.stored import index_runs
 from tests.checkers.integrity import check_integrity
 from tests.life.site import Site
 
@@ -82,7 +79,7 @@ def cluster(tmp_path: Path) -> LittleCluster:
 def test_deleted_values_leave_all_files_while_writes_go_on(
     cluster: LittleCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(erasure, "GROWN_BYTES", 50_000)
+    monkeypatch.setattr(merging, "SMALL_BYTES", 50_000)
     for query in ("CREATE INDEX FOR (n:N) ON (n.text)", FILL):
         run(cluster, query)
     cluster.ask(requests.FreeMemory)
@@ -267,42 +264,49 @@ def test_no_server_waits_for_an_archive_that_has_stopped(
     assert not waits
 
 
-@pytest.mark.parametrize("spacing", [1, 10], ids=["dense", "thin"])
-def test_large_values_are_rewritten_a_portion_at_a_time(
-    spacing: int, cluster: LittleCluster, monkeypatch: pytest.MonkeyPatch
+def test_the_first_erasure_writes_a_graph_once_and_the_next_one_little(
+    cluster: LittleCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(portions, "PORTION_BYTES", 100_000)
-    monkeypatch.setattr(erasure, "GROWN_BYTES", 200_000)
-    sections, load = [], snapshot._Loader.load
-    monkeypatch.setattr(
-        snapshot._Loader, "load", lambda *given: (sections.append(given[2].end), load(*given))
-    )
-    run(
-        cluster,
-        f"UNWIND range(1, 900) AS i CREATE (n)-[r:R]->(n) WITH * WHERE i % {spacing} = 0 "
-        f"WITH *, apoc.text.repeat('x', {1_000 * spacing}) + i % 800 AS text "
-        "SET n.text = CASE i % 7 WHEN 0 THEN i WHEN 1 THEN [text] ELSE text END, r.text = text",
-    )
-    expected = digest(cluster.leader().view())
-    assert value_of(cluster.ask(requests.EraseDeletedData))[1] == []
-    assert max(sections) < 200_000 < sum(sections) / 5
-    assert digest(cluster.leader().view()) == digest(cluster.leader().start().view()) == expected
+    def written_by_erasure() -> int:
+        sizes.clear()
+        assert value_of(cluster.ask(requests.EraseDeletedData))[1] == []
+        return sum(sizes)
+
+    sizes, add = list[int](), BlockWriter.add
+    monkeypatch.setattr(BlockWriter, "add", lambda *a: sizes.append(len(a[2])) or add(*a))
+    monkeypatch.setattr(merging, "SMALL_BYTES", 50_000)
+    run(cluster, "CREATE (:N {i: 7, text: 'secret'})")
+    run(cluster, "UNWIND range(8, 60000) AS i CREATE (:N {i: i, text: 'open' + i})-[:R]->()")
+    cluster.ask(requests.FreeMemory)
+    size = cluster.leader().assembly.snapshots.blocks.base.size
+    run(cluster, "MATCH (n:N) WHERE n.i % 1000 = 0 DETACH DELETE n")
+    assert size / 2 < written_by_erasure() < 1.2 * size
+    run(cluster, DELETE)
+    assert written_by_erasure() < size / 5
+    gc.collect()
+    assert not secrets_in(tmp_path) and check_integrity(cluster.leader().start().view()).valid
 
 
-def test_an_index_on_large_values_is_rewritten_a_portion_at_a_time(
-    cluster: LittleCluster, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("fault", ["crash", "full disk"])
+def test_an_interrupted_erasure_leaves_no_file_behind(
+    fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    run(cluster, "CREATE INDEX FOR (p:P) ON (p.text)")
-    run(cluster, "UNWIND range(1, 300) AS i CREATE (:P {text: apoc.text.repeat('x', 10000) + i})")
-    monkeypatch.setattr(erasure, "GROWN_BYTES", 200_000)
-    monkeypatch.setattr(portions, "PORTION_BYTES", 100_000)
-    monkeypatch.setattr(properties, "_PAGE_BYTES", 100_000)
-    monkeypatch.setattr(sorted_entries, "_RECENT_BYTES_MAX", 50_000)
-    monkeypatch.setattr(index_runs, "_SEGMENT_BYTES_MAX", 200_000)
-    assert value_of(cluster.ask(requests.EraseDeletedData))[1] == []
-    (entries,) = cluster.leader().start().view().ranges.values()
-    assert max([len(entries.recent), *(part.size for part, _ in entries.parts)]) < 60
-    keys = [key for key, _ in entries.items(b"", END)]
-    assert (
-        keys == sorted(keys) and len(keys) == 300 and check_integrity(cluster.leader().view()).valid
-    )
+    cluster = LittleCluster(1, log_size_snapshot_threshold=1_000)
+    for query in (FILL, DELETE):
+        run(cluster, query)
+    server, threads = cluster.leader(), []
+    expected, blocks = digest(server.view()), server.assembly.snapshots.blocks
+    server.assembly.upkeep._freeing._spawn = lambda _, task: threads.append(task)
+    request = cluster.submit(requests.EraseDeletedData)
+    assert cluster.pass_time(1.0, lambda: bool(threads))
+    before, room = server.disk.names("snapshots"), iter([2**30])
+    if fault == "full disk":
+        monkeypatch.setattr(blocks, "room_bytes", lambda: next(room, 0))
+    threads.pop()()
+    assert server.disk.names("snapshots") != before
+    if fault == "crash":
+        server.die()
+        server.start()
+    else:
+        assert "not finished" in str(value_of(cluster.answer(request))[1])
+    assert server.disk.names("snapshots") == before and digest(server.view()) == expected

@@ -1,0 +1,54 @@
+"""A series of new block files of a limited size, for blocks that are likely to stay.
+
+An erasure rewrites each file that has a dead block. So it puts the blocks into files that are as
+small as merging allows, and the next erasure finds most of those unchanged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from rayft.actors.database.storage.block_files import BlockFile, BlockWriter, MappedBlock, Place
+
+__all__ = ["FileSeries"]
+
+
+class FileSeries:
+    """Begins a ``new_file`` whenever the last one has ``file_bytes``. One thread writes."""
+
+    def __init__(self, new_file: Callable[[], BlockWriter], file_bytes: int) -> None:
+        self.file_bytes = file_bytes
+        self.size = 0
+        self.numbers: list[int] = []  # of all files, each before it is created
+        self.files: dict[int, BlockFile] = {}  # those that are finished
+        self.places: dict[bytes, Place] = {}
+        self._new_file = new_file
+        self._last: BlockWriter | None = None
+
+    def add(self, name: bytes, data: bytes) -> Place:
+        """Append a block. It is not durable before ``finish``."""
+        if self._last is None:
+            self._last = self._new_file()
+            self.numbers.append(self._last.number)
+        place = self.places[name] = self._last.add(name, data)
+        self.size += len(data)
+        if self._last.size >= self.file_bytes:
+            self.finish()
+        return place
+
+    def find(self, name: bytes) -> MappedBlock | None:
+        if (place := self.places.get(name)) is None:
+            return None
+        file = self.files.get(place[1], self._last)
+        assert file is not None
+        return MappedBlock(file, place)
+
+    def finish(self) -> None:
+        """Make the last file durable, and open it."""
+        if self._last is not None:
+            self.files.update(self._last.finish())
+            self._last = None
+
+    def close(self) -> None:
+        if self._last is not None:
+            self._last.close()

@@ -1,0 +1,74 @@
+"""Graphs of a checkpoint without their deleted values (``graph/storage/stored/purging.py``).
+
+The new blocks go to files beside the others. The checkpoint that first has such a graph takes those
+files as they are. Until then no manifest names them, so a start removes them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from rayft.actors.base.errors import NoDiskRoom
+from rayft.actors.database.storage.block_files import MappedBlock
+from rayft.actors.database.storage.block_table import Row
+from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest, StoredGraph
+from rayft.actors.database.storage.roots import StoredRoot
+from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.purging import purge_root
+
+__all__ = ["PurgedGraphs"]
+
+
+class PurgedGraphs:
+    """Purges graphs of the newest checkpoint, ``base``, and is their ``Store``.
+
+    One thread does the work, and another may call ``close`` meanwhile.
+    """
+
+    def __init__(self, snapshots: SnapshotStore) -> None:
+        self.index, self.base = snapshots.base()
+        self.series = snapshots.blocks.begin_series()
+        self._blocks = snapshots.blocks
+        self._is_closed = False
+
+    def keep(self, name: bytes) -> bool:
+        return self.find(name) is not None
+
+    def put(self, name: bytes, data: bytes) -> None:
+        if self._blocks.room_bytes() < len(data):
+            raise NoDiskRoom(self.series.size + len(data))
+        self.series.add(name, data)
+
+    def find(self, name: bytes) -> MappedBlock | None:
+        return self.series.find(name) or self.base.find(name)
+
+    def purge(self, graph: Root | StoredRoot) -> bytes:
+        """Purge a graph, and return its new top. Raises ``NoDiskRoom`` or ``GraphError``."""
+        assert isinstance(graph, StoredGraph), "it has not changed since the checkpoint"
+        steps = purge_root(graph.top, self)
+        try:
+            while not self._is_closed:
+                next(steps)
+        except StopIteration as end:
+            top: bytes = end.value
+            return top
+        raise GraphError("the erasure was cancelled")
+
+    def finish(self, tops: Mapping[int, bytes]) -> dict[int, StoredGraph]:
+        """Offer the new files to the next checkpoints, and return the graphs with these tops."""
+        base, series = self.base, self.series
+        series.finish()
+        self._blocks.prepare(series)
+        table, files = base.table.copy(), {**base.files, **series.files}
+        for place in series.places.values():
+            table.set(Row(*place, as_leaf=1))
+        source = Checkpoint(Manifest.of(base.manifest.top, table, files), files)
+        source.table = table
+        return {number: StoredGraph(source, top, number, None) for number, top in tops.items()}
+
+    def close(self) -> None:
+        """Give up the files that no checkpoint has taken."""
+        self._is_closed = True
+        self._blocks.end_series(self.series)

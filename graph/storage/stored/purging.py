@@ -1,0 +1,36 @@
+"""Purging: a stored root without the values that were deleted or overwritten in it.
+
+Live blocks keep such values beneath patches, as garbage in heaps, and as dead entries of adjacency
+groups and indexes. The directories say where, except for heaps, whose cells are read. Only those
+blocks are written again, one at a time. All others stay, and are not even read.
+"""
+
+from __future__ import annotations
+
+from rayft.graph.storage.base.blocks import Steps, Store
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.stored.cells import purge_cells
+from rayft.graph.storage.stored.groups import purge_groups
+from rayft.graph.storage.stored.index_runs import purged_entries
+from rayft.graph.storage.stored.roots import open_root, write_root
+
+__all__ = ["purge_root"]
+
+
+def purge_root(top: bytes, store: Store) -> Steps[bytes]:
+    """Write a root with the contents of ``top`` and no garbage, and return the name of its top.
+
+    Of the indexes, only range indexes are kept. Raises ``CorruptionError``.
+    """
+    # This root shares no object with any other, so its pieces are changed in place.
+    root = open_root(top, store, lend=lambda _, info: Index(info))
+    indexes = root.schema.indexes.items()
+    kept = {name: index if index.ordered else Index(index.info) for name, index in indexes}
+    root.schema = Schema(kept, dict(root.schema.constraints))
+    for side in root.topology.sides():
+        yield from purge_groups(side, root.table, store)
+    yield from purge_cells(root, store)
+    for name, entries in list(root.ranges.items()):
+        root.ranges[name] = yield from purged_entries(entries, store)
+    return (yield from write_root(root, store))
