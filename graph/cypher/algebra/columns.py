@@ -12,12 +12,14 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.plan.walk import chain_of, inner_plans, own_parts
+from rayft.graph.cypher.syntax import Variable
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 __all__ = [
     "PROJECTIONS",
     "SCANS",
     "argument_names",
+    "assigned_by",
     "bound_by",
     "columns_of",
     "narrowed",
@@ -110,6 +112,14 @@ def _names(names: Iterable[str | None]) -> Names:
 def bound_by(step: p.Plan) -> Names:
     """The columns that a step adds or replaces."""
     return _names(_use(step)[0])
+
+
+def assigned_by(step: p.Plan) -> Names:
+    """The columns that a step binds to anything but their own values."""
+    if isinstance(step, (p.Aggregation, p.Project)):
+        items = step.items if isinstance(step, p.Project) else step.keys
+        return bound_by(step) - {name for name, value in items if value == Variable(name)}
+    return frozenset() if isinstance(step, (p.AsEntity, p.Distinct)) else bound_by(step)
 
 
 def columns_of(plan: p.Plan) -> Names:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
 from rayft.graph.cypher.algebra.types import ANY, NODE, RELATIONSHIP, Types
 from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Extend, Filter, Plan, RollUp, Unwind
@@ -25,7 +25,6 @@ from rayft.graph.cypher.syntax import (
     FunctionCall,
     Index,
     IsNull,
-    LabelTerm,
     ListComprehension,
     ListLiteral,
     Literal,
@@ -68,6 +67,7 @@ _PLAIN_FUNCTIONS = frozenset(
     ("id", "elementid", "type", "labels", "keys", "size", "length", "count")
 )
 
+_Tree = TypeVar("_Tree")
 # Among fewer rows, values do not repeat enough to be worth a column.
 _MANY_ROWS = 100
 _TYPES: dict[Kind | None, str] = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
@@ -162,6 +162,12 @@ class PlannerContext:
         self._counter += 1
         return Variable(f" {name}{HIDDEN}{self._counter}")
 
+    def named(self, path: PathPattern) -> PathPattern:
+        """A path of single relationships with a name for each of these and of its nodes."""
+        nodes = tuple(replace(n, variable=n.variable or self.fresh("n")) for n in path.nodes)
+        steps = tuple(replace(r, variable=r.variable or self.fresh("r")) for r in path.singles)
+        return replace(path, nodes=nodes, relationships=steps)
+
     def types_of(self, scope: Scope) -> Types:
         known = {} if self.has_deleted else _TYPES
         return {name: known.get(kind, ANY) for name, kind in scope.items()}
@@ -175,10 +181,10 @@ class PlannerContext:
             plan = Filter(plan, test, rows=plan.rows)
         return plan
 
-    def lift(self, plan: Plan, expression: Expression, scope: Scope) -> tuple[Plan, Expression]:
-        """``expression`` without patterns, and the plan that provides what replaces them."""
-        if not has_pattern(expression):
-            return plan, expression
+    def lift(self, plan: Plan, tree: _Tree, scope: Scope) -> tuple[Plan, _Tree]:
+        """A tree without patterns in its expressions, and the plan that computes those."""
+        if not has_pattern(tree):
+            return plan, tree
         state = [plan]
 
         def visit(node: Any) -> Any:
@@ -199,27 +205,8 @@ class PlannerContext:
                 return rewrite(plain, visit)
             return None
 
-        lifted = rewrite(expression, visit)
+        lifted = rewrite(tree, visit)
         return state[0], lifted
-
-    def lift_term(
-        self, plan: Plan, term: LabelTerm | None, scope: Scope
-    ) -> tuple[Plan, LabelTerm | None]:
-        """Lift the patterns out of the expressions in a label expression."""
-        lifted: Any = None
-        if term is not None:
-            # What lifts is a rewrite of any tree; the type says expression for everybody else.
-            plan, lifted = self.lift(plan, cast(Expression, term), scope)
-        return plan, lifted
-
-    def lift_all(
-        self, plan: Plan, items: Iterable[Expression], scope: Scope
-    ) -> tuple[Plan, list[Expression]]:
-        lifted: list[Expression] = []
-        for item in items:
-            plan, expression = self.lift(plan, item, scope)
-            lifted.append(expression)
-        return plan, lifted
 
     def _computed(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
         """The plan with a column for a pattern; one that needs no variable is computed once."""

@@ -8,6 +8,7 @@ as well, can be answered by the union of the nodes of both.
 from __future__ import annotations
 
 from dataclasses import replace
+from math import prod
 
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.planner.context import Statistics
@@ -124,11 +125,6 @@ def label_share(term: LabelTerm, statistics: Statistics) -> float:
         return 1.0 - label_share(term.operand, statistics)
     if isinstance(term, LabelJunction):
         shares = [label_share(each, statistics) for each in term.terms]
-        if term.operator == "|":
-            return min(sum(shares), 1.0)
-        share = 1.0
-        for each in shares:
-            share *= each
-        return share
+        return min(sum(shares), 1.0) if term.operator == "|" else prod(shares)
     assert isinstance(term, (AnyLabel, DynamicLabels))
     return 0.9 if isinstance(term, AnyLabel) else 0.1

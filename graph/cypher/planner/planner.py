@@ -1,4 +1,4 @@
-"""From a syntax tree to a plan: one method for each clause, each on top of the plan before it.
+"""From a syntax tree to a plan: each clause on top of the plan before it.
 
 The planner keeps a scope (what is bound, and what it is known to hold) beside the growing plan.
 Clauses read what the clauses before them did, the whole of it: write operators consume their
@@ -10,7 +10,6 @@ engine plans again when that changes. Rewrites that look at whole plans are in `
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
 
 from rayft.graph.cypher import plan as p
@@ -22,13 +21,7 @@ from rayft.graph.cypher.planner.matching.matches import apart_from_rows, togethe
 from rayft.graph.cypher.planner.matching.patterns import plan_matches, plan_pattern
 from rayft.graph.cypher.planner.projection import plan_projection
 from rayft.graph.cypher.planner.subqueries import plan_call, plan_foreach, plan_once
-from rayft.graph.cypher.planner.writes import (
-    plan_create,
-    plan_delete,
-    plan_merge,
-    plan_remove,
-    plan_set,
-)
+from rayft.graph.cypher.planner.writes import plan_create, plan_delete, plan_merge, plan_update
 from rayft.graph.cypher.runtime.procedure import Procedures, find_procedure
 from rayft.graph.cypher.syntax import (
     CallProcedure,
@@ -51,13 +44,12 @@ from rayft.graph.cypher.syntax import (
     Variable,
     With,
 )
-from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.trees import UPDATING, conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, takes_all
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PlannedQuery", "plan_clauses", "plan_query"]
 
-_WRITES = (Create, Merge, Set, Remove, Delete, Foreach)
 _UNWIND_ROWS = 10.0
 
 
@@ -80,7 +72,7 @@ def plan_clauses(
     """The plan of clauses that go on from rows with the variables ``scope``; and those after it."""
     context = _context(statistics, procedures)
     context.has_deleted = bool(scope)
-    planner = _SinglePlanner(context, SingleQuery(clauses), procedures, {}, None, scope)
+    planner = _SinglePlanner(context, SingleQuery(clauses), procedures, {}, scope)
     return planner.plan(), planner.scope
 
 
@@ -119,46 +111,55 @@ class _SinglePlanner:
         query: SingleQuery,
         procedures: Procedures,
         imported: Scope,
-        tree: p.Plan | None = None,
         scope: Scope | None = None,
     ) -> None:
-        """``tree`` and ``scope`` are the plan and the variables that the clauses continue from."""
+        """``scope`` has the variables that the clauses continue from."""
         self.context = context
         self.query = query
         self.procedures = procedures
-        self.tree: p.Plan = tree or p.Argument()
+        self.tree: p.Plan = p.Argument()
         self.scope: Scope = dict(imported if scope is None else scope)
         self.imported = imported
         self.fields: tuple[str, ...] = ()
         self.writes = False
 
     def plan(self) -> PlannedQuery:
-        methods: dict[type, Callable[[Clause], None]] = {
-            Match: self._match,  # type: ignore[dict-item]
-            Unwind: self._unwind,  # type: ignore[dict-item]
-            With: self._with,  # type: ignore[dict-item]
-            Return: self._return,  # type: ignore[dict-item]
-            Create: self._create,  # type: ignore[dict-item]
-            Merge: self._merge,  # type: ignore[dict-item]
-            Set: self._set,  # type: ignore[dict-item]
-            Remove: self._remove,  # type: ignore[dict-item]
-            Delete: self._delete,  # type: ignore[dict-item]
-            CallProcedure: self._call,  # type: ignore[dict-item]
-            CallSubquery: self._call_subquery,  # type: ignore[dict-item]
-            Foreach: self._foreach,  # type: ignore[dict-item]
-            Finish: lambda clause: None,
-        }
         context = self.context
         given = Relation(context.types_of(self.scope), context.types_of(self.imported), {})
         for group in together(normal_form(self.query.clauses, given, context.fresh_variable)):
             if len(group) > 1:
                 matches = [(match.patterns, match.where) for match in group]
-                self.tree, self.scope = plan_matches(self.context, self.tree, matches, self.scope)
-                continue
-            clause = group[0]
-            methods[type(clause)](clause)
-            self.writes = self.writes or isinstance(clause, _WRITES)
+                self.tree, self.scope = plan_matches(context, self.tree, matches, self.scope)
+            else:
+                self._add(group[0])
         return PlannedQuery(self.tree, self.fields)
+
+    def _add(self, clause: Clause) -> None:
+        context, tree, scope = self.context, self.tree, self.scope
+        match clause:
+            case Match():
+                self._match(clause)
+            case Unwind():
+                self._unwind(clause)
+            case With() | Return():
+                self._project(clause)
+            case CallProcedure():
+                self._call(clause)
+            case CallSubquery():
+                self._call_subquery(clause)
+            case Foreach():
+                self.tree = plan_foreach(context, tree, clause, scope, self._part)
+            case Create():
+                self.tree, self.scope = plan_create(context, tree, clause, scope)
+            case Merge():
+                self.tree, self.scope = plan_merge(context, tree, clause, scope)
+            case Set() | Remove():
+                self.tree = plan_update(context, tree, clause, scope)
+            case Delete():
+                self.tree = plan_delete(context, tree, clause, scope)
+            case _:
+                assert isinstance(clause, Finish)
+        self.writes = self.writes or isinstance(clause, UPDATING)
 
     # ----------------------------------------------------------------- reading
 
@@ -194,34 +195,16 @@ class _SinglePlanner:
         self.tree = p.Unwind(self.tree, source, clause.variable, rows=rows)
         self.scope[clause.variable] = PLAIN if is_plain(clause.source, self.scope) else None
 
-    def _with(self, clause: With) -> None:
+    def _project(self, clause: With | Return) -> None:
         self.tree, self.scope = plan_projection(
-            self.context,
-            self.tree,
-            clause.projection,
-            clause.where,
-            self.scope,
-            writes=self.writes,
-            imported=self.imported,
+            self.context, self.tree, clause, self.scope, writes=self.writes, imported=self.imported
         )
-        # Variables from around a subquery stay in scope whatever WITH projects.
-        dropped = tuple(sorted(set(self.imported) - set(self.scope)))
-        if dropped:
+        if isinstance(clause, Return):
+            self.fields = tuple(self.scope)
+        elif dropped := tuple(sorted(set(self.imported) - set(self.scope))):
+            # Variables from around a subquery stay in scope whatever WITH projects.
             self.tree = p.Recall(self.tree, dropped, rows=self.tree.rows)
             self.scope = {**{name: self.imported[name] for name in dropped}, **self.scope}
-
-    def _return(self, clause: Return) -> None:
-        self.tree, self.scope = plan_projection(
-            self.context,
-            self.tree,
-            clause.projection,
-            None,
-            self.scope,
-            writes=self.writes,
-            imported=self.imported,
-            last=True,
-        )
-        self.fields = tuple(self.scope)
 
     def _call(self, clause: CallProcedure) -> None:
         procedure = find_procedure(self.procedures, clause.name)
@@ -230,7 +213,7 @@ class _SinglePlanner:
         if arguments is None:
             # A standalone CALL without arguments takes parameters by name.
             arguments = tuple(Parameter(name) for name, _ in procedure.required)
-        self.tree, lifted = self.context.lift_all(self.tree, arguments, self.scope)
+        self.tree, lifted = self.context.lift(self.tree, arguments, self.scope)
         yields = clause.yields
         if yields is None:
             # Standalone CALL without YIELD gives all columns as the result.
@@ -240,11 +223,9 @@ class _SinglePlanner:
         call = p.WritingCall if procedure.writes else p.ProcedureCall
         self.writes = self.writes or procedure.writes
         self.context.has_deleted |= procedure.writes
-        self.tree = call(self.tree, clause.name, tuple(lifted), yields, rows=rows)
+        self.tree = call(self.tree, clause.name, lifted, yields, rows=rows)
         self.scope.update({variable: None for _, variable in yields})
-        for predicate in conjuncts(clause.where):
-            self.tree, test = self.context.lift(self.tree, predicate, self.scope)
-            self.tree = p.Filter(self.tree, test, rows=self.tree.rows)
+        self.tree = self.context.filtered(self.tree, conjuncts(clause.where), self.scope)
         if alone:
             self.fields = tuple(variable for _, variable in yields)
             items = tuple((name, Variable(name)) for name in self.fields)
@@ -252,11 +233,9 @@ class _SinglePlanner:
 
     # ----------------------------------------------------------------- subqueries
 
-    def _part(
-        self, part: SingleQuery, tree: p.Plan, scope: Scope, imported: Scope
-    ) -> tuple[p.Plan, Scope, bool]:
+    def _part(self, part: SingleQuery, scope: Scope, imported: Scope) -> tuple[p.Plan, Scope, bool]:
         """Plan clauses inside a clause; see ``planner.subqueries.PartPlanner``."""
-        planner = _SinglePlanner(self.context, part, self.procedures, imported, tree, scope)
+        planner = _SinglePlanner(self.context, part, self.procedures, imported, scope)
         planned = planner.plan()
         results = {name: planner.scope.get(name) for name in planned.fields}
         return planned.plan, results, planner.writes
@@ -267,28 +246,7 @@ class _SinglePlanner:
         )
         self.writes = self.writes or writes
         if clause.transactions is not None and clause.transactions.status is not None:
-            # Only EXPLAIN sees this plan: see ``planner_batches``.
+            # Only EXPLAIN sees this plan: see ``rules/transaction_pieces.py``.
             name = clause.transactions.status
             self.tree = p.Extend(self.tree, ((name, Literal(None)),), rows=self.tree.rows)
             self.scope[name] = None
-
-    def _foreach(self, clause: Foreach) -> None:
-        self.tree = plan_foreach(self.context, self.tree, clause, self.scope, self._part)
-
-    # ----------------------------------------------------------------- writing
-
-    def _create(self, clause: Create) -> None:
-        self.tree, self.scope = plan_create(self.context, self.tree, clause, self.scope)
-
-    def _merge(self, clause: Merge) -> None:
-        self.tree, self.scope = plan_merge(self.context, self.tree, clause, self.scope)
-
-    def _set(self, clause: Set) -> None:
-        self.tree = plan_set(self.context, self.tree, clause, self.scope)
-
-    def _remove(self, clause: Remove) -> None:
-        self.tree = plan_remove(self.context, self.tree, clause, self.scope)
-
-    def _delete(self, clause: Delete) -> None:
-        self.context.has_deleted = True
-        self.tree = plan_delete(self.context, self.tree, clause, self.scope)

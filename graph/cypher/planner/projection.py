@@ -27,12 +27,13 @@ from rayft.graph.cypher.plan import (
 )
 from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, is_plain
 from rayft.graph.cypher.syntax import (
-    CountStar,
     Expression,
     FunctionCall,
     Projection,
     Query,
+    Return,
     Variable,
+    With,
     trees,
 )
 from rayft.graph.cypher.syntax.trees import PATTERNS, conjuncts
@@ -63,19 +64,19 @@ class _Clause:
 def plan_projection(
     context: PlannerContext,
     plan: Plan,
-    projection: Projection,
-    where: Expression | None,
+    written: With | Return,
     scope: Scope,
     *,
     writes: bool,
     imported: Scope,
-    last: bool = False,
 ) -> tuple[Plan, Scope]:
-    """The plan of WITH or RETURN (``last``) on top of ``plan``.
+    """The plan of WITH or RETURN on top of ``plan``.
 
     ``writes``: a write clause came before. ``imported``: variables from around a subquery, which
     ORDER BY and WHERE see whatever is projected.
     """
+    projection, where = written.projection, getattr(written, "where", None)
+    last = isinstance(written, Return)
     # ``RETURN *`` of a subquery means what is its own; EXISTS may have nothing of its own.
     own = scope.keys() - imported.keys() if last else None
     items = _items(projection, own or scope, ("@", " ") if last else ("@",))
@@ -178,10 +179,8 @@ def _rewritten_in_scope(
 
 def _project(clause: _Clause, distinct: bool) -> set[str]:
     """Projection. Without DISTINCT, older variables stay while ORDER BY or WHERE need them."""
-    clause.plan, expressions = clause.context.lift_all(
-        clause.plan, [e for _, e in clause.items], clause.scope
-    )
-    items = [*zip(clause.result, expressions, strict=True)]
+    clause.plan, lifted = clause.context.lift(clause.plan, tuple(clause.items), clause.scope)
+    items = [*lifted]
     if not distinct:
         clause.result = _result_scope(items, clause.scope)
         older = (clause.read_later() & clause.scope.keys()) - clause.result.keys()
@@ -213,26 +212,23 @@ def _aggregate(clause: _Clause, imported: Scope) -> set[str]:
     # What a subquery imports and uses beside an aggregate is a key, too: no rows, no result.
     constants = {n: Variable(n) for n in sorted(free_variables(tuple(values)) & imported.keys())}
     keys = [*({held[name].name: e for name, e in keys} | constants).items()]
-    plan, values = clause.context.lift_all(
-        _aggregation(clause, keys, results), values, _result_scope(keys, clause.scope)
+    plan, lifted = clause.context.lift(
+        _aggregation(clause, keys, results), tuple(values), _result_scope(keys, clause.scope)
     )
-    clause.plan = Project(plan, tuple(zip(clause.result, values, strict=True)), rows=plan.rows)
+    clause.plan = Project(plan, tuple(zip(clause.result, lifted, strict=True)), rows=plan.rows)
     return set(clause.result)
 
 
 def _aggregation(clause: _Clause, keys: Items, collected: dict[Expression, str]) -> Plan:
-    plan, lifted = clause.context.lift_all(clause.plan, [e for _, e in keys], clause.scope)
-    keys = [(name, e) for (name, _), e in zip(keys, lifted, strict=True)]
-    aggregates: list[AggregateItem] = []
-    for node, column in collected.items():
-        if isinstance(node, CountStar):
-            aggregates.append(AggregateItem(column, "count", (), False))
-            continue
-        assert isinstance(node, FunctionCall)
-        plan, arguments = clause.context.lift_all(plan, node.arguments, clause.scope)
-        aggregates.append(AggregateItem(column, node.name, tuple(arguments), node.distinct))
+    items = tuple(
+        AggregateItem(column, node.name, node.arguments, node.distinct)
+        if isinstance(node, FunctionCall)
+        else AggregateItem(column, "count", (), False)
+        for node, column in collected.items()
+    )
+    plan, lifted = clause.context.lift(clause.plan, (tuple(keys), items), clause.scope)
     rows = max(plan.rows**0.75, 1.0) if keys else 1.0
-    return Aggregation(plan, tuple(keys), tuple(aggregates), rows=rows)
+    return Aggregation(plan, *lifted, rows=rows)
 
 
 # --------------------------------------------------------------------------- what follows

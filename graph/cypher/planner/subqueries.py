@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.analysis.subqueries import imported_names
@@ -17,21 +18,12 @@ from rayft.graph.cypher.syntax.trees import declared_anew, returns_rows
 from rayft.graph.cypher.syntax.variables import has_pattern, rename_variables
 from rayft.graph.values.vector import Kind
 
-__all__ = ["PartPlanner", "plan_call", "plan_foreach", "plan_once", "subquery_part"]
+__all__ = ["PartPlanner", "plan_call", "plan_foreach", "plan_once"]
 
-# Plans clauses on top of a plan: (clauses, plan, variables in scope, those that stay in scope)
+# Plans clauses on top of an argument: (clauses, variables in scope, those that stay in scope)
 # to (plan, scope, whether they write).
-PartPlanner = Callable[[SingleQuery, p.Plan, Scope, Scope], tuple[p.Plan, Scope, bool]]
+PartPlanner = Callable[[SingleQuery, Scope, Scope], tuple[p.Plan, Scope, bool]]
 _FOREACH_ROWS = 10.0
-
-
-def subquery_part(part: SingleQuery, around: Scope) -> tuple[SingleQuery, Scope]:
-    """A part of a CALL without scope clause, less its importing WITH; and what that imports."""
-    names = imported_names(part)
-    if names is None:
-        return part, {}
-    rest = SingleQuery(part.clauses[1:])
-    return rest, {name: around[name] for name in names or _visible(around)}
 
 
 def _visible(scope: Scope) -> tuple[str, ...]:
@@ -89,11 +81,12 @@ def _plan_parts(
     imports = dict.fromkeys(imported)
     for part in query.parts:
         inside = dict(imported)
-        if clause.imports is None:
-            part, inside = subquery_part(part, scope)
+        if clause.imports is None and (named := imported_names(part)) is not None:
+            part = SingleQuery(part.clauses[1:])  # without its importing WITH
+            inside = {name: scope[name] for name in named or _visible(scope)}
             imports.update(dict.fromkeys(inside))
         part = SingleQuery(_folded(part.clauses))
-        inner, found, wrote = planner(part, p.Argument(), inside, imported)
+        inner, found, wrote = planner(part, inside, imported)
         plans.append(inner)
         scopes.append(found)
         writes = writes or wrote
@@ -166,29 +159,9 @@ def plan_foreach(
     inner_scope: Scope = {**scope, clause.variable: element}
     elements = p.Unwind(listed, source, clause.variable, rows=_FOREACH_ROWS)
     clauses = _with_own_names(context, clause.clauses, scope)
-    body, _, _ = planner(SingleQuery(_folded(clauses)), p.Argument(), inner_scope, {})
-    imports = tuple(inner_scope)
-    each = p.Apply(
-        elements,
-        body,
-        context.fresh("row"),
-        imports,
-        (),
-        unit=True,
-        writes=True,
-        each_row=True,
-        plain=_plain(inner_scope),
-        rows=_FOREACH_ROWS,
-    )
-    return p.Apply(
-        plan,
-        each,
-        context.fresh("row"),
-        tuple(scope),
-        (),
-        unit=True,
-        writes=True,
-        each_row=True,
-        plain=_plain(scope),
-        rows=plan.rows,
-    )
+    body, _, _ = planner(SingleQuery(_folded(clauses)), inner_scope, {})
+    writing = partial(p.Apply, names=(), unit=True, writes=True, each_row=True)
+    for rows, seen in ((elements, inner_scope), (plan, scope)):
+        row = context.fresh("row")
+        body = writing(rows, body, row, tuple(seen), plain=_plain(seen), rows=rows.rows)
+    return body

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import reads_structure
@@ -21,13 +21,11 @@ from rayft.graph.cypher.syntax import (
     NodePattern,
     PathPattern,
     Property,
-    RelationshipPattern,
     Remove,
     RemoveDynamicProperty,
     RemoveProperty,
     Set,
     SetDynamicProperty,
-    SetItem,
     SetLabels,
     SetProperties,
     SetProperty,
@@ -37,7 +35,7 @@ from rayft.graph.cypher.syntax.label_logic import assigned
 from rayft.graph.cypher.syntax.variables import free_variables, rewrite
 from rayft.graph.values.vector import Kind
 
-__all__ = ["plan_create", "plan_delete", "plan_merge", "plan_remove", "plan_set"]
+__all__ = ["plan_create", "plan_delete", "plan_merge", "plan_update"]
 
 # By the numbers of nodes and relationships that a MERGE would create.
 _FAST_WAYS = {(1, 0): "node", (0, 1): "relationship", (1, 1): "neighbour"}
@@ -121,83 +119,45 @@ def _create(context: PlannerContext, plan: p.Plan, created: _Created, scope: Sco
     ends = [name for r in created.relationships for name in (r.source, r.target)]
     scope = dict(scope)
     plan = _as_nodes(plan, scope, ends)
-    nodes: list[p.CreateNode] = []
-    for node in created.nodes:
-        plan, properties = _lift(context, plan, node.properties, scope)
-        plan, names = context.lift_all(plan, node.names, scope)
-        nodes.append(replace(node, properties=properties, names=tuple(names)))
-    relationships: list[p.CreateRelationship] = []
-    for relationship in created.relationships:
-        plan, properties = _lift(context, plan, relationship.properties, scope)
-        plan, name = _lift(context, plan, relationship.name, scope)
-        relationships.append(replace(relationship, properties=properties, name=name))
+    plan, nodes = context.lift(plan, tuple(created.nodes), scope)
+    plan, relationships = context.lift(plan, tuple(created.relationships), scope)
     if nodes or relationships:
-        plan = p.Create(plan, tuple(nodes), tuple(relationships), rows=plan.rows)
+        plan = p.Create(plan, nodes, relationships, rows=plan.rows)
     for variable, path_nodes, path_edges in created.paths:
         plan = p.BuildPath(plan, variable, path_nodes, path_edges, rows=plan.rows)
     return plan
 
 
-def _lift(
-    context: PlannerContext, plan: p.Plan, expression: Expression | None, scope: Scope
-) -> tuple[p.Plan, Expression | None]:
-    if expression is None:
-        return plan, None
-    return context.lift(plan, expression, scope)
-
-
 # --------------------------------------------------------------------------- SET and REMOVE
 
 
-def _update_item(item: SetItem) -> p.UpdateItem:
-    if isinstance(item, SetProperty):
-        return p.UpdateItem("property", item.subject, item.key, item.value)
-    if isinstance(item, SetDynamicProperty):
-        return p.UpdateItem("dynamic_property", item.subject, value=item.value, names=(item.key,))
+def _update_item(item: Any) -> p.UpdateItem:
+    value = getattr(item, "value", Literal(None))  # to remove a property is to set it to null
+    if isinstance(item, SetProperty | RemoveProperty):
+        return p.UpdateItem("property", item.subject, item.key, value)
+    if isinstance(item, SetDynamicProperty | RemoveDynamicProperty):
+        return p.UpdateItem("dynamic_property", item.subject, value=value, names=(item.key,))
     if isinstance(item, SetProperties):
         action = "merge" if item.merge else "replace"
-        return p.UpdateItem(action, Variable(item.variable), value=item.value)
+        return p.UpdateItem(action, Variable(item.variable), value=value)
     if isinstance(item, AddToMap):
-        return p.UpdateItem("merge", item.subject, value=item.value)
-    assert isinstance(item, SetLabels)
-    variable = Variable(item.variable)
-    return p.UpdateItem("add_labels", variable, labels=item.labels, names=item.dynamic)
+        return p.UpdateItem("merge", item.subject, value=value)
+    action = "add_labels" if isinstance(item, SetLabels) else "remove_labels"
+    return p.UpdateItem(action, Variable(item.variable), labels=item.labels, names=item.dynamic)
 
 
-def plan_set(context: PlannerContext, plan: p.Plan, clause: Set, scope: Scope) -> p.Plan:
-    return _update(context, plan, [_update_item(item) for item in clause.items], scope)
-
-
-def plan_remove(context: PlannerContext, plan: p.Plan, clause: Remove, scope: Scope) -> p.Plan:
-    items: list[p.UpdateItem] = []
-    for item in clause.items:
-        if isinstance(item, RemoveProperty):
-            items.append(p.UpdateItem("property", item.subject, item.key, Literal(None)))
-        elif isinstance(item, RemoveDynamicProperty):
-            null, names = Literal(None), (item.key,)
-            items.append(p.UpdateItem("dynamic_property", item.subject, value=null, names=names))
-        else:
-            variable = Variable(item.variable)
-            items.append(
-                p.UpdateItem("remove_labels", variable, labels=item.labels, names=item.dynamic)
-            )
-    return _update(context, plan, items, scope)
-
-
-def _update(
-    context: PlannerContext, plan: p.Plan, items: list[p.UpdateItem], scope: Scope
+def plan_update(
+    context: PlannerContext, plan: p.Plan, clause: Set | Remove, scope: Scope
 ) -> p.Plan:
-    lifted: list[p.UpdateItem] = []
-    for item in with_nested_updates(items, scope):
-        plan, value = _lift(context, plan, item.value, scope)
-        plan, names = context.lift_all(plan, item.names, scope)
-        lifted.append(replace(item, value=value, names=tuple(names)))
-    return p.Update(plan, tuple(lifted), rows=plan.rows)
+    items = with_nested_updates(map(_update_item, clause.items), scope)
+    plan, items = context.lift(plan, items, scope)
+    return p.Update(plan, items, rows=plan.rows)
 
 
 def plan_delete(context: PlannerContext, plan: p.Plan, clause: Delete, scope: Scope) -> p.Plan:
-    plan, expressions = context.lift_all(plan, clause.expressions, scope)
-    return p.Delete(plan, tuple(expressions), clause.detach, rows=plan.rows)
+    context.has_deleted = True
+    plan, expressions = context.lift(plan, clause.expressions, scope)
+    return p.Delete(plan, expressions, clause.detach, rows=plan.rows)
 
 
 # --------------------------------------------------------------------------- MERGE
@@ -207,8 +167,11 @@ def plan_merge(
     context: PlannerContext, plan: p.Plan, clause: Merge, scope: Scope
 ) -> tuple[p.Plan, Scope]:
     """MERGE, by one of the fast ways where row order cannot show, else row by row."""
-    scope_in = dict(scope)
-    plan, pattern = _without_patterns(context, plan, _named(context, clause.pattern), scope_in)
+    # With a name for everything, the search and the creation bind the same columns.
+    plan, pattern = context.lift(plan, context.named(clause.pattern), scope)
+    parts: tuple[Any, ...] = (*pattern.nodes, *pattern.singles)
+    read = free_variables(tuple((part.properties, part.test) for part in parts))
+    scope_in = scope | dict.fromkeys(read - scope.keys())
     created = _Created(context, scope)
     created.add(pattern)
     ends = [name for r in created.relationships for name in (r.source, r.target)]
@@ -239,39 +202,6 @@ def plan_merge(
         for variable, path_nodes, path_edges in paths:
             merged = p.BuildPath(merged, variable, path_nodes, path_edges, rows=plan.rows)
     return merged, created.scope
-
-
-def _without_patterns(
-    context: PlannerContext, plan: p.Plan, pattern: PathPattern, scope: Scope
-) -> tuple[p.Plan, PathPattern]:
-    """The pattern with ``COUNT { }`` and the like in its values computed before; what holds
-    their values is added to ``scope``."""
-    nodes: list[NodePattern] = []
-    relationships: list[RelationshipPattern] = []
-    for node in pattern.nodes:
-        plan, properties = _lift(context, plan, node.properties, scope)
-        plan, test = context.lift_term(plan, node.test, scope)
-        nodes.append(replace(node, properties=properties, test=test))
-        scope.update(dict.fromkeys(free_variables((properties, test)) - scope.keys()))
-    for edge in pattern.singles:
-        plan, properties = _lift(context, plan, edge.properties, scope)
-        plan, test = context.lift_term(plan, edge.test, scope)
-        relationships.append(replace(edge, properties=properties, test=test))
-        scope.update(dict.fromkeys(free_variables((properties, test)) - scope.keys()))
-    return plan, replace(pattern, nodes=tuple(nodes), relationships=tuple(relationships))
-
-
-def _named(context: PlannerContext, pattern: PathPattern) -> PathPattern:
-    """The pattern with a name for everything, so that match and create bind the same columns."""
-    nodes = tuple(
-        n if n.variable is not None else replace(n, variable=context.fresh("n"))
-        for n in pattern.nodes
-    )
-    relationships = tuple(
-        r if r.variable is not None else replace(r, variable=context.fresh("r"))
-        for r in pattern.singles
-    )
-    return replace(pattern, nodes=nodes, relationships=relationships)
 
 
 def _fast_way(

@@ -28,6 +28,7 @@ from rayft.graph.cypher.plan import (
     RelationshipScan,
     RollUp,
 )
+from rayft.graph.cypher.plan.walk import chain_of
 from rayft.graph.cypher.syntax import Binary, Direction, Literal, Property, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 
@@ -58,18 +59,13 @@ def count_store(plan: Plan) -> Plan:
 
 def _stored(plan: Aggregation) -> CountStore | None:
     """The counts of an aggregation, if the store keeps all of them."""
-    scan = plan.input
-    if isinstance(scan, Expand):
-        # All relationships, found from the nodes at one end.
-        if scan.into or scan.names is not None or not isinstance(scan.input, AllNodesScan):
+    match chain_of(plan.input):
+        case [Argument() as argument, AllNodesScan() | NodeLabelScan() | RelationshipScan()]:
+            scan = plan.input
+        case [Argument() as argument, AllNodesScan(), Expand(into=False, names=None)]:
+            scan = plan.input  # all relationships, found from the nodes at one end
+        case _:
             return None
-        argument = scan.input.input
-    elif isinstance(scan, (AllNodesScan, NodeLabelScan, RelationshipScan)):
-        argument = scan.input
-    else:
-        return None
-    if not isinstance(argument, Argument):
-        return None
     counted: Plan = argument
     for item in plan.aggregates:
         what = _nodes if isinstance(scan, (AllNodesScan, NodeLabelScan)) else _relationships

@@ -12,11 +12,12 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.plan.walk import chain_of
+from rayft.graph.cypher.planner.logical.joins import equated
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
-    FunctionCall,
     HasLabels,
     Property,
     Unary,
@@ -93,7 +94,8 @@ class Gathered:
         return name is not None and self.owners.get(name) == name
 
     def _scan(self, step: p.RelationshipScan) -> bool:
-        if self.owners or not isinstance(_below(step), p.Argument) or step.source == step.target:
+        is_first = all(isinstance(each, (p.Argument, p.Prune)) for each in chain_of(step.input))
+        if self.owners or not is_first or step.source == step.target:
             return False
         self.owners = {step.source: step.source, step.target: step.target}
         self.links = [p.Link(step.source, step.variable, step.target, step.types, step.direction)]
@@ -145,8 +147,8 @@ class Gathered:
         ):
             self.labels += [(test.subject.name, label) for label in test.labels]
             return True
-        if (ends := _unequal(test)) is not None and all(map(self._is_node, ends)):
-            self.unequal.append(ends)
+        if (ends := _unequal(test)) and all(map(self._is_node, ends)):
+            self.unequal.append((ends[0], ends[-1]))
             return True
         for number, link in enumerate(self.links):
             own = {link.source, link.relationship, link.target}
@@ -203,28 +205,15 @@ def _filtered(step: p.Plan) -> tuple[p.Plan, list[Expression]]:
     return step, tests
 
 
-def _below(step: Any) -> p.Plan:
-    below: p.Plan = step.input
-    return _below(below) if isinstance(below, p.Prune) else below
-
-
 def _can_follow(link: p.Link, reached: set[str]) -> bool:
     ends = link.source in reached, link.target in reached
     return any(ends) if link.role == "each" else all(ends)
 
 
-def _unequal(test: Expression) -> tuple[str, str] | None:
+def _unequal(test: Expression) -> list[str]:
     """The variables of ``a <> b`` or ``NOT a = b``, or of the same test of their ids."""
-    operator = "<>"
-    if isinstance(test, Unary) and test.operator == "NOT":
-        test, operator = test.operand, "="
-    if not isinstance(test, Binary) or test.operator != operator:
-        return None
-    left, right = test.left, test.right
-    if isinstance(left, FunctionCall) and isinstance(right, FunctionCall):
-        if left.name != right.name or left.name not in ("id", "elementid"):
-            return None
-        left, right = left.arguments[0], right.arguments[0]
-    if isinstance(left, Variable) and isinstance(right, Variable):
-        return left.name, right.name
-    return None
+    if isinstance(test, Binary) and test.operator == "<>":
+        return sorted(equated(replace(test, operator="=")))
+    return (
+        sorted(equated(test.operand)) if isinstance(test, Unary) and test.operator == "NOT" else []
+    )

@@ -34,7 +34,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import has_state, is_random, is_write, writes
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order
-from rayft.graph.cypher.plan.walk import stacked, with_children
+from rayft.graph.cypher.plan.walk import chain_of, stacked, with_children
 from rayft.graph.cypher.planner.access_paths.indexes import property_of
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
@@ -185,7 +185,8 @@ def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | 
         if isinstance(plan, _LEAVES) and plan.variable == variable:
             loose = 0 if highest_loose is None else len(steps) - highest_loose
             trace = _Trace(steps, loose, plan, order)
-            return trace if _is_sound(trace) else None
+            # Below DISTINCT, later rules would rather reorder the steps.
+            return trace if trace.plain or p.Distinct not in map(type, steps) else None
         if isinstance(plan, p.Cartesian) and (after := _scan_after(plan, variable)) is not None:
             plan = after
             continue
@@ -207,16 +208,12 @@ def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | 
 
 def _scan_after(plan: p.Cartesian, variable: str | None) -> p.Plan | None:
     """The same rows with the right side above the left one, if it is a scan for ``variable``."""
-    filters: list[p.Plan] = []
-    scan: Any = plan.right
-    while isinstance(scan, p.Filter):
-        filters.insert(0, scan)
-        scan = scan.input
-    if not isinstance(scan, (p.NodeLabelScan, p.IndexSeek, p.IndexRange)):
-        return None
-    if scan.variable != variable or not isinstance(scan.input, p.Argument) or is_random(plan.right):
-        return None
-    return stacked(filters, replace(scan, input=plan.input))
+    match chain_of(plan.right):
+        case [p.Argument(), p.NodeLabelScan() | p.IndexSeek() | p.IndexRange() as scan, *rest]:
+            is_filtered = all(isinstance(step, p.Filter) for step in rest)
+            if scan.variable == variable and is_filtered and not is_random(plan.right):
+                return stacked((scan, *rest), plan.input)
+    return None
 
 
 def _loses_order(plan: p.Plan, variable: str | None) -> bool:
@@ -237,11 +234,6 @@ def _hands_order_on(step: p.Plan) -> bool:
 def _spans_rows(plan: p.Plan) -> bool:
     """Whether a step holds something for all its input, so that it cannot run chunk by chunk."""
     return isinstance(plan, (p.Distinct, p.Cartesian, p.HashJoin))
-
-
-def _is_sound(trace: _Trace) -> bool:
-    """Whether no DISTINCT stands above steps that later rules would rather reorder."""
-    return trace.plain or not any(isinstance(step, p.Distinct) for step in trace.steps)
 
 
 def _key(value: Expression | None, variable: str) -> str | None:

@@ -24,7 +24,7 @@ from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.plan.walk import chain_of, own_parts
 from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Literal, Variable
 from rayft.graph.cypher.syntax.trees import all_nodes, bound_variables, substitute
-from rayft.graph.cypher.syntax.variables import free_variables
+from rayft.graph.cypher.syntax.variables import free_variables, rewrite
 
 __all__ = ["late_paths"]
 
@@ -111,18 +111,13 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
         _call("size", _call("nodes", whole)): Binary("+", length, Literal(1)),
     }
 
-    def changed(items: tuple[tuple[str, Expression], ...]) -> Any:
-        return tuple((name, substitute(value, lengths)) for name, value in items)
+    def visit(node: Any) -> Any:
+        if isinstance(node, Expression):
+            return substitute(node, lengths)
+        return node if isinstance(node, p.Plan) and node is not step else None
 
-    if isinstance(step, p.Filter):
-        return replace(step, predicate=substitute(step.predicate, lengths))
-    if isinstance(step, p.Aggregation):
-        aggregates = tuple(
-            replace(item, arguments=tuple(substitute(each, lengths) for each in item.arguments))
-            for item in step.aggregates
-        )
-        return replace(step, keys=changed(step.keys), aggregates=aggregates)
-    return step if isinstance(step, p.SemiApply) else replace(step, items=changed(step.items))
+    changed: _Step = rewrite(step, visit)
+    return changed
 
 
 def _call(name: str, argument: Expression) -> Expression:

@@ -29,7 +29,13 @@ from itertools import count
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import PROJECTIONS, bound_by, read_for, wanted_inside
+from rayft.graph.cypher.algebra.columns import (
+    PROJECTIONS,
+    assigned_by,
+    bound_by,
+    read_for,
+    wanted_inside,
+)
 from rayft.graph.cypher.algebra.effects import is_random_step, is_write
 from rayft.graph.cypher.algebra.properties import Key, key_behind, work_of
 from rayft.graph.cypher.plan.walk import chain_of, stacked
@@ -150,7 +156,7 @@ class _Rule:
                 first = self._memoized(first, branch, _needed_below(chain[at:], needed), taken[-1])
             for step in taken:
                 key = None if is_inner and isinstance(step, PROJECTIONS) else key_behind(key, step)
-                new = _changed_by(step)
+                new = assigned_by(step)
                 constants = constants | new if key == frozenset() else constants - new
                 is_link = isinstance(step, (p.Expand, p.RelationshipScan))
                 singles = singles | new if is_link else singles - new
@@ -251,11 +257,3 @@ def _needed_below(chain: Sequence[p.Plan], needed: Names) -> Names:
     for step in reversed(chain):
         needed = read_for(step, needed | bound_by(step))
     return needed
-
-
-def _changed_by(step: p.Plan) -> Names:
-    """The columns that a step binds to anything but their own values."""
-    if isinstance(step, (p.Aggregation, p.Project)):
-        items = step.items if isinstance(step, p.Project) else step.keys
-        return bound_by(step) - {name for name, value in items if value == Variable(name)}
-    return frozenset() if isinstance(step, (p.AsEntity, p.Distinct)) else bound_by(step)

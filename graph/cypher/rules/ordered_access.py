@@ -18,7 +18,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.planner.access_paths.indexes import bounds, equalities
+from rayft.graph.cypher.planner.access_paths.indexes import bounds, comparisons, equalities
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, IsNull, Property, Variable
 from rayft.graph.cypher.syntax.trees import conjuncts
@@ -132,20 +132,9 @@ class _Tests:
         if len(found.equal) == len(keys):
             return found
         key = keys[len(found.equal)]
-        for test in self.steady:
-            if (
-                isinstance(test, Binary)
-                and (test.operator, test.left) == ("STARTS_WITH", self.of(key))
-                and free_variables(test.right) <= self.known
-            ):
-                return replace(found, prefix=test.right)
-        for test in reversed(self.steady):
-            for bound in bounds(self.variable, test, set(self.known)):
-                if bound.key == key and bound.operator[0] == ">":
-                    found = replace(found, low=bound.value, low_inclusive=bound.operator == ">=")
-                elif bound.key == key:
-                    found = replace(found, high=bound.value, high_inclusive=bound.operator == "<=")
-        return found
+        if starts := comparisons(self.variable, key, ("STARTS_WITH",), self.steady, self.known):
+            return replace(found, prefix=starts[0].right)
+        return replace(found, **bounds(self.variable, key, self.steady, self.known))
 
     def branches(self, keys: Sequence[str]) -> tuple[p.KeyRange, ...]:
         """The ranges of the branches of the first OR that narrows an index on ``keys``."""

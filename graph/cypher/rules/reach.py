@@ -18,13 +18,13 @@ MATCH whose variables nobody needs is left out, too.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.aggregates import (
     heeds_duplicates,
 )
 from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
+from rayft.graph.cypher.plan.walk import with_children
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.cypher.syntax.variables import free_variables
 
@@ -46,17 +46,15 @@ def reach(plan: p.Plan, duplicates: bool = True) -> p.Plan:
         return reach(plan.input, duplicates)  # nobody asks for what it finds
     if isinstance(plan, p.VariableExpand) and not matter and _fits(plan):
         plan = replace(plan, reach=True)
-    changes: dict[str, Any] = {}
-    for name in ("input", "right", "inner", "match"):
-        child = getattr(plan, name, None)
-        if isinstance(child, p.Plan):
-            changes[name] = reach(child, _matter(plan, name, matter))
     if isinstance(plan, p.Stages):
         *earlier, last = plan.parts
-        changes["parts"] = (*map(reach, earlier), reach(last, duplicates))
+        return replace(plan, parts=(*map(reach, earlier), reach(last, duplicates)))
     if isinstance(plan, p.Union):
-        changes["parts"] = tuple(reach(part, duplicates) for part in plan.parts)
-    return replace(plan, **changes) if changes else plan
+        matter = duplicates
+    inner, inside = getattr(plan, "inner", None), matter
+    if isinstance(plan, (p.RollUp, p.SemiApply)):
+        inside = isinstance(plan, p.RollUp) and plan.mode != "exists"
+    return with_children(plan, lambda child: reach(child, inside if child is inner else matter))
 
 
 def ignores_duplicates(plan: p.Plan) -> bool:
@@ -64,16 +62,6 @@ def ignores_duplicates(plan: p.Plan) -> bool:
     if isinstance(plan, p.Aggregation):
         return not any(map(heeds_duplicates, plan.aggregates)) and not tells_duplicates_apart(plan)
     return isinstance(plan, p.Distinct)
-
-
-def _matter(plan: p.Plan, name: str, matter: bool) -> bool:
-    if name != "inner":
-        return matter
-    if isinstance(plan, p.SemiApply):
-        return False
-    if isinstance(plan, p.RollUp):
-        return plan.mode != "exists"
-    return matter
 
 
 def _fits(plan: p.VariableExpand) -> bool:

@@ -31,11 +31,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.columns import assigned_by
 from rayft.graph.cypher.algebra.effects import (
     ANY_KEY,
     WRITES,
@@ -50,7 +50,7 @@ from rayft.graph.cypher.algebra.effects import (
     steps,
 )
 from rayft.graph.cypher.algebra.properties import keeps_order
-from rayft.graph.cypher.plan.walk import with_children
+from rayft.graph.cypher.plan.walk import stacked, with_children
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables
 
@@ -69,7 +69,9 @@ def row_order(plan: p.Plan) -> p.Plan:
     inner = _ordered(plan.inner)
     if has_state(inner):
         return replace(plan, inner=inner, each_row=True)
-    guards = _Judge(inner, frozenset(plan.plain) - _bound(inner)).guards()
+    # A name that the inner plan assigns no longer holds what was imported.
+    assigned = [assigned_by(step) for step in steps(inner) if not isinstance(step, p.Recall)]
+    guards = _Judge(inner, frozenset(plan.plain).difference(*assigned)).guards()
     return replace(plan, inner=inner, each_row=guards is None, guards=guards or ())
 
 
@@ -78,19 +80,13 @@ def row_order(plan: p.Plan) -> p.Plan:
 
 def _ordered(plan: p.Plan) -> p.Plan:
     """The plan with a ``RowOrder`` below each write whose input might be out of order."""
-    if isinstance(plan, p.Apply):  # its inner plan has been looked at already
-        changed: p.Plan = replace(plan, input=_ordered(plan.input))
-    elif isinstance(plan, p.Merge):
-        changed = replace(plan, input=_ordered(plan.input))
+    if isinstance(plan, (p.Apply, p.Merge)):  # an inner plan has been looked at already
+        step: Any = replace(plan, input=_ordered(plan.input))
     else:
-        changed = with_children(plan, _ordered)
-    if not is_write(changed) or isinstance(changed, p.Create):
-        return changed
-    below: p.Plan = changed.input  # type: ignore[attr-defined]
-    if _keeps_order(below):
-        return changed
-    ordered = p.RowOrder(below, rows=below.rows)
-    return replace(changed, input=ordered)  # type: ignore[call-arg]
+        step = with_children(plan, _ordered)
+    if is_write(step) and not isinstance(step, p.Create) and not _keeps_order(step.input):
+        return stacked([step], p.RowOrder(step.input, rows=step.input.rows))
+    return cast(p.Plan, step)
 
 
 def _keeps_order(plan: p.Plan) -> bool:
@@ -103,16 +99,6 @@ def _keeps_order(plan: p.Plan) -> bool:
 
 
 # --------------------------------------------------------------------------- who notices whom
-
-
-def _bound(inner: p.Plan) -> frozenset[str]:
-    """Names that the inner plan binds: from there on they are not what was imported."""
-    found: set[str] = set()
-    for node in steps(inner):
-        items = node.items if isinstance(node, p.Project) else ()
-        if not isinstance(node, (p.Distinct, p.Recall)):
-            found |= bound_by(node) - {name for name, value in items if value == s.Variable(name)}
-    return frozenset(found)
 
 
 def _created(plan: p.Plan) -> set[str]:

@@ -28,11 +28,12 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import assigned_by
 from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.plan.walk import stacked
 from rayft.graph.cypher.syntax import Expression, MapLiteral, MapProjection, Property, Variable
 
-__all__ = ["limit_early", "subject_of", "top", "value_below"]
+__all__ = ["limit_early", "limited", "subject_of", "top", "value_below"]
 
 
 def top(plan: p.Plan) -> p.Plan:
@@ -64,13 +65,18 @@ def limit_early(plan: p.Plan) -> p.Plan:
         values, source = lower, source.input
     if not any(_computes(step, values) for step in steps):
         return plan
+    return stacked(steps, limited(plan, source, values))
+
+
+def limited(plan: p.Limit | p.Top, source: p.Plan, values: list[Any]) -> p.Limit | p.Top:
+    """The same step on a lower ``source``, in whose terms ``values`` are its sort columns."""
     if isinstance(plan, p.Limit):
-        return stacked(steps, replace(plan, input=source))
+        return replace(plan, input=source)
     # These names are free: their columns end here, and a sort below has dropped its own.
-    names = [f"{p.HIDDEN}sort {place}" for place in range(len(items))]
+    names = [f"{p.HIDDEN}sort {place}" for place in range(len(values))]
     keyed = p.Extend(source, tuple(zip(names, values, strict=True)), rows=source.rows)
-    order = tuple((name, down) for name, (_, down) in zip(names, items, strict=True))
-    return stacked(steps, replace(plan, input=keyed, items=order))
+    order = tuple((name, down) for name, (_, down) in zip(names, plan.items, strict=True))
+    return replace(plan, input=keyed, items=order)
 
 
 def _adds_columns(plan: p.Plan) -> bool:
@@ -96,17 +102,15 @@ def subject_of(value: Expression | None) -> str | None:
 
 
 def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
-    """A variable, or a property of one, in terms of the input of a projection or aggregation.
+    """A variable, or a property of one, in terms of the input of a step.
 
-    None if it cannot be told. Other steps that bind the variable leave the value as it is.
+    None if it cannot be told.
     """
     name = value.name if isinstance(value, Variable) else subject_of(value)
-    if name is None or (isinstance(plan, p.RollUp) and plan.name == name):
-        return None
-    if isinstance(plan, p.BuildPath) and plan.variable == name:
+    if name is None:
         return None
     if not isinstance(plan, (p.Project, p.Extend, p.Aggregation)):
-        return value
+        return None if name in assigned_by(plan) else value
     if isinstance(value, Property):
         return _member(value_below(plan, value.subject), value.key)
     items = dict(plan.keys if isinstance(plan, p.Aggregation) else plan.items)

@@ -22,11 +22,10 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import asserts, has_state, writes
 from rayft.graph.cypher.algebra.properties import drops_no_rows, key_of
 from rayft.graph.cypher.plan.walk import chain_of, stacked
-from rayft.graph.cypher.rules.top import subject_of, value_below
+from rayft.graph.cypher.rules.top import limited, subject_of, value_below
 from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Parameter, Variable
 
 __all__ = ["top_below_joins"]
@@ -49,7 +48,7 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
         groupings += (
             [[Variable(name) for name, _ in step.keys]] if type(step) is p.Aggregation else []
         )
-        values, *groupings = [[_below(step, v) for v in each] for each in (values, *groupings)]
+        values, *groupings = [[value_below(step, v) for v in each] for each in (values, *groupings)]
         if not all(isinstance(value, Variable) or subject_of(value) for value in values):
             break
         if isinstance(step, (p.Apply, p.Optional)) and step.input.rows >= _ROWS_MIN:
@@ -62,23 +61,11 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
         return plan
     at, values = found
     source = chain[at].input
-    first: p.Plan = p.Limit(source, count, None, rows=plan.rows)
-    if items:
-        names = [f"{p.HIDDEN}first{place}" for place in range(len(items))]
-        keyed = p.Extend(source, tuple(zip(names, values, strict=True)), rows=source.rows)
-        order = tuple((name, down) for name, (_, down) in zip(names, items, strict=True))
-        first = p.Top(keyed, order, count, None, rows=plan.rows)
+    first = limited(replace(plan, limit=count, skip=None), source, values)
     fewer = [
         replace(step, rows=step.rows * plan.rows / max(source.rows, 1.0)) for step in chain[at:]
     ]
     return replace(plan, input=stacked(fewer, first))
-
-
-def _below(step: p.Plan, value: Expression | None) -> Any:
-    if isinstance(step, (p.Aggregation, p.Extend, p.Project)):
-        return value_below(step, value)
-    name = value.name if isinstance(value, Variable) else subject_of(value)
-    return None if name is None or name in bound_by(step) else value
 
 
 def _count(plan: p.Limit | p.Top) -> Expression | None:

@@ -8,14 +8,15 @@ exactly is *consumed*; where it may give too much (``elementId``) the predicate 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from math import prod
 
 from rayft.graph.cypher.plan import (
     HIDDEN,
     AllNodesScan,
+    Argument,
     DynamicTypeScan,
     IdSeek,
     NodeLabelScan,
-    Plan,
 )
 from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, AccessPath, index_paths
 from rayft.graph.cypher.planner.access_paths.predicates import members_of
@@ -24,12 +25,12 @@ from rayft.graph.cypher.planner.labels import label_share
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, named_types
 from rayft.graph.cypher.syntax import (
     Binary,
-    DynamicLabels,
     Expression,
     FunctionCall,
     HasLabels,
     IsNull,
     IsTyped,
+    LabelName,
     ListComprehension,
     ListLiteral,
     Literal,
@@ -55,27 +56,18 @@ def best_access(
 ) -> AccessPath:
     """The access path with the fewest expected rows."""
     usable = [p for p in predicates if variable in free_variables(p) and not has_pattern(p)]
-    paths = [
-        *_by_id(variable, usable, bound),
-        *[
-            path
-            for label in sorted(labels)
-            for path in index_paths(
-                variable,
-                "node",
-                label,
-                usable,
-                bound,
-                statistics,
-                tuple(_label_tests(variable, label, usable)),
-            )
-        ],
-        *_by_label(variable, labels, usable, statistics),
-    ]
-    if not paths:
-        paths.append(_all_nodes(variable, statistics))
+    paths = [*_by_id(variable, usable, bound)]
+    scans = []
+    for label in sorted(labels):
+        alone = HasLabels(Variable(variable), (label,))
+        tests = tuple(test for test in usable if test == alone)
+        paths += index_paths(variable, "node", label, usable, bound, statistics, tests)
+        scan = NodeLabelScan(Argument(), variable, label)
+        scans.append(AccessPath(variable, float(statistics.label_count(label)), False, tests, scan))
+    if not paths and not scans:
+        return AccessPath(variable, statistics.nodes, False, (), AllNodesScan(Argument(), variable))
     # A label without nodes is no reason to scan it: the statement itself may fill it.
-    return min(paths, key=lambda path: path.rows if path.seek else max(path.rows, 1.0))
+    return min(paths + scans, key=lambda path: path.rows if path.seek else max(path.rows, 1.0))
 
 
 def relationship_access(
@@ -93,49 +85,10 @@ def relationship_access(
         paths += index_paths(name, "relationship", edge.types[0], usable, bound, statistics)
     is_apart = bound.isdisjoint((edge.left, edge.right))  # a node finds one of its types at once
     if not paths and is_apart and (named := named_types(edge, usable, bound)) is not None:
-        return _by_named_type(name, named, statistics)
+        scan = DynamicTypeScan(Argument(), name, named.names, named.every)
+        rows = max(statistics.relationships * label_share(named, statistics), IN_ROWS)
+        return AccessPath(name, rows, True, (), scan, Kind.RELATIONSHIP)
     return min(paths, key=lambda path: path.rows, default=None)
-
-
-def _by_named_type(variable: str, named: DynamicLabels, statistics: Statistics) -> AccessPath:
-    def make(plan: Plan, rows: float) -> Plan:
-        return DynamicTypeScan(plan, variable, named.names, named.every, rows=rows)
-
-    rows = max(statistics.relationships * label_share(named, statistics), IN_ROWS)
-    return AccessPath(variable, rows, True, (), make, Kind.RELATIONSHIP)
-
-
-def _all_nodes(variable: str, statistics: Statistics) -> AccessPath:
-    return AccessPath(
-        variable,
-        statistics.nodes,
-        False,
-        (),
-        lambda plan, rows: AllNodesScan(plan, variable, rows=rows),
-    )
-
-
-def _by_label(
-    variable: str, labels: set[str], predicates: list[Expression], statistics: Statistics
-) -> Iterator[AccessPath]:
-    for label in sorted(labels):
-        consumed = tuple(_label_tests(variable, label, predicates))
-        yield AccessPath(
-            variable,
-            float(statistics.label_count(label)),
-            False,
-            consumed,
-            lambda plan, rows, label=label: NodeLabelScan(plan, variable, label, rows=rows),  # type: ignore[misc]
-        )
-
-
-def _label_tests(variable: str, label: str, predicates: list[Expression]) -> list[Expression]:
-    """Predicates that ask for this label and nothing else."""
-    return [
-        p
-        for p in predicates
-        if isinstance(p, HasLabels) and p.subject == Variable(variable) and p.labels == (label,)
-    ]
 
 
 def _by_id(
@@ -158,16 +111,8 @@ def _by_id(
             many = predicate.operator == "IN"
             exact = call.name == "id" and not many
             rows = IN_ROWS if many else 0.9
-            yield AccessPath(
-                variable,
-                rows,
-                True,
-                (predicate,) if exact else (),
-                lambda plan, rows, value=value, many=many: IdSeek(  # type: ignore[misc]
-                    plan, variable, value, many, entity, rows=rows
-                ),
-                kind,
-            )
+            seek = IdSeek(Argument(), variable, value, many, entity)
+            yield AccessPath(variable, rows, True, (predicate,) if exact else (), seek, kind)
 
 
 def _by_identity(variable: str, value: Expression, kind: Kind, *, many: bool) -> AccessPath:
@@ -177,20 +122,14 @@ def _by_identity(variable: str, value: Expression, kind: Kind, *, many: bool) ->
     fits = IsTyped(operand=member, type=ValueType((TypeName(entity.upper()),)), negated=False)
     source = members_of(value) if many else ListLiteral((value,))
     ids = ListComprehension(member.name, source, fits, FunctionCall("id", (member,)))
-
-    def make(plan: Plan, rows: float) -> Plan:
-        return IdSeek(plan, variable, ids, True, entity, rows=rows)
-
-    return AccessPath(variable, IN_ROWS if many else 1.0, True, (), make, kind)
+    seek = IdSeek(Argument(), variable, ids, True, entity)
+    return AccessPath(variable, IN_ROWS if many else 1.0, True, (), seek, kind)
 
 
 def selectivity(predicate: Expression, statistics: Statistics) -> float:
     """The share of rows that is expected to pass: rules of thumb, no histograms."""
     if isinstance(predicate, HasLabels):
-        share = 1.0
-        for label in predicate.labels:
-            share *= min(statistics.label_count(label) / max(statistics.nodes, 1.0), 1.0)
-        return share
+        return prod(label_share(LabelName(name), statistics) for name in predicate.labels)
     if isinstance(predicate, MatchesLabels):
         return label_share(predicate.test, statistics)
     if isinstance(predicate, Unary) and predicate.operator == "NOT":

@@ -38,20 +38,17 @@ def union_of(parts: Sequence[AccessPath]) -> AccessPath:
     """The access path that unites ``parts``. It answers the predicates that all of them do."""
     first = parts[0]
     entity = "node" if first.kind is Kind.NODE else "relationship"
-
-    def make(plan: Plan, rows: float) -> Plan:
-        leaves = tuple(part.on(Argument()) for part in parts)
-        # Unions may be nested, and each needs a column of its own.
-        row = f"{HIDDEN}row{first.variable}{max(map(_nesting, leaves))}"
-        return AccessUnion(plan, first.variable, leaves, row, entity, rows=rows)
-
+    leaves = tuple(part.on(Argument()) for part in parts)
+    # Unions may be nested, and each needs a column of its own.
+    row = f"{HIDDEN}row{first.variable}{max(map(_nesting, leaves))}"
+    union = AccessUnion(Argument(), first.variable, leaves, row, entity)
     consumed = tuple(
         each
         for each in first.consumed
         if all(any(each is used for used in part.consumed) for part in parts)
     )
     rows, seek = sum(part.rows for part in parts), all(part.seek for part in parts)
-    return AccessPath(first.variable, rows, seek, consumed, make, first.kind)
+    return AccessPath(first.variable, rows, seek, consumed, union, first.kind)
 
 
 def _nesting(leaf: Plan) -> int:
@@ -102,11 +99,8 @@ def _with_guards(
     """The lookups, and the ``usual`` way where a guard is true; or that alone, if it is as good."""
     if sum(lookup.rows for lookup in lookups) > usual.rows * _GUARDED_SHARE_MAX or len(guards) > 1:
         return usual
-
-    def make(plan: Plan, rows: float) -> Plan:
-        return usual.make(Filter(plan, guards[0], rows=_GUARD_SHARE), rows)
-
-    union = union_of([*lookups, replace(usual, rows=usual.rows * _GUARD_SHARE, make=make)])
+    guarded = usual.on(Filter(Argument(), guards[0], rows=_GUARD_SHARE))
+    union = union_of([*lookups, replace(usual, rows=usual.rows * _GUARD_SHARE, leaf=guarded)])
     # A scan for each row would take the place of a hash join.
     return usual if not usual.seek and union.needs(bound) else union
 

@@ -14,9 +14,11 @@ filters. Relationships found by an index get their ends from ``BoundRelationship
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator, Set
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import takewhile
+from typing import Any
 
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import (
@@ -32,11 +34,11 @@ from rayft.graph.cypher.plan import (
     Plan,
     Unwind,
 )
-from rayft.graph.cypher.planner.access_paths.predicates import members_of
+from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.planner.access_paths.predicates import links_of, members_of
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.syntax import (
     Binary,
-    Comparison,
     Expression,
     FunctionCall,
     Property,
@@ -46,11 +48,19 @@ from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.storage.base.nested_values import is_path, joined_path
 from rayft.graph.values.vector import Kind
 
-__all__ = ["IN_ROWS", "AccessPath", "bounds", "equalities", "index_paths", "property_of"]
+__all__ = [
+    "IN_ROWS",
+    "AccessPath",
+    "bounds",
+    "comparisons",
+    "equalities",
+    "index_paths",
+    "property_of",
+]
 
 IN_ROWS = 5.0  # members expected of a list whose length is not known
 _FLIPPED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
-_WIDER = 1.01  # so that the narrower of two indexes that find the same is taken
+_WIDER = 1.01  # of two indexes that find the same, the narrower one or a range index is taken
 _AREA_SHARE = 0.05  # of all points, expected in an area
 _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # share that is expected
 
@@ -59,34 +69,29 @@ _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # share t
 class AccessPath:
     """A leaf plan that can be put on any input. ``seek``: it finds rows without a scan.
 
-    ``kind`` is what the variable holds then: nodes or relationships.
+    ``leaf`` stands on an ``Argument``. ``kind`` is what the variable holds then: nodes or
+    relationships.
     """
 
     variable: str
     rows: float
     seek: bool
     consumed: tuple[Expression, ...]
-    make: Callable[[Plan, float], Plan]
+    leaf: Plan
     kind: Kind = Kind.NODE
 
     def on(self, plan: Plan) -> Plan:
-        return self.make(plan, max(plan.rows, 1.0) * self.rows)
+        *first, last = chain_of(self.leaf)[1:]
+        below = stacked([replace(step, rows=plan.rows * step.rows) for step in first], plan)
+        found: Plan = replace(last, input=below, rows=max(plan.rows, 1.0) * self.rows)
+        return found
 
     def needs(self, bound: set[str]) -> bool:
         """Whether what it finds may differ between rows with the variables ``bound``."""
-        leaf = self.on(Argument())
+        leaf = self.leaf
         named = not bound.isdisjoint(free_variables(leaf))
         parts = leaf.parts if isinstance(leaf, AccessUnion) else (leaf,)
         return named or any(isinstance(part, Apply) for part in parts) or is_random(leaf)
-
-
-@dataclass(frozen=True)
-class Bound:
-    """One side of a range: ``key operator value``."""
-
-    key: str
-    operator: str
-    value: Expression
 
 
 @dataclass(frozen=True)
@@ -112,10 +117,15 @@ class _Wanted:
         return exact[0].rows_of() * _WIDER if exact else self.index.rows_of(length)
 
     def path(
-        self, rows: float, make: Callable[[Plan, float], Plan], *consumed: Expression
+        self, step: Callable[..., Plan], rows: float, *consumed: Expression, **given: Any
     ) -> AccessPath:
+        """The way through a kind of ``step``, which is ``given`` its other fields."""
+        leaf = step(Argument(), self.variable, self.label, entity=self.entity, **given)
         kind = Kind.NODE if self.entity == "node" else Kind.RELATIONSHIP
-        return AccessPath(self.variable, rows, True, (*consumed, *self.tests), make, kind)
+        return AccessPath(self.variable, rows, True, (*consumed, *self.tests), leaf, kind)
+
+    def compared(self, key: str, *operators: str) -> list[Binary]:
+        return comparisons(self.variable, key, operators, self.predicates, self.bound)
 
     def key_of(self, expression: Expression) -> str | None:
         return property_of(self.variable, expression)
@@ -187,63 +197,46 @@ def equalities(
                 break
 
 
+def comparisons(
+    variable: str, key: str, operators: Container[str], tests: list[Expression], bound: Set[str]
+) -> list[Binary]:
+    """The tests ``variable.key operator value`` with a known value."""
+    found = (test for test in tests if isinstance(test, Binary) and test.operator in operators)
+    return [
+        t
+        for t in found
+        if property_of(variable, t.left) == key and free_variables(t.right) <= bound
+    ]
+
+
 def _seek(wanted: _Wanted, equal: Equalities) -> AccessPath:
     index = wanted.index
-    values = tuple(equal[key][0] for key in index.keys)
-
-    def make(plan: Plan, rows: float) -> Plan:
-        return IndexSeek(
-            plan,
-            wanted.variable,
-            wanted.label,
-            index.keys,
-            values,
-            index.unique,
-            entity=wanted.entity,
-            rows=rows,
-        )
-
-    return wanted.path(index.rows_of(), make, *[equal[key][1] for key in index.keys])
+    values, tests = zip(*[equal[key] for key in index.keys], strict=True)
+    return wanted.path(
+        IndexSeek, index.rows_of(), *tests, keys=index.keys, values=values, unique=index.unique
+    )
 
 
 def _lists(wanted: _Wanted) -> Iterator[AccessPath]:
-    for predicate in wanted.predicates:
-        if not (isinstance(predicate, Binary) and predicate.operator == "IN"):
-            continue
-        key, values = wanted.key_of(predicate.left), predicate.right
-        if key != wanted.index.keys[0] or not wanted.known(values):
-            continue
-
-        def make(plan: Plan, rows: float, key: str = key, values: Expression = values) -> Plan:
-            return IndexIn(
-                plan, wanted.variable, wanted.label, key, values, entity=wanted.entity, rows=rows
-            )
-
-        yield wanted.path(IN_ROWS * max(wanted.index.rows_of(), 1.0), make, predicate)
+    key, rows = wanted.index.keys[0], IN_ROWS * max(wanted.index.rows_of(), 1.0)
+    for test in wanted.compared(key, "IN"):
+        yield wanted.path(IndexIn, rows, test, key=key, values=test.right)
 
 
 def _for_each_member(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
     """In an index of several properties, ``key IN list`` is an equality for each member."""
-    lists: dict[str, Binary] = {}
-    for predicate in wanted.predicates:
-        if isinstance(predicate, Binary) and predicate.operator == "IN":
-            key = wanted.key_of(predicate.left)
-            if key is not None and wanted.known(predicate.right):
-                lists.setdefault(key, predicate)
+    lists = {key: test for key in wanted.index.keys for test in wanted.compared(key, "IN")[:1]}
     first = takewhile(lambda key: key in equal or key in lists, wanted.index.keys)
     members = {key: f"{HIDDEN}{wanted.variable}.{key}" for key in first if key not in equal}
     if not members:
         return
     equal = {**equal, **{key: (Variable(name), lists[key]) for key, name in members.items()}}
     whole = all(key in equal for key in wanted.index.keys)
+    plan: Plan = Argument()
+    for key, name in members.items():
+        plan = Unwind(plan, members_of(lists[key].right), name, rows=plan.rows * IN_ROWS)
     for each in [_seek(wanted, equal)] if whole else _ranges(wanted, equal):
-
-        def make(plan: Plan, rows: float, each: AccessPath = each) -> Plan:
-            for key, name in members.items():
-                plan = Unwind(plan, members_of(lists[key].right), name, rows=plan.rows * IN_ROWS)
-            return each.make(plan, rows)
-
-        yield replace(each, rows=each.rows * IN_ROWS ** len(members), make=make)
+        yield replace(each, rows=each.rows * plan.rows, leaf=each.on(plan))
 
 
 def _searches(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
@@ -251,51 +244,17 @@ def _searches(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
     if len(index.keys) > 1:
         return
     key = index.keys[0]
-    for predicate in wanted.predicates:
-        if not isinstance(predicate, Binary) or wanted.key_of(predicate.left) != key:
-            continue
-        share = _SEARCHES.get(predicate.operator)
-        if share is None or not wanted.known(predicate.right):
-            continue
-        if index.kind == "text" or (index.kind, predicate.operator) == ("range", "STARTS_WITH"):
-            comparison = predicate.operator.replace("_", " ")
-            make = _search(wanted, comparison, predicate.right)
-            rows = max(index.size * share, 1.0) * _worse(index)
-            yield wanted.path(rows, make, predicate)
+    search = partial(wanted.path, IndexSearch, key=key, kind=index.kind)
+    for test in wanted.compared(key, *_SEARCHES):
+        rows = max(index.size * _SEARCHES[test.operator], 1.0)
+        if index.kind == "text":
+            comparison = test.operator.replace("_", " ")
+            yield search(rows * _WIDER, test, comparison=comparison, value=test.right)
+        elif (index.kind, test.operator) == ("range", "STARTS_WITH"):
+            yield wanted.path(IndexRange, rows, test, keys=index.keys, prefix=test.right)
     if index.kind != "range" and key in equal:
         # The index does not know all values, so the predicate is tested again.
-        rows = index.rows_of() * _worse(index)
-        yield wanted.path(rows, _search(wanted, "=", equal[key][0]))
-
-
-def _worse(index: IndexUse) -> float:
-    """The cost factor of an index: slightly higher unless it is a range index."""
-    return 1.0 if index.kind == "range" else 1.01
-
-
-def _search(wanted: _Wanted, comparison: str, value: Expression) -> Callable[[Plan, float], Plan]:
-    index = wanted.index
-    if index.kind == "range":
-        return lambda plan, rows: IndexRange(
-            plan,
-            wanted.variable,
-            wanted.label,
-            index.keys,
-            entity=wanted.entity,
-            prefix=value,
-            rows=rows,
-        )
-    return lambda plan, rows: IndexSearch(
-        plan,
-        wanted.variable,
-        wanted.label,
-        index.keys[0],
-        comparison,
-        value,
-        index.kind,
-        entity=wanted.entity,
-        rows=rows,
-    )
+        yield search(index.rows_of() * _WIDER, comparison="=", value=equal[key][0])
 
 
 def _areas(wanted: _Wanted) -> Iterator[AccessPath]:
@@ -320,85 +279,34 @@ def _areas(wanted: _Wanted) -> Iterator[AccessPath]:
             continue
         if wanted.key_of(values[0]) == index.keys[0] and all(map(wanted.known, values[1:])):
             shape = "box" if far is None else "distance"
-            make = _area(wanted, shape, tuple(values[1:]))
-            yield wanted.path(max(index.size * _AREA_SHARE, 1.0), make)
-
-
-def _area(
-    wanted: _Wanted, shape: str, values: tuple[Expression, ...]
-) -> Callable[[Plan, float], Plan]:
-    return lambda plan, rows: IndexArea(
-        plan,
-        wanted.variable,
-        wanted.label,
-        wanted.index.keys[0],
-        shape,
-        values,
-        entity=wanted.entity,
-        rows=rows,
-    )
+            rows, given = max(index.size * _AREA_SHARE, 1.0), tuple(values[1:])
+            yield wanted.path(IndexArea, rows, key=index.keys[0], shape=shape, values=given)
 
 
 def _ranges(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
     """Equality of the first properties, if any, and a range of the one after them, if there is."""
     keys = wanted.index.keys
     length = next(number for number, key in enumerate(keys) if key not in equal)
-    found = [b for test in wanted.predicates for b in bounds(wanted.variable, test, wanted.bound)]
-    sides = [b for b in found if b.key == keys[length]]
-    low = next((b for b in sides if b.operator in (">", ">=")), None)
-    high = next((b for b in sides if b.operator in ("<", "<=")), None)
-    prefix = _prefix(wanted, keys[length]) if low is high and len(keys) > 1 else None
-    if low is high and prefix is None and not length:
-        return
-    share = 1.0 if low is high else 0.1 if low is not None and high is not None else 0.3
-    share = share if prefix is None else _SEARCHES["STARTS_WITH"]
-    first = keys[:length]
-    values = tuple(equal[key][0] for key in first)
-
-    def make(plan: Plan, rows: float) -> Plan:
-        return IndexRange(
-            plan,
-            wanted.variable,
-            wanted.label,
-            keys,
-            values,
-            None if low is None else low.value,
-            low is not None and low.operator == ">=",
-            None if high is None else high.value,
-            high is not None and high.operator == "<=",
-            wanted.entity,
-            prefix=prefix,
-            rows=rows,
-        )
-
-    rows = max(wanted.rows_of(length) * share, 1.0)
-    yield wanted.path(rows, make, *[equal[key][1] for key in first])
+    ends = bounds(wanted.variable, keys[length], wanted.predicates, wanted.bound)
+    share = 1.0 if not ends else 0.1 if {"low", "high"} <= ends.keys() else 0.3
+    if not ends and len(keys) > 1 and (starts := wanted.compared(keys[length], "STARTS_WITH")):
+        ends, share = {"prefix": starts[0].right}, _SEARCHES["STARTS_WITH"]
+    if ends or length:
+        values = tuple(equal[key][0] for key in keys[:length])
+        tests = [equal[key][1] for key in keys[:length]]
+        rows = max(wanted.rows_of(length) * share, 1.0)
+        yield wanted.path(IndexRange, rows, *tests, keys=keys, equal=values, **ends)
 
 
-def _prefix(wanted: _Wanted, key: str) -> Expression | None:
-    """What the property must start with."""
-    tests = [p for p in wanted.predicates if isinstance(p, Binary) and p.operator == "STARTS_WITH"]
-    values = [test.right for test in tests if wanted.key_of(test.left) == key]
-    return next(filter(wanted.known, values), None)
-
-
-def bounds(variable: str, predicate: Expression, bound: set[str]) -> Iterator[Bound]:
-    """``variable.key < value`` and the like, from single comparisons and from chains."""
-    if isinstance(predicate, Binary) and predicate.operator in _FLIPPED:
-        triples = [(predicate.left, predicate.operator, predicate.right)]
-    elif isinstance(predicate, Comparison):
-        triples = list(
-            zip(predicate.operands, predicate.operators, predicate.operands[1:], strict=False)
-        )
-    else:
-        return
-    for left, operator, right in triples:
-        if operator not in _FLIPPED:
-            continue
-        for subject, sign, value in (
-            (left, operator, right),
-            (right, _FLIPPED[operator], left),
-        ):
-            key = property_of(variable, subject)
-            if key is not None and free_variables(value) <= bound:
-                yield Bound(key, sign, value)
+def bounds(variable: str, key: str, tests: list[Expression], bound: Set[str]) -> dict[str, Any]:
+    """The first lower and upper bound that tests give a property, as fields of a ``KeyRange``."""
+    links: list[Expression] = []
+    for test in tests:
+        for link in links_of(test):
+            if isinstance(link, Binary) and link.operator in _FLIPPED:
+                links += link, Binary(_FLIPPED[link.operator], link.right, link.left)
+    found: dict[str, Any] = {}
+    for each in reversed(comparisons(variable, key, _FLIPPED, links, bound)):
+        side = "low" if each.operator[0] == ">" else "high"
+        found |= {side: each.right, f"{side}_inclusive": each.operator[-1] == "="}
+    return found

@@ -31,7 +31,7 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["cannot_fail", "disjuncts", "factors", "members_of"]
+__all__ = ["cannot_fail", "disjuncts", "factors", "links_of", "members_of"]
 
 _CONNECTIVES = frozenset(("AND", "OR", "XOR"))
 # A longer list of properties is not made a tree of ORs, which would be as deep.
@@ -59,6 +59,13 @@ def _is_operand(value: Expression) -> bool:
     return isinstance(value, Variable) or _property(value) or is_constant(value)
 
 
+def links_of(test: Expression) -> list[Expression]:
+    """The single comparisons of a chain such as ``a < b < c``; any other test as it is."""
+    if isinstance(test, Comparison):
+        return [*map(Binary, test.operators, test.operands, test.operands[1:])]
+    return [test]
+
+
 def members_of(value: Expression) -> Expression:
     """The different values for which ``x IN value`` holds; what is no list counts as one."""
     return FunctionCall("coll.distinct", (Binary("+", ListLiteral(()), value),))
@@ -78,8 +85,8 @@ def _factored(predicate: Expression) -> list[Expression]:
     if isinstance(predicate, Quantifier) and predicate.quantifier == "any":
         return [_membership(predicate)]
     if isinstance(predicate, Comparison) and len(free_variables(predicate)) > 1:
-        links = [*map(Binary, predicate.operators, predicate.operands, predicate.operands[1:])]
-        return [*links] if all(map(cannot_fail, links)) else [predicate]
+        links = links_of(predicate)
+        return links if all(map(cannot_fail, links)) else [predicate]
     if not isinstance(predicate, Binary):
         return [predicate]
     if predicate.operator == "IN":

@@ -16,13 +16,6 @@ from rayft.graph.cypher.plan import (
     Distinct,
     DynamicLabelScan,
     Expand,
-    IndexArea,
-    IndexIn,
-    IndexRange,
-    IndexSearch,
-    IndexSeek,
-    NodeLabelScan,
-    Plan,
 )
 from rayft.graph.cypher.planner.access_paths.access import (
     AccessPath,
@@ -50,7 +43,6 @@ __all__ = ["best_relationship_start", "best_start", "either_end"]
 
 # Plans for more alternatives than this are no better than a scan of all nodes with a filter.
 _ALTERNATIVES_MAX = 16
-_BY_LABEL = (IndexArea, IndexIn, IndexRange, IndexSearch, IndexSeek, NodeLabelScan)
 
 
 def best_start(
@@ -106,15 +98,10 @@ def either_end(
     def from_end(end: str, given: list[Expression]) -> AccessPath:
         start = best_start(end, graph.labels.get(end, set()), given, bound, statistics)
         degree = Estimates(statistics, graph.labels).fan_out(edge, end)
-
-        def make(plan: Plan, rows: float) -> Plan:
-            step = Expand(
-                start.on(plan), end, edge.variable, None, edge.types, ends[end], rows=rows
-            )
-            return Distinct(step, (edge.variable,), rows=rows)
-
-        rows = start.rows * degree
-        return AccessPath(edge.variable, rows, start.seek, (), make, Kind.RELATIONSHIP)
+        rows, nodes = start.rows * degree, start.on(Argument())
+        step = Expand(nodes, end, edge.variable, None, edge.types, ends[end], rows=rows)
+        leaf = Distinct(step, (edge.variable,))
+        return AccessPath(edge.variable, rows, start.seek, (), leaf, Kind.RELATIONSHIP)
 
     def branch(given: list[Expression]) -> AccessPath:
         return min((from_end(end, given) for end in ends), key=lambda way: (not way.seek, way.rows))
@@ -137,7 +124,7 @@ def _union(
     for alternative in sets:
         ways = [best_access(variable, {a}, predicates, bound, statistics) for a in alternative]
         parts.append(min(ways, key=lambda way: way.rows))
-        if not isinstance(parts[-1].on(Argument()), _BY_LABEL):
+        if not hasattr(parts[-1].leaf, "label"):
             return
     union = union_of(parts)
     if exact and all(len(alternative) == 1 for alternative in sets):
@@ -158,13 +145,9 @@ def _dynamic(
         return
     found = equalities(variable, predicates, bound)
     equal = {key: value for key, (value, _) in found if not is_path(key)}
-
-    def make(plan: Plan, rows: float) -> Plan:
-        values = tuple(equal.items())
-        return DynamicLabelScan(plan, variable, test.names, test.every, values, rows=rows)
-
+    scan = DynamicLabelScan(Argument(), variable, test.names, test.every, tuple(equal.items()))
     # Nothing is known of the labels; an index is likely where properties are asked for.
     rows_expected = statistics.nodes * (0.01 if equal else 0.1)
     seek = bool(free_variables((test.names, *equal.values())))
     consumed = (predicate,) if isinstance(predicate, MatchesLabels) else ()
-    yield AccessPath(variable, rows_expected, seek, consumed, make)
+    yield AccessPath(variable, rows_expected, seek, consumed, scan)

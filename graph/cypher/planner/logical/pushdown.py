@@ -19,18 +19,15 @@ from typing import Any
 
 from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.algebra.relations import only_reads
+from rayft.graph.cypher.algebra.types import ENTITIES, is_total_match, pattern_types
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
 from rayft.graph.cypher.syntax import (
     Clause,
     Expression,
-    Literal,
-    MapLiteral,
     Match,
-    Parameter,
     PathPattern,
     PatternPredicate,
     Property,
-    RelationshipPattern,
     Variable,
     With,
 )
@@ -85,20 +82,10 @@ def _with_ends_narrowed(clause: Clause, following: Clause) -> Clause:
 
 
 def _is_simple(path: PathPattern) -> bool:
-    """Whether a pattern has single relationships, and tests only names and constant values."""
-    steps = [step for step in path.singles if step.hops is None]
-    if not 0 < len(steps) == len(path.relationships) or path.shortest or path.selector:
-        return False
-    parts: list[Any] = [*path.nodes, *steps]
-    return path.where is None and all(
-        part.where is None and part.test is None and _is_constant(part.properties) for part in parts
-    )
-
-
-def _is_constant(properties: Expression | None) -> bool:
-    if not isinstance(properties, MapLiteral):
-        return properties is None
-    return all(isinstance(value, (Literal, Parameter)) for _, value in properties.items)
+    """Whether a pattern has single relationships, reads only its own variables, and is total."""
+    own = pattern_types((path,))
+    is_fixed = bool(path.singles) and not any(step.hops for step in path.singles)
+    return is_fixed and free_variables(path) <= own.keys() and is_total_match((path,), None, own)
 
 
 def _earliest(
@@ -152,8 +139,6 @@ def _is_match(clause: Clause) -> bool:
     return isinstance(clause, Match) and not clause.optional
 
 
-def _entities(match: Match) -> set[str | None]:
+def _entities(match: Match) -> set[str]:
     """The variables of the single nodes and relationships in the patterns of a MATCH."""
-    names = {node.variable for path in match.patterns for node in path.nodes}
-    steps = [step for path in match.patterns if not path.shortest for step in path.relationships]
-    return names | {s.variable for s in steps if isinstance(s, RelationshipPattern) and not s.hops}
+    return {name for name, kind in pattern_types(match.patterns).items() if kind in ENTITIES}

@@ -88,21 +88,9 @@ def is_one_search(pattern: PathPattern) -> bool:
     return step.hops is not None and step.search is None and not has_pattern(step)
 
 
-def _named_path(context: PlannerContext, path: PathPattern) -> PathPattern:
-    """The path with a name for each of its nodes and relationships."""
-    nodes = tuple(
-        n if n.variable is not None else replace(n, variable=context.fresh("n")) for n in path.nodes
-    )
-    steps = tuple(
-        s if s.variable is not None else replace(s, variable=context.fresh("r"))
-        for s in path.singles
-    )
-    return replace(path, nodes=nodes, relationships=steps)
-
-
 def repeated_edge(context: PlannerContext, step: QuantifiedPath, left: str, right: str) -> Edge:
     """A quantified path that takes a plan of its own for each repetition."""
-    path = _named_path(context, step.path)
+    path = context.named(step.path)
     types = {name for single in path.singles for name in single.types}
     if any(not single.types for single in path.singles):
         types = set()

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from functools import reduce
-from typing import Any
 
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, STEP_COLUMNS, WALKED, WEIGHT
 from rayft.graph.cypher.planner.labels import label_test, named_by
@@ -32,10 +30,11 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.label_logic import allowed_types
 from rayft.graph.cypher.syntax.trees import PATTERNS
 from rayft.graph.cypher.syntax.variables import (
+    all_of,
+    descendants,
     free_variables,
     has_pattern,
     rename_variables,
-    rewrite,
 )
 
 __all__ = [
@@ -199,9 +198,7 @@ def step_test(
         tests.append(pattern.where)
     if pattern.filter is not None:
         tests.append(_applied(pattern.filter))
-    if not tests:
-        return None
-    test: Expression = reduce(lambda left, right: Binary("AND", left, right), tests)
+    test = all_of(tests)
     return rename_variables(test, names) if names else test
 
 
@@ -229,15 +226,7 @@ def judged_by_steps(path: PathPattern) -> bool:
 
 def asks_of_step(test: Expression) -> bool:
     """Whether a pattern or subquery in the test of a step is about the step itself."""
-    found: list[Any] = []
-
-    def visit(node: Any) -> Any:
-        if isinstance(node, PATTERNS):
-            found.append(node)
-            return node
-        return None
-
-    rewrite(test, visit)
+    found = [node for node in descendants(test) if isinstance(node, PATTERNS)]
     return bool(free_variables(tuple(found)) & set(STEP_COLUMNS))
 
 

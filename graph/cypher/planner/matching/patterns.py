@@ -18,7 +18,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from math import prod
 
+from rayft.graph.cypher.algebra.columns import columns_of
 from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.properties import repeats_no_rows
 from rayft.graph.cypher.plan import (
     EDGE,
     AccessUnion,
@@ -140,15 +142,12 @@ _BOUND, _BETWEEN, _PATHS_BETWEEN = -3.0, -2.0, -1.0
 class PatternSolver:
     """Plans one MATCH (or the pattern of an inner query) on top of a plan."""
 
-    def __init__(
-        self, context: PlannerContext, plan: Plan, scope: Scope, *, correlated: bool
-    ) -> None:
+    def __init__(self, context: PlannerContext, plan: Plan, scope: Scope) -> None:
         self.context = context
         self.plan = plan
         self.outer = scope
         self.scope: Scope = dict(scope)
         self.bound: set[str] = set(scope)
-        self.correlated = correlated
         self.graph = PatternGraph()
         self.solved: list[Edge] = []
         self.inside: list[Expression] = []  # predicates of single nodes and relationships
@@ -309,7 +308,8 @@ class PatternSolver:
     def solve(self) -> tuple[Plan, Scope]:
         self._coerce_bound()
         while True:
-            self._apply_predicates()
+            self._build_paths()
+            self._filter_bound()
             start = self._lookup_first()
             edge = self._next_edge() if start is None else None
             if edge is not None:
@@ -345,10 +345,6 @@ class PatternSolver:
                 # Nothing else would drop a row in which an OPTIONAL MATCH has found nothing.
                 found = IsNull(Variable(name), True)
                 self.graph.predicates.append(Predicate(found, frozenset((name,))))
-
-    def _apply_predicates(self) -> None:
-        self._build_paths()
-        self._filter_bound()
 
     def _filter_bound(self) -> None:
         ready = [each.expression for each in self.graph.predicates if each.variables <= self.bound]
@@ -713,7 +709,7 @@ class PatternSolver:
 
     def _begin(self, start: AccessPath) -> None:
         self.order = []  # it was made for other bound nodes
-        if isinstance(self.plan, Argument) and not self.correlated:
+        if isinstance(self.plan, Argument) and not self.outer:
             scan = self._relationship_scan(start)
             if scan is not None:
                 self._scan_relationships(scan, start.rows)
@@ -729,7 +725,7 @@ class PatternSolver:
 
     def _relationship_scan(self, start: AccessPath) -> Edge | None:
         """An edge from whose relationships it is better to begin than from a node."""
-        if start.seek or not isinstance(start.on(Argument()), _SCANS):
+        if start.seek or not isinstance(start.leaf, _SCANS):
             return None
         statistics = self.context.statistics
         kept = self._kept(start)
@@ -826,20 +822,15 @@ class PatternSolver:
 
     def _is_one_row(self) -> bool:
         """Whether the rows so far are certainly one at most: all was found by unique keys."""
-        found: set[str] = set()
         plan = self.plan
-        while isinstance(plan, (Filter, IndexSeek, IdSeek)):
-            if not isinstance(plan, Filter):
-                if not (plan.unique if isinstance(plan, IndexSeek) else not plan.many):
-                    return False
-                found.add(plan.variable)
+        while isinstance(plan, (Filter, IndexSeek, IdSeek)) and repeats_no_rows(plan):
             plan = plan.input
         # Any other variable comes from the rows around an inner plan, which may be many.
-        return isinstance(plan, Argument) and self.bound <= found
+        return isinstance(plan, Argument) and self.bound <= columns_of(self.plan)
 
     def _join(self, names: set[str]) -> None:
         """Plan nodes and edges with the predicates on these alone, and join them to the rows."""
-        part = PatternSolver(self.context, Argument(), {}, correlated=False)
+        part = PatternSolver(self.context, Argument(), {})
         part.graph, part.names = self.graph.split_off(names), self.names
         part.estimates = self.estimates
         right, found = part.solve()
@@ -917,7 +908,7 @@ def plan_matches(
     scope: Scope,
 ) -> tuple[Plan, Scope]:
     """Plan the patterns and predicates of one or more MATCH clauses together."""
-    solver = PatternSolver(context, plan, scope, correlated=bool(scope))
+    solver = PatternSolver(context, plan, scope)
     for patterns, where in matches:
         solver.add(patterns, where)
     return solver.solve()

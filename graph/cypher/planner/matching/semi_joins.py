@@ -14,7 +14,7 @@ from dataclasses import replace
 from operator import itemgetter
 
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan
+from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.access_paths.access import best_access
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
@@ -88,12 +88,8 @@ def _through_one(
     found = Distinct(inner, (variable,), rows=inner.rows)
     names = ((variable, int(Kind.NODE)),)
     applied = Apply(Argument(), found, context.fresh("row"), tuple(scope), names)
-
-    def make(plan: Plan, rows: float) -> Plan:
-        return replace(applied, input=plan, rows=rows)
-
     work = sum(step.rows for step in walk(inner) if not isinstance(step, Filter))
-    return AccessPath(variable, inner.rows, True, (), make), work
+    return AccessPath(variable, inner.rows, True, (), applied), work
 
 
 def _required(predicate: Expression) -> tuple[tuple[PathPattern, ...], Expression | None] | None:
