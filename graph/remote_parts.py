@@ -40,7 +40,10 @@ def run_task(
     """
     asked = msgpack.decode(task, type=Task)
     limits = structs.replace(
-        limits, restrictions=asked.restrictions, memory_bytes_max=asked.memory_bytes_max
+        limits,
+        restrictions=asked.restrictions,
+        memory_bytes_max=asked.memory_bytes_max,
+        disk_bytes_max=0,
     )
     parameters, now, begun = unpack_value(msgpack.decode(asked.given))
     graph = restricted(root, limits.restrictions, writes=False)

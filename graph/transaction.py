@@ -413,16 +413,19 @@ class Transaction:
             writer.run_piece = run_piece
         execution.writer = writer
         batches: list[Batch] = []
-        for chunk in executable.operator.stream(execution):
-            if prepared.held:
-                execution.budget.charge(chunk_bytes(chunk))
-                vectors: Any = [chunk.columns[name] for name in executable.fields]
-                batches.append((chunk.length, vectors))
-            elif executable.fields:
-                execution.budget.charge(chunk_bytes(chunk))
-                source = execution.context.deleted_relationships or self.root
-                check = execution.budget.check
-                batches.append(_materialised(chunk, executable.fields, source, check))
+        try:
+            for chunk in executable.operator.stream(execution):
+                if prepared.held:
+                    execution.budget.charge(chunk_bytes(chunk))
+                    vectors: Any = [chunk.columns[name] for name in executable.fields]
+                    batches.append((chunk.length, vectors))
+                elif executable.fields:
+                    execution.budget.charge(chunk_bytes(chunk))
+                    source = execution.context.deleted_relationships or self.root
+                    check = execution.budget.check
+                    batches.append(_materialised(chunk, executable.fields, source, check))
+        finally:
+            execution.budget.close_files()
         if not self._explicit:
             writer.root.check(writer.write_set)
         self._add(writer.write_set)
@@ -518,13 +521,13 @@ MATERIALISED_ROWS = 256
 class _Cursor:
     """The rows of a read, computed as they are pulled."""
 
-    __slots__ = ("__weakref__", "_check", "_chunks", "_fields", "_root", "_rows", "finished")
+    __slots__ = ("__weakref__", "_budget", "_chunks", "_fields", "_root", "_rows", "finished")
 
     def __init__(
         self, chunks: Iterator[Chunk], fields: tuple[str, ...], execution: Execution
     ) -> None:
         self._root = execution.context.root
-        self._check = execution.budget.check
+        self._budget = execution.budget
         self._fields = fields
         # In pieces, so that the first rows can leave before the last of their chunk are values.
         self._rows = [MATERIALISED_ROWS]
@@ -536,9 +539,10 @@ class _Cursor:
 
     def __next__(self) -> Batch:
         try:
-            return _materialised(next(self._chunks), self._fields, self._root, self._check)
+            return _materialised(next(self._chunks), self._fields, self._root, self._budget.check)
         except BaseException:
             self.finished = True
+            self._budget.close_files()
             raise
 
     def next_vectors(self, rows: int) -> VectorBatch:
@@ -550,11 +554,12 @@ class _Cursor:
             return chunk.length, [
                 column
                 if column.kind in _PLAIN or (type(column) is TemporalVector and is_ordinary(column))
-                else materialise_column(column, self._root, self._check)
+                else materialise_column(column, self._root, self._budget.check)
                 for column in columns
             ]
         except BaseException:
             self.finished = True
+            self._budget.close_files()
             raise
 
 

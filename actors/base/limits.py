@@ -174,6 +174,8 @@ LEADER_SECONDS_MAX = 10.0
 BOOKMARK_SECONDS_MAX = 30.0
 # Memory of one query: rows held by sorting, grouping, collecting, or by the result of a write.
 QUERY_BYTES_MAX = 1 * 2**30
+# Its temporary files. A sort of endless rows reaches this long before its timeout.
+QUERY_DISK_BYTES_MAX = 8 * 2**30
 # A larger request is not parsed and decoded in the short lane (``execution/scheduler.py``).
 SHORT_REQUEST_BYTES_MAX = 16 * 1024
 # For so long a statement in a query thread keeps others waiting (``execution/query_threads.py``).

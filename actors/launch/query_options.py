@@ -53,10 +53,15 @@ query_options = flags(
     click.option(
         "--query_memory_limit",
         metavar="MIB",
-        default=str(limits.QUERY_BYTES_MAX >> 20),
-        show_default=True,
         help="Maximum memory of one query for sorting, grouping, collecting and the rows of a "
-        "write, in MiB.",
+        f"write, in MiB; by default {limits.QUERY_BYTES_MAX >> 20}.",
+    ),
+    click.option(
+        "--query_disk_limit",
+        metavar="MIB",
+        help="Maximum size of the temporary files in which one query sorts, groups and joins what "
+        "does not fit its memory, in MiB. With 0, such a query fails. By default "
+        f"{limits.QUERY_DISK_BYTES_MAX >> 20}, but 0 if --query_memory_limit is given.",
     ),
     click.option(
         "--readers",
@@ -161,7 +166,8 @@ def read_query_options(
     *,
     query_execution_timeout_sec: str,
     memory_limit: str,
-    query_memory_limit: str,
+    query_memory_limit: str | None,
+    query_disk_limit: str | None,
     readers: str,
     slow_query_threshold_ms: str,
     read_level: str,
@@ -178,7 +184,12 @@ def read_query_options(
 ) -> QuerySettings:
     """Convert the query flags to settings. Raises ``ConfigurationError``."""
     seconds = read_number("--query_execution_timeout_sec", query_execution_timeout_sec, SECONDS_MAX)
-    mebibytes = read_number("--query_memory_limit", query_memory_limit, MEBIBYTES_MAX)
+    memory, disk = DEFAULT_QUERIES.bytes_max, DEFAULT_QUERIES.disk_bytes_max
+    if query_memory_limit is not None:  # whoever sets it may rely on the refusal
+        memory = read_number("--query_memory_limit", query_memory_limit, MEBIBYTES_MAX) << 20
+        disk = 0
+    if query_disk_limit is not None:
+        disk = read_number("--query_disk_limit", query_disk_limit, SERVER_MEBIBYTES_MAX, 0) << 20
     directory = read_path(import_directory)
     staleness = read_number("--read_staleness_limit_sec", read_staleness_limit_sec, SECONDS_MAX, 0)
     slow_ms = read_number(
@@ -187,7 +198,7 @@ def read_query_options(
     download = read_number("--import_download_limit", import_download_limit, MEBIBYTES_MAX)
     return QuerySettings(
         seconds,
-        mebibytes << 20,
+        memory,
         allow_user_functions,
         directory,
         staleness,
@@ -202,6 +213,7 @@ def read_query_options(
         readers=None if readers == "auto" else read_number("--readers", readers, READERS_MAX, 0),
         nested_properties=nested_properties,
         dialect=dialect,
+        disk_bytes_max=disk,
     )
 
 

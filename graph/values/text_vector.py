@@ -93,6 +93,11 @@ class TextVector(Vector):
             self._objects = self.dictionary.take(self.codes)
         return self._objects
 
+    @property
+    def is_decoded(self) -> bool:
+        """Whether the vector holds its strings as objects, too."""
+        return self._objects is not None
+
     def __len__(self) -> int:
         return len(self.codes)
 

@@ -25,6 +25,7 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.execution import statement_context
 from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.database.gateway.cluster import delivery
 from rayft.actors.database.gateway.commands import tables
 from rayft.actors.database.parts import coordinator, exchange
@@ -70,7 +71,8 @@ class _ReaderThreads:
         return Board(bytearray(BOARD_BYTES))
 
     def start(self, board, receive, ended):
-        assembly, runtime = self.assembly, Runtime(run_reads=self._queries.submit)
+        assembly = self.assembly
+        runtime = Runtime(run_reads=self._queries.submit, spill_files=SpillFiles())
         self.send = lambda data: assembly.mailbox.requests.submit(partial(receive, data))
         disk, settings = assembly.directory.disk, assembly.settings.queries
         self.reader = reader.Reader(disk, board, settings, runtime, self, Engine, PartThreads(1))
@@ -131,7 +133,9 @@ def running(directory: Path, users: dict[str, str]) -> Iterator[Server]:
         patch.setattr(gateway, "Router", router)
         bolt = replace(gateway.DEFAULT_BOLT, authentication=AuthenticationSettings(True))
         patch.setattr(gateway, "DEFAULT_BOLT", bolt)
-        db = cleanup.enter_context(rayft.open(directory, query_memory_limit_mib=QUERY_MIB))
+        db = cleanup.enter_context(
+            rayft.open(directory, query_memory_limit_mib=QUERY_MIB, query_disk_limit_mib=64)
+        )
         for user, role in users.items():
             db.query(f"CREATE USER {user} SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
             db.query(f"CREATE ROLE {role} IF NOT EXISTS")

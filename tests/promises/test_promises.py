@@ -202,6 +202,11 @@ def keeps_to_its_budget(check):
     check.fails(f"size({_holding(QUERY_MIB + 1)})", "memory budget")
 
 
+def spills_what_does_not_fit(check):
+    rows = "UNWIND range(1, 1 / n.i * 40000) AS i RETURN DISTINCT i, -i, i + 1, i + 2"
+    check.gives(f"COUNT {{ {rows} }} - 1 / n.i * 40000", 0)
+
+
 def draws_on_the_memory_of_its_server(check):
     class Loan:
         def resize(self, size_bytes):
@@ -229,6 +234,7 @@ PROMISES = {
     ends_at_its_deadline: {"deadline_s": None, "clock": None},
     ends_when_it_is_terminated: {"cancelled": None},
     keeps_to_its_budget: {"memory_bytes_max": 2**40},
+    spills_what_does_not_fit: {"temporary_files": None, "disk_bytes_max": 0},
     draws_on_the_memory_of_its_server: {"memory": None},
 }
 OTHER_FIELDS = {
@@ -241,7 +247,7 @@ WRITING = "alone", "chained", "long write", "in batches", "in a trigger", "expli
 NOT_PROMISED = {
     # Only a transaction in read mode has a level.
     **dict.fromkeys((*WRITING, "moved to the leader"), LEVELS),
-    # It has no graph, no transaction and no server's memory.
+    # It has no graph, no transaction, and no server's memory or disk.
     "in a gateway": (
         *LEVELS,
         hides_what_is_denied,
@@ -249,6 +255,7 @@ NOT_PROMISED = {
         sees_what_was_acknowledged,
         ends_when_it_is_terminated,
         draws_on_the_memory_of_its_server,
+        spills_what_does_not_fit,
     ),
     # The handle of ``rayft.open`` has no user and no peers, and such a read no transaction.
     "in the caller's thread": (
@@ -262,8 +269,9 @@ NOT_PROMISED = {
 }
 # These ways leave the statements of some promises to the operators, which must keep them.
 HANDED_OVER = {
-    "generated code": (needs_the_rights_for_a_text_within,),
-    "chained": (hides_what_is_denied,),
+    "generated code": (needs_the_rights_for_a_text_within, spills_what_does_not_fit),
+    "chained": (hides_what_is_denied, spills_what_does_not_fit),
+    "in the caller's thread": (spills_what_does_not_fit,),
     "parts in threads": (needs_the_rights_for_a_text_within,),
     "parts in other processes": (knows_its_user, needs_the_rights_for_a_text_within),
 }

@@ -70,7 +70,9 @@ class Binder:
 
         self.user_code = frozenset(map(str.lower, functions))  # the registered names
         self._engine_for = engine_for
-        self.unbound = StatementContext.unbound(self.engine(SYSTEM), runtime, settings.bytes_max)
+        self.unbound = StatementContext.unbound(
+            self.engine(SYSTEM), runtime, settings.bytes_max, settings.disk_bytes_max
+        )
         self._bindings: dict[tuple[Any, ...], Bound] = {}
         self._queries: dict[Shape, str] = {}
         self._contexts: dict[tuple[Any, ...], StatementContext] = {}

@@ -381,6 +381,12 @@ class Executor:
         )
         return work.run(prepared, context.parameters, _part(context.request))
 
+    def sweep(self, now: float) -> None:
+        """Do the periodic work of the query log and of temporary files."""
+        self.query_log.sweep(now)
+        if self.runtime.spill_files is not None:
+            self.runtime.spill_files.give_way()
+
     def context_of(self, transaction: OpenTransaction) -> StatementContext:
         """The context of a transaction's statements. It is made again only if it is outdated."""
         found, record = transaction.context, transaction.database.record

@@ -225,6 +225,10 @@ class MemoryPool:
         """The bytes that running statements, open results and transactions report to hold."""
         return sum(loan.total_bytes for loan in self._all_loans())
 
+    def spare_bytes(self) -> int:
+        """What statements can still take before one of them is stopped."""
+        return max(int(-self._excess(0)), 0)
+
     def can_spare(self, size_bytes: int) -> bool:
         """Whether the server has memory for an optional copy of ``size_bytes``."""
         return self.resident_bytes() + size_bytes <= SMALL_WRITES_PART * self.limit_bytes

@@ -71,6 +71,8 @@ class QuerySettings:
     nested_properties: bool = False
     # The dialect of Cypher in databases without that option.
     dialect: str = NEO4J
+    # What the temporary files of one statement may hold; 0: it fails at ``bytes_max`` instead.
+    disk_bytes_max: int = limits.QUERY_DISK_BYTES_MAX
 
     def is_memgraph(self, dialect: str | None) -> bool:
         """Whether statements have Memgraph's meaning in a database with this option."""

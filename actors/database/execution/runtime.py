@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
 from rayft.actors.base.clock import server_clock
+from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.graph.cypher.runtime.workers import Workers
 from rayft.graph.values.temporal.values import Moment
@@ -35,6 +36,7 @@ class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a query thread
     query_load: Callable[[], Load] = Load
     workers: PartWorkers | None = None  # run the parts of long reads
+    spill_files: SpillFiles | None = None  # take the rows that do not fit in memory
     clock: Callable[[], float] = server_clock  # seconds that only grow
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries

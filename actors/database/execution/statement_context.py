@@ -37,10 +37,17 @@ class StatementContext(Struct, frozen=True, eq=False):
     staleness_seconds: float = 0.0  # how old its state may be; 0 asks for a linearizable read
 
     @classmethod
-    def unbound(cls, engine: Engine, runtime: Runtime, bytes_max: int) -> StatementContext:
+    def unbound(
+        cls, engine: Engine, runtime: Runtime, bytes_max: int, disk_bytes_max: int = 0
+    ) -> StatementContext:
         """The context in a process that does not know the user, or not yet. It allows no call."""
         limits = QueryLimits(
-            clock=runtime.clock, memory_bytes_max=bytes_max, authorize=_no_user, caller=_no_user
+            clock=runtime.clock,
+            memory_bytes_max=bytes_max,
+            authorize=_no_user,
+            caller=_no_user,
+            temporary_files=runtime.spill_files,
+            disk_bytes_max=disk_bytes_max,
         )
         return cls(-1, Request(login=NOBODY), SYSTEM, engine, runtime, limits)
 

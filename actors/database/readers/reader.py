@@ -434,7 +434,7 @@ class Reader(Keeper):
         self._transactions.sweep(now)
         self.parts.helper.sweep()
         self._views.sweep({})
-        executor.query_log.sweep(now)
+        executor.sweep(now)
         self._report_held(now)
         memory, databases = executor.memory, self.follower.replica.databases
         shared_bytes = executor.runtime.process_memory.shared_bytes

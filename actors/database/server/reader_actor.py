@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from rayft.actors.base.open_directory import OpenDirectory
+from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 # isort: split
@@ -133,6 +134,7 @@ class _Process:
             run_reads=self._threads.submit,
             query_load=self._threads.load,
             process_memory=RealMemory(),
+            spill_files=SpillFiles(directory.path),
         )
         disk, engines = FileDisk(directory), engine_with_tasks()
         threads = PartThreads(usable_cores())

@@ -21,6 +21,7 @@ import psutil
 import ray
 from ray.exceptions import RayError
 
+from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 # isort: split
@@ -154,6 +155,7 @@ class ServerProcess:
             fail=self._fail,
             pause=time.sleep,
             process_memory=RealMemory(),
+            spill_files=SpillFiles(self._directory.path),
             log_query=event_file(self._directory.path / "log" / "query.log", settings.server_id),
             write_pulse=self._pulse.write,
             tell_unheard=self._transport.announce_unheard,

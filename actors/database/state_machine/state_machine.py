@@ -297,7 +297,7 @@ class StateMachine:
         self._compare_digests()
         self._look_at_room()
         self.executor.transactions.sweep(now)
-        self.executor.query_log.sweep(now)
+        self.executor.sweep(now)
         oldest = self.executor.transactions.oldest_write_versions()
         for database in oldest:
             database.locks.sweep(now)

@@ -20,6 +20,7 @@ from rayft.actors.base.errors import DirectoryRefused, DiskFailure, RayftError
 from rayft.actors.base.logs import OwnLog, new_thread
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import QueryThreads
+from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
@@ -104,6 +105,7 @@ class InProcessServer:
             spawn=self._spawn,
             pause=time.sleep,
             process_memory=MeasuredMemory(),
+            spill_files=SpillFiles(None if read_only else directory.path),
             log_query=query_log.append,
             neighbours=(ReadOnlyNeighbours if read_only else NeighbourFiles)(directory.disk.root),
             core={"alone": True},

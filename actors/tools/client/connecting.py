@@ -136,6 +136,7 @@ def open(
     allow_user_functions: bool | None = None,
     memory_limit_mib: int | None = None,
     query_memory_limit_mib: int | None = None,
+    query_disk_limit_mib: int | None = None,
     query_timeout: float | None = None,
     nested_properties: bool | None = None,
     dialect: str | None = None,
@@ -160,6 +161,9 @@ def open(
         memory_limit_mib: the memory of the whole process near which large queries are stopped, and
             writes that add data are refused. By default nearly all of the machine or container.
         query_memory_limit_mib: the memory that one query may hold; by default 1,024 MiB.
+        query_disk_limit_mib: the temporary files in which one query may sort, group and join what
+            does not fit its memory. With 0, such a query fails. By default 8,192 MiB, but 0 if
+            ``query_memory_limit_mib`` is given.
         query_timeout: the seconds for which a transaction may run; by default 600.
         nested_properties: whether properties may be maps and nested lists, in each database that
             does not set the option ``nestedProperties`` itself. By default they may not.
@@ -193,6 +197,11 @@ def open(
     if query_memory_limit_mib is not None:
         mebibytes = _amount("query_memory_limit_mib", query_memory_limit_mib)
         settings["bytes_max"] = int(mebibytes * 2**20)
+    if query_disk_limit_mib not in (None, 0):
+        mebibytes = _amount("query_disk_limit_mib", query_disk_limit_mib)
+        settings["disk_bytes_max"] = int(mebibytes * 2**20)
+    elif query_disk_limit_mib == 0 or query_memory_limit_mib is not None:
+        settings["disk_bytes_max"] = 0
     if query_timeout is not None:
         settings["seconds_max"] = _amount("query_timeout", query_timeout)
     root = None if directory is None else _path("directory", directory)

@@ -44,6 +44,7 @@ _ARGUMENTS = {
     "--import_directory": "import_directory",
     "--memory_limit": "memory_limit_mib",
     "--query_memory_limit": "query_memory_limit_mib",
+    "--query_disk_limit": "query_disk_limit_mib",
     "--query_execution_timeout_sec": "query_timeout",
 }
 _READ_ONLY = (

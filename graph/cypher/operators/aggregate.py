@@ -1,4 +1,4 @@
-"""Aggregation and DISTINCT: hash grouping over vectors.
+"""Aggregation and DISTINCT: hash grouping over vectors, which spills (``spilling/groups.py``).
 
 Where outer rows are kept apart (``Execution.partition``), their numbers are further keys, so that
 groups never mix them; and an aggregation without keys gives a row for each of them, rows or none.
@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from itertools import repeat
 
 import numpy as np
 
 from rayft.graph.cypher.expressions.basic import PropertyNode, VariableNode
 from rayft.graph.cypher.functions.aggregates import Aggregate, CountAggregate
-from rayft.graph.cypher.functions.aggregates_numeric import SumState
 from rayft.graph.cypher.functions.aggregates_state import grown
 from rayft.graph.cypher.operators.base import (
     ArgumentOperator,
@@ -26,11 +26,14 @@ from rayft.graph.cypher.operators.base import (
 from rayft.graph.cypher.operators.ordered_groups import node_order
 from rayft.graph.cypher.operators.rows import ProjectOperator
 from rayft.graph.cypher.operators.scans import NodeScanOperator
+from rayft.graph.cypher.operators.spilling.aggregates import Accumulator, side_by_side
+from rayft.graph.cypher.operators.spilling.groups import DeferredRows, DistinctRows, KeyTable
+from rayft.graph.cypher.operators.spilling.hashes import ROW
+from rayft.graph.cypher.operators.spilling.sorter import Sorter, batches, lent
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.grouping import Grouper, RowGrouper, first_rows
 from rayft.graph.cypher.runtime.integer_codes import Counter, IntegerCodes
-from rayft.graph.errors import CypherArgumentError
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["AggregateColumn", "AggregationOperator", "DistinctOperator"]
@@ -41,6 +44,8 @@ _ENTITIES_MAX, _ENTITY_BYTES = 1 << 20, 40
 _ENTITY_ROWS_MIN = 4_096
 # More groups are finished early where that is possible (``ordered_groups.py``).
 _HELD_GROUPS = 1 << 16
+# What the state of an aggregate takes for a group, roughly.
+_STATE_BYTES = 24
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +58,16 @@ class AggregateColumn:
 class AggregationOperator(Operator):
     """Aggregates its input to one row for each group; without keys, to exactly one."""
 
-    __slots__ = ("aggregates", "counted", "input", "inputs", "keys", "order", "subject")
+    __slots__ = (
+        "aggregates",
+        "arguments",
+        "counted",
+        "input",
+        "inputs",
+        "keys",
+        "order",
+        "subject",
+    )
 
     def __init__(
         self,
@@ -67,8 +81,9 @@ class AggregationOperator(Operator):
         self.input = input
         self.keys = keys
         self.aggregates = aggregates
-        # Aggregates of one property share the tuple of arguments; it is evaluated once a chunk.
-        self.inputs = {id(column.arguments): column.arguments for column in aggregates}
+        # Aggregates of one property share their argument, which becomes one hidden column.
+        self.inputs = {f"\0{id(each)}": each for column in aggregates for each in column.arguments}
+        self.arguments = [[f"\0{id(each)}" for each in column.arguments] for column in aggregates]
         self.counted = _counted(input, keys, aggregates)
         self.order = node_order(input, keys)
 
@@ -97,13 +112,15 @@ class AggregationOperator(Operator):
                     if cut:
                         groups.add(chunk.slice(0, cut))
                         chunk = chunk.slice(cut, chunk.length)
-                    key = order.unique_key(execution)
+                    key = None if groups.has_spilled else order.unique_key(execution)
                     if key is not None and all(map(order.are_unique, groups.grouper.pieces(key))):
                         yield from groups.finish()
                         groups = _Groups(self, execution)
                     else:
                         order = None
             groups.add(chunk)
+            if groups.has_spilled:
+                order = None
             if order is not None:
                 last_node = chunk.columns[order.node].data.item(-1)
         yield from groups.finish()
@@ -112,63 +129,141 @@ class AggregationOperator(Operator):
 class _Groups:
     """Some groups of one run of an aggregation, with the states of its aggregates."""
 
-    __slots__ = ("_by_entity", "_execution", "_operator", "_states", "count", "grouper")
+    __slots__ = (
+        "_by_entity",
+        "_deferred",
+        "_execution",
+        "_known",
+        "_names",
+        "_operator",
+        "_states",
+        "_table",
+        "count",
+    )
 
     def __init__(
         self, operator: AggregationOperator, execution: Execution, grouper: type[Grouper] = Grouper
     ) -> None:
         self._operator, self._execution = operator, execution
         carried, budget, subject = execution.carried, execution.budget, operator.subject
-        self.grouper = grouper(len(operator.keys) + len(carried), budget)
+        self._names = [name for name, _ in operator.keys] + list(carried)
+        states_bytes = _STATE_BYTES * len(operator.aggregates)
+        self._table = KeyTable(grouper(len(self._names)), budget, states_bytes)
         if carried and not operator.keys:
             outer = execution.argument
             self.grouper.assign([outer.columns[name] for name in carried], outer.length)
         self.count = self.grouper.group_count
-        self._states = [column.aggregate.create_in(execution) for column in operator.aggregates]
+        self._states = self._new_states()
         has_repeats = not carried and grouper is Grouper
         self._by_entity = _EntityGroups(subject, budget) if subject and has_repeats else None
+        # Once the table is given up: the keys of its groups, and all later rows.
+        self._known: Sorter | None = None
+        self._deferred: DeferredRows | None = None
 
-    def _grouped(self, chunk: Chunk) -> IntArray:
+    @property
+    def grouper(self) -> Grouper:
+        return self._table.grouper
+
+    @property
+    def has_spilled(self) -> bool:
+        return self._deferred is not None
+
+    def _new_states(self) -> list[Accumulator]:
+        columns, has_keys = self._operator.aggregates, bool(self._names)
+        return [Accumulator(each.aggregate, self._execution, has_keys=has_keys) for each in columns]
+
+    def _keys(self, chunk: Chunk) -> list[Vector]:
         execution = self._execution
         keys = [key.evaluate(chunk, execution.context) for _, key in self._operator.keys]
-        keys.extend(chunk.columns[name] for name in execution.carried)
-        return self.grouper.assign(keys, chunk.length)[0]
+        return keys + [chunk.columns[name] for name in execution.carried]
+
+    def _grouped(self, chunk: Chunk) -> IntArray:
+        return self.grouper.assign(self._keys(chunk), chunk.length)[0]
+
+    def _arguments(self, chunk: Chunk) -> Chunk:
+        context, inputs = self._execution.context, self._operator.inputs
+        return Chunk({name: v.evaluate(chunk, context) for name, v in inputs.items()}, chunk.length)
+
+    def _update(self, groups: IntArray, arguments: Chunk) -> None:
+        for names, state in zip(self._operator.arguments, self._states, strict=True):
+            state.update(groups, self.count, [arguments.columns[name] for name in names])
 
     def add(self, chunk: Chunk) -> None:
-        operator, context, budget = self._operator, self._execution.context, self._execution.budget
+        budget, entities = self._execution.budget, self._by_entity
         budget.check()
-        lent, holdings = budget.lent_bytes, budget.holdings
-        if self._by_entity is None:
-            groups = self._grouped(chunk)
+        lent_bytes, holdings = budget.lent_bytes, budget.holdings
+        if self._deferred is not None:
+            keys = dict(zip(self._names, self._keys(chunk), strict=True))
+            self._deferred.add(self._arguments(chunk).with_columns(keys))
         else:
-            groups = self._by_entity.groups(chunk, self._grouped)
-        self.count = count = self.grouper.group_count
-        given = {
-            number: [argument.evaluate(chunk, context) for argument in arguments]
-            for number, arguments in operator.inputs.items()
-        }
-        for column, state in zip(operator.aggregates, self._states, strict=True):
-            column.aggregate.update(state, groups, count, given[id(column.arguments)])
-            if context.refuses_float_sums and type(state) is SumState and len(state.floats):
-                raise CypherArgumentError("A sum of floats depends on their order.")
-        budget.returned(budget.lent_bytes - lent, holdings)
+            groups = entities.groups(chunk, self._grouped) if entities else self._grouped(chunk)
+            before, self.count = self.count, self.grouper.group_count
+            self._update(groups, arguments := self._arguments(chunk))
+            if self.count > before and type(self.grouper) is Grouper:
+                new = [self.grouper.pieces(place)[-1] for place in range(len(self._names))]
+                if not self._table.admits(new):
+                    self._defer(arguments)
+        budget.returned(budget.lent_bytes - lent_bytes, holdings)
+
+    def _close_entities(self) -> None:
+        if self._by_entity is not None:
+            self._by_entity.close()
+            self._by_entity = None
+
+    def _defer(self, arguments: Chunk) -> None:
+        """Give up the table of keys. The states of its groups stay."""
+        budget, names = self._execution.budget, self._names
+        pieces = deque(zip(*map(self.grouper.pieces, range(len(names))), strict=True))
+        self._table.close()
+        self._close_entities()
+        self._known, self._deferred = Sorter(budget), DeferredRows(names, budget)
+        while pieces:
+            columns = pieces.popleft()
+            keys = Chunk(dict(zip(names, columns, strict=True)), len(columns[0]))
+            self._known.add(keys)
+            self._deferred.add_known(keys, arguments)
+        self._known.spill()
 
     def finish(self) -> Iterator[Chunk]:
         """Yield a row for each group, and give back their memory."""
-        operator, execution, count = self._operator, self._execution, self.count
-        if self._by_entity is not None:
-            self._by_entity.close()
-        if not count:
-            return
-        budget, states = execution.budget, self._states
-        names = [name for name, _ in operator.keys] + list(execution.carried)
-        columns = dict(zip(names, self.grouper.key_columns(), strict=True))
-        for column, state in zip(operator.aggregates, states, strict=True):
-            columns[column.name] = column.aggregate.finish(state, count)
-        held, holdings = sum([state.charged_bytes() for state in states]), budget.holdings
-        yield from slices(Chunk(columns, count), execution.chunk_rows)
-        budget.returned(held, holdings)
-        self.grouper.close()
+        self._close_entities()
+        if self._deferred is not None and self._known is not None:
+            yield from self._finish_deferred(self._deferred.by_group(), self._known.drain())
+        elif self.count:
+            keys = dict(zip(self._names, self.grouper.key_columns(), strict=True))
+            yield from self._rows(iter([Chunk(keys, self.count)]))
+            self._table.close()
+
+    def _finish_deferred(self, rows: Sorter, keys: Iterator[Chunk]) -> Iterator[Chunk]:
+        """Finish the groups that the table had, and then the others, a batch at a time."""
+        known = self.count
+        for begins, chunk in batches(rows.drain(), ROW):
+            numbers = chunk.columns[ROW].data
+            if cut := int(numbers.searchsorted(known)):
+                self._update(numbers[:cut], chunk.slice(0, cut))
+                chunk, numbers = chunk.slice(cut, chunk.length), numbers[cut:]
+            if chunk.length and begins:
+                yield from self._rows(keys)
+                is_first = np.diff(numbers, prepend=-1) > 0
+                self._states, self.count = self._new_states(), int(is_first.sum())
+                own = Chunk({name: chunk.columns[name] for name in self._names}, chunk.length)
+                keys = iter([own.take(is_first, self.count)])
+                self._update(is_first.cumsum() - 1, chunk)
+            elif chunk.length:
+                self._update(np.full(chunk.length, self.count - 1), chunk)
+        yield from self._rows(keys)
+
+    def _rows(self, keys: Iterator[Chunk]) -> Iterator[Chunk]:
+        budget, states = self._execution.budget, self._states
+        pairs = zip(self._operator.aggregates, states, strict=True)
+        streams = [keys, *[state.finish(column.name, self.count) for column, state in pairs]]
+        chunks, is_held = side_by_side(streams, self.count, self._execution.chunk_rows), False
+        for chunk in lent(chunks, budget) if self._names else chunks:
+            holdings = budget.holdings
+            yield chunk
+            is_held |= budget.holdings != holdings
+        if not is_held:
+            budget.release(sum([state.charged_bytes() for state in states]))
 
 
 class _EntityGroups:
@@ -198,7 +293,7 @@ class _EntityGroups:
             return grouped(chunk)
         entities = self._entities.assign(ids)
         if (after := self._counter.count) > before:
-            self._budget.charge(_ENTITY_BYTES * (after - before))
+            self._budget.keep(_ENTITY_BYTES * (after - before))
             rows = first_rows(entities, before, after)
             self._groups = grown(self._groups, after)
             self._groups[before:after] = grouped(Chunk({self._name: subject.take(rows)}, len(rows)))
@@ -259,20 +354,13 @@ class DistinctOperator(Operator):
         if known is not None:
             yield from slices(Chunk({names[0]: known[0]}, len(known[1])), execution.chunk_rows)
             return
-        grouper = Grouper(len(names), execution.budget, keeps_keys=False)
+        distinct = DistinctRows(names, execution.budget)
         for chunk in self.input.stream(execution):
             execution.budget.check()
-            columns = {name: chunk.columns[name] for name in names}
-            first = grouper.first_values(list(columns.values()))
-            if first is not None:
-                yield Chunk({names[0]: first}, len(first))
-                continue
-            rows = grouper.new_rows(list(columns.values()), chunk.length)
-            if len(rows) == chunk.length:
-                yield Chunk(columns, chunk.length)
-            elif len(rows):
-                yield Chunk({n: v.take(rows) for n, v in columns.items()}, len(rows))
-        grouper.close()
+            new = distinct.add(Chunk({name: chunk.columns[name] for name in names}, chunk.length))
+            if new is not None:
+                yield new
+        yield from lent(distinct.finish(repeat(execution.chunk_rows)), execution.budget)
 
     def _first(self, execution: Execution) -> Iterator[Chunk]:
         """Yield one empty row if there is any input, since rows without columns are equal."""

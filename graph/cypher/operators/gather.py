@@ -175,6 +175,7 @@ class _Gathering:
             self.shared.limits,
             cancelled=self.is_stopped,
             memory=None,
+            disk_bytes_max=0,  # a part that does not fit comes back, and spills in this thread
             memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
         )
         self._parts: list[_Part] = []  # whose rows have not left

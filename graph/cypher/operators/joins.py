@@ -4,16 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import chain
 
-from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, pick
+from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, pick, slices
 from rayft.graph.cypher.operators.join_table import JoinTable
 from rayft.graph.cypher.operators.scans import cross
-from rayft.graph.cypher.operators.writes.statement_writer import consume
+from rayft.graph.cypher.operators.spilling.join import by_hash, joined
+from rayft.graph.cypher.operators.spilling.sorter import Sorter, lent
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]
+
+# What a held row will take with its key in a ``JoinTable``, between integers and other keys.
+_TABLE_BYTES = 80
 
 
 @dataclass(slots=True)
@@ -24,9 +29,10 @@ class _Held:
     size_bytes: int
     writes: int  # the steps that the statement had applied when they were read
     table: JoinTable | None = None
+    spilled: Sorter | None = None  # has the rows in place of ``rows``, by hash if there are keys
 
 
-def _hold(right: Operator, execution: Execution) -> _Held:
+def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()) -> _Held:
     """The rows of an input that depends on no row. The caller releases ``size_bytes``.
 
     An inner plan runs again for each chunk of outer rows. It reads them only once, unless the
@@ -39,8 +45,21 @@ def _hold(right: Operator, execution: Execution) -> _Held:
         budget.charge(held.size_bytes)
         return held
     before = budget.used_bytes
-    chunks = consume(right, execution.alone().limited(0))
-    held = _Held(concat_chunks(chunks) if chunks else None, budget.used_bytes - before, writes)
+    rows = Sorter(budget, row_bytes=_TABLE_BYTES * bool(keys))
+    chunks = right.stream(execution.alone().limited(0))
+    for chunk in chunks:
+        budget.before_rows(rows.count + chunk.length)
+        rows.add(chunk)
+        if keys and rows.has_spilled:
+            rows = by_hash(chain(rows.drain(), chunks), keys, execution)
+            rows.spill()
+    if rows.has_spilled:
+        rows.spill()
+        held = _Held(None, budget.used_bytes - before, writes, spilled=rows)
+    else:
+        held = _Held(
+            concat_chunks(rows.held) if rows.held else None, budget.used_bytes - before, writes
+        )
     # Generated code writes to an overlay in place of a root, and its writes are not counted here.
     if execution.partition is not None and not isinstance(execution.context.root, Overlay):
         cache[right, "held"] = held
@@ -72,6 +91,11 @@ class CartesianOperator(Operator):
                 if not chunk.length and execution.partition is None:
                     continue
                 held = held or _hold(self.right, execution)
+                if held.spilled is not None:
+                    for row in slices(chunk, 1):
+                        for part in lent(held.spilled.rows(), execution.budget):
+                            yield from cross(row, part, execution.chunk_rows)
+                    continue
                 if held.rows is None:
                     break
                 for found in cross(chunk, held.rows, execution.chunk_rows):
@@ -100,9 +124,12 @@ class HashJoinOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         held: _Held | None = None
-        for chunk in self.input.stream(execution):
+        for chunk in (chunks := self.input.stream(execution)):
             execution.budget.check()
-            held = held or _hold(self.right, execution)
+            held = held or _hold(self.right, execution, self.right_keys)
+            if held.spilled is not None:
+                asking = by_hash(chain([chunk], chunks), self.left_keys, execution)
+                yield from joined(asking, held.spilled, len(self.left_keys), execution)
             if held.rows is None:
                 break
             if held.table is None:

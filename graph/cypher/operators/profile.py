@@ -15,6 +15,7 @@ from dataclasses import dataclass
 
 from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.cypher.runtime.temporary_files import TemporaryFile
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["Measured", "Profile", "ProfiledBudget"]
@@ -28,6 +29,7 @@ class Measured:
     seconds: float = 0.0
     held_bytes: int = 0
     peak_bytes: int = 0
+    spilled_bytes: int = 0  # written to temporary files
 
 
 class Profile:
@@ -87,6 +89,11 @@ class Profile:
             measured.held_bytes += size_bytes
             measured.peak_bytes = max(measured.peak_bytes, measured.held_bytes)
 
+    def spilled(self, size_bytes: int) -> None:
+        """Add what was written to a temporary file to the operator that is running."""
+        if self._at_work:
+            self._at_work[-1].spilled_bytes += size_bytes
+
     def _turn(self) -> None:
         """Credit the time since the last switch to the operator that was running."""
         if self._clock is not None:
@@ -108,6 +115,10 @@ class ProfiledBudget(Budget):
     def _count(self, size_bytes: int) -> None:
         super()._count(size_bytes)
         self._profile.charged(size_bytes)
+
+    def write(self, file: TemporaryFile, data: bytes) -> None:
+        super().write(file, data)
+        self._profile.spilled(len(data))
 
     def release(self, size_bytes: int, /) -> None:
         super().release(size_bytes)

@@ -1,8 +1,6 @@
 """ORDER BY, SKIP and LIMIT.
 
-Sorting gathers its input and computes one stable permutation. A column of one typed kind becomes
-NumPy keys, and so do the fields of maps and the elements of short lists. Any other is ranked
-through ``order_key``, Cypher's total order over all types.
+Sorting gathers its input in a ``Sorter``, which spills what does not fit in memory.
 
 Where outer rows are kept apart (``Execution.partition``), their
 number is the first key, and SKIP and LIMIT count within each.
@@ -13,142 +11,33 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import repeat
-from operator import is_not
-from types import NoneType
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 
 from rayft.graph.cypher.operators.base import (
     FEW_ROWS,
     Execution,
     Operator,
-    concat_chunks,
     page_sizes,
-    pages,
     slices,
 )
-from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
-from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, one_row
+from rayft.graph.cypher.operators.sort_keys import SortItems
+from rayft.graph.cypher.operators.spilling.sorter import Sorter, lent
+from rayft.graph.cypher.runtime.evaluation import Compiled, one_row
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.base.sorting import ranks_in_pieces
 from rayft.graph.values.arrays import spans, stable_order
 from rayft.graph.values.nested.base import NestedVector
-from rayft.graph.values.nested.lists import ListVector
-from rayft.graph.values.nested.structs import MapVector, TupleVector
-from rayft.graph.values.references import Work, boxed
+from rayft.graph.values.references import boxed
 from rayft.graph.values.semantics import order_key
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
-from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
+from rayft.graph.values.text_vector import TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["LimitOperator", "SortOperator", "TopOperator", "permutation"]
+__all__ = ["LimitOperator", "SortOperator", "TopOperator"]
 
-SortItems = tuple[tuple[str, bool], ...]
-Keys = list[npt.NDArray[Any]]
 # Rows that Top holds before it sorts and cuts, unless LIMIT itself is larger.
 _TOP_ROWS_HELD = 512
-# Lists are sorted position by position if that takes at most so many vectors.
-_LIST_KEYS_MAX = 32
-# An element of a list or map in an order key: a pair in a tuple.
-_KEY_BYTES = 64
-# What sorting takes for each row: for a key in NumPy, and to rank strings or other objects first.
-_SORTED_BYTES, _RANKED_BYTES = 24, 220
-
-
-def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: Budget) -> IntArray:
-    """The order of the rows by ``items`` (column, descending), within each partition."""
-    keys: Keys = [] if partition is None else [chunk.columns[partition].data]
-    ranked = any(chunk.columns[name].kind >= Kind.STRING for name, _ in items)
-    with budget.reserving(chunk.length * (_SORTED_BYTES * len(items) + _RANKED_BYTES * ranked)):
-        for name, descending in items:
-            keys.extend(_keys(chunk.columns[name], descending, budget))
-        return stable_order(keys)
-
-
-def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
-    """NumPy keys, the most important first, that sort as the values do."""
-    if cells := cell_operands(vector):
-        keys: Keys = [vector.null_mask(), *order_keys(cells[0])]
-        return [~key for key in keys] if descending else keys
-    if isinstance(vector, TextVector) and len(vector) >= CODED_ROWS_MIN:
-        codes, places = distinct_codes(vector.codes)
-        return [key.take(places) for key in _keys(vector.decoded(codes), descending, budget)]
-    if isinstance(vector, NestedVector) and (keys := _nested_keys(vector, descending, budget)):
-        return keys
-    kind, data = vector.kind, vector.data
-    if vector.typed and (kind is not Kind.FLOAT or not np.isnan(data).any()):
-        if kind is Kind.FLOAT:
-            key = -data if descending else data
-        else:
-            # ~x is -x - 1: it reverses the order without overflow at the smallest integer.
-            key = ~data if descending else data
-        if vector.valid is None:
-            return [key]
-        # null is larger than any value: last ascending, first descending.
-        absent = vector.valid if descending else ~vector.valid
-        return [absent, np.where(vector.valid, key, np.zeros_like(key))]
-    values = boxed(vector)
-    types = set(map(type, values))
-    if types == {str}:
-        ranks = ranks_in_pieces(values, check=budget.check)
-    elif types == {str, NoneType}:
-        present = np.fromiter(map(is_not, values, repeat(None)), np.bool_, len(values))
-        ranks = np.full(len(values), len(values), dtype=np.int64)
-        ranks[present] = ranks_in_pieces(data[present].tolist(), check=budget.check)
-    elif list in types or dict in types:
-        ranks = _nested_ranks(values, budget)
-    else:
-        ranks = ranks_in_pieces(values, order_key, budget.check)
-    return [-ranks if descending else ranks]
-
-
-def _nested_keys(vector: NestedVector, descending: bool, budget: Budget) -> Keys:
-    """The keys of maps by their sorted names, and of short lists; none for other values."""
-    keys: Keys = [vector.null_mask() ^ descending]
-    if isinstance(vector, MapVector | TupleVector):
-        places = [*map(vector.keys.index, sorted(vector.keys))] or range(len(vector.fields))
-        for place in places:
-            budget.check()
-            keys += _keys(vector.field(place), descending, budget)
-        return keys
-    if not isinstance(vector, ListVector):
-        return []
-    width = int(vector.sizes.max(initial=0))
-    if width * vector.vector_count > _LIST_KEYS_MAX:
-        return []
-    for position in range(width):
-        budget.check()
-        if isinstance(elements := vector.at(position), NestedVector):
-            return []
-        keys += [(vector.sizes > position) ^ descending, *_keys(elements, descending, budget)]
-    return keys
-
-
-def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
-    """The ranks of values among which are lists or maps.
-
-    A key is as large as its value, and many rows may share one: it is made and compared once.
-    """
-    rows: list[int] = []
-    keys: list[Any] = []
-    known: dict[int, int] = {}
-    charged = 0
-    for value in values:
-        number = known.get(id(value))
-        if number is None:
-            number = known[id(value)] = len(keys)
-            work = Work(budget.check)
-            keys.append(order_key(value, work))
-            if work.elements > LARGE_VALUE:
-                budget.charge(_KEY_BYTES * work.elements)
-                charged += _KEY_BYTES * work.elements
-                budget.check()
-        rows.append(number)
-    ranks = ranks_in_pieces(keys, check=budget.check)[np.array(rows, dtype=np.int64)]
-    budget.release(charged)
-    return ranks
 
 
 class SortOperator(Operator):
@@ -161,30 +50,18 @@ class SortOperator(Operator):
         self.items = items
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        chunks: list[Chunk] = []
+        sorter = _sorter(self.items, execution)
         try:
-            yield from self._sorted(chunks, execution)
+            for chunk in self.input.stream(execution.in_bulk(self.bulk_keys)):
+                sorter.add(chunk)
+            yield from lent(sorter.drain(page_sizes(execution, FEW_ROWS)), execution.budget)
         finally:
-            while chunks:  # one by one, because freeing their values holds the interpreter's lock
-                chunks.pop()
+            sorter.free()
 
-    def _sorted(self, chunks: list[Chunk], execution: Execution) -> Iterator[Chunk]:
-        charged = 0
-        for chunk in self.input.stream(execution.in_bulk(self.bulk_keys)):
-            execution.budget.check()
-            size = chunk_bytes(chunk)
-            execution.budget.charge(size)
-            charged += size
-            chunks.append(chunk)
-        if not chunks:
-            return
-        everything = concat_chunks(chunks)
-        order = permutation(everything, self.items, execution.partition, execution.budget)
-        for page in pages(everything.length, page_sizes(execution, FEW_ROWS)):
-            execution.budget.check()
-            rows = order[page]
-            yield everything.take(rows, len(rows))
-        execution.budget.release(charged)
+
+def _sorter(items: SortItems, execution: Execution) -> Sorter:
+    partition = execution.partition
+    return Sorter(execution.budget, items if partition is None else ((partition, False), *items))
 
 
 class TopOperator(Operator):
@@ -219,38 +96,29 @@ class TopOperator(Operator):
         limits = row_counts(self.limit, execution, "LIMIT")
         assert limits is not None
         wanted = max(limits, default=0) + max(skips or (), default=0)
-        chunks: list[Chunk] = []
-        charged = rows = 0
+        sorter = _sorter(self.items, execution)
         last: Chunk | None = None  # of the rows that are wanted so far
         for chunk in self._candidates(execution, wanted):
             execution.budget.check()
-            if rows > max(2 * wanted, _TOP_ROWS_HELD) and partition is None:
-                chunks = [self._cut(concat_chunks(chunks), wanted, execution.budget)]
-                rows, size = chunks[0].length, chunk_bytes(chunks[0])
-                last = chunks[0].slice(rows - 1, rows) if rows else None
-                execution.budget.release(charged - size)
-                charged = size
+            if sorter.count > max(2 * wanted, _TOP_ROWS_HELD) and partition is None:
+                before, sorter = sorter, _sorter(self.items, execution)
+                for best in _first_rows(before, wanted):
+                    sorter.add(best)
+                    last = best.slice(best.length - 1, best.length)
             if last is not None:
                 better = _maybe_before(chunk, last, self.items)
                 if not len(better):
                     continue
                 chunk = chunk if len(better) == chunk.length else chunk.take(better, len(better))
-            chunks.append(chunk)
-            rows += chunk.length
-            size = chunk_bytes(chunk)
-            execution.budget.charge(size)
-            charged += size
-        if not chunks:
-            return
-        held = concat_chunks(chunks)
-        order = permutation(held, self.items, partition, execution.budget)
-        order = order[:wanted] if partition is None else order
-        ordered = held.take(order, len(order))
+            sorter.add(chunk)
         window = Window(skips, limits)
-        cut = window.apply(ordered, partition)
-        if cut is not None:
-            yield from slices(cut, execution.chunk_rows)
-        execution.budget.release(charged)
+        rows = min(wanted, execution.chunk_rows) if partition is None else execution.chunk_rows
+        for chunk in sorter.rows(repeat(rows)) if wanted else ():
+            if (cut := window.apply(chunk, partition)) is not None:
+                yield from lent([cut], execution.budget)
+            if window.finished():
+                break
+        sorter.close()
 
     def _candidates(self, execution: Execution, wanted: int) -> Iterator[Chunk]:
         """The rows of the input, but for some that cannot be among the first ``wanted``."""
@@ -278,9 +146,17 @@ class TopOperator(Operator):
         columns = [chunk.columns[name] for name, _ in self.items[: self.presorted]]
         return [order_key(boxed(column.slice(row, row + 1))[0]) for column in columns]
 
-    def _cut(self, held: Chunk, wanted: int, budget: Budget) -> Chunk:
-        order = permutation(held, self.items, None, budget)[:wanted]
-        return held.take(order, len(order))
+
+def _first_rows(sorter: Sorter, wanted: int) -> Iterator[Chunk]:
+    """The first rows of a sorter, which is closed before the last of them are passed on."""
+    for chunk in sorter.rows(repeat(wanted)) if wanted else ():
+        if chunk.length >= wanted:
+            sorter.close()
+            yield chunk if chunk.length == wanted else chunk.take(np.arange(wanted), wanted)
+            return
+        wanted -= chunk.length
+        yield chunk
+    sorter.close()
 
 
 def _maybe_before(chunk: Chunk, last: Chunk, items: SortItems) -> IntArray:

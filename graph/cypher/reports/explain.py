@@ -191,6 +191,7 @@ def _add(measured: Measured, profile: Profile | None, number: int) -> bool:
         measured.rows = found.rows
         measured.seconds += found.seconds
         measured.peak_bytes += found.peak_bytes
+        measured.spilled_bytes += found.spilled_bytes
     return found is not None
 
 
@@ -198,6 +199,8 @@ def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -
     arguments = node["args"]
     node["rows"] = arguments["Rows"] = measured.rows
     arguments["Memory"] = measured.peak_bytes
+    if measured.spilled_bytes:
+        arguments["Spilled"] = measured.spilled_bytes
     if profile.timed:
         node["time"] = arguments["Time"] = int(measured.seconds * 1e9)
 

@@ -17,6 +17,7 @@ _COLUMNS = (
     ("Estimated rows", "EstimatedRows", "{:.0f}"),
     ("Rows", "Rows", "{}"),
     ("Memory (bytes)", "Memory", "{}"),
+    ("Spilled (bytes)", "Spilled", "{}"),
     ("Time (ms)", "Time", "{:.3f}"),
 )
 

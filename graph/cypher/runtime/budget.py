@@ -24,6 +24,7 @@ from typing import Any, NamedTuple, Protocol
 
 from msgspec import Struct
 
+from rayft.graph.cypher.runtime.temporary_files import StatementFiles, TemporaryFile, TemporaryFiles
 from rayft.graph.cypher.runtime.workers import Workers
 from rayft.graph.errors import LimitError
 from rayft.graph.privileges import Restrictions
@@ -41,6 +42,8 @@ _OBJECT_BYTES = 64
 # after so many.
 _REPORT_BYTES = 1 << 20
 _REPORT_CHECKS = 8
+# Rows are not worth a file below one part in so many of the limit, and below this size.
+_SPILLED_PARTS, _SPILLED_BYTES = 64, 4 << 20
 
 
 class Loan(Protocol):
@@ -63,6 +66,9 @@ class SharedMemory(Protocol):
     admit: Callable[[int], None]  # raises ``GraphError`` if the graph may not grow by so many bytes
 
     def borrow(self, owner: object, /) -> Loan: ...
+
+    def spare_bytes(self) -> int:
+        """What statements can still take before one of them is stopped."""
 
 
 class Caller(NamedTuple):
@@ -117,6 +123,9 @@ class QueryLimits(Struct, eq=False, frozen=True):
     nested_properties: bool = False
     # Who runs the parts of a long read (``division.py``); None: it runs in one piece.
     workers: Workers | None = None
+    # Where rows go that do not fit in memory, and how much of them; without either, it fails.
+    temporary_files: TemporaryFiles | None = None
+    disk_bytes_max: int = 0
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""
@@ -140,6 +149,9 @@ class Budget:
         "_checks",
         "_clock",
         "_deadline",
+        "_disk",
+        "_disk_bytes_max",
+        "_files",
         "_freed_last",
         "_max",
         "_memory",
@@ -150,6 +162,7 @@ class Budget:
         "holdings",
         "lent_bytes",
         "loan",
+        "may_spill",
         "nested_properties",
         "progress",
         "used_bytes",
@@ -167,6 +180,9 @@ class Budget:
         self._memory = limits.memory
         self._owner = limits.owner
         self.nested_properties = limits.nested_properties
+        self._disk, self._disk_bytes_max = limits.temporary_files, limits.disk_bytes_max
+        self._files: StatementFiles | None = None
+        self.may_spill = self._disk is not None and self._disk_bytes_max > 0
         self.loan: Loan | None = None
         self.used_bytes = self._reported = self._written = self._checks = 0
         self.holdings = 0  # how often something was charged
@@ -186,6 +202,42 @@ class Budget:
     def left_bytes(self) -> int:
         """Memory that may still be charged."""
         return self._max - self.used_bytes
+
+    def spare_bytes(self) -> int:
+        """Like ``left_bytes``, but no more than the server can spare."""
+        left = self.left_bytes
+        return left if self._memory is None else min(left, self._memory.spare_bytes())
+
+    def should_spill(self, needed_bytes: int, charged_bytes: int) -> bool:
+        """Whether rows that need so much, of which a part is charged, should go to a file.
+
+        They may take half of what others leave. Without room on the disk they stay while they fit.
+        """
+        if not self.may_spill or needed_bytes < min(self._max // _SPILLED_PARTS, _SPILLED_BYTES):
+            return False
+        assert self._disk is not None
+        room = self.spare_bytes() + charged_bytes
+        return needed_bytes > room or (2 * needed_bytes > room and self._disk.has_room(room))
+
+    @property
+    def has_spilled(self) -> bool:
+        return self._files is not None
+
+    @property
+    def files(self) -> StatementFiles:
+        """The temporary files of a statement that ``may_spill``."""
+        assert self._disk is not None
+        self._files = self._files or StatementFiles(self._disk, self._disk_bytes_max)
+        return self._files
+
+    def write(self, file: TemporaryFile, data: bytes) -> None:
+        """Append to one of ``files``. Raises ``GraphError`` if there is no room."""
+        self.files.append(file, data)
+
+    def close_files(self) -> None:
+        """Remove the temporary files, because the statement has ended."""
+        if self._files is not None:
+            self._files.close()
 
     def check(self) -> None:
         """Raises LimitError when the time is up or the statement was cancelled."""
@@ -250,6 +302,8 @@ class Budget:
                 memory=memory,
                 caller=lambda _: self.caller,
                 nested_properties=self.nested_properties,
+                temporary_files=self._disk,
+                disk_bytes_max=self._files.left_bytes if self._files else self._disk_bytes_max,
             )
         finally:
             self.used_bytes -= memory.held_bytes
@@ -319,9 +373,12 @@ class Budget:
     def _count(self, size_bytes: int) -> None:
         self.used_bytes += size_bytes
         if self.used_bytes > self._max:
+            is_off = self._disk is not None and not self.may_spill
             raise LimitError(
                 f"The query needs more than its memory budget of {self._max} bytes. Return or"
                 " collect less, or split it into batches."
+                + is_off
+                * " With --query_disk_limit, sorts, groups and joins use temporary files."
             )
         if self.used_bytes - self._reported > _REPORT_BYTES:
             self._report()
@@ -359,6 +416,9 @@ class _NestedMemory:
 
     def borrow(self, owner: object, /) -> Loan:
         return self
+
+    def spare_bytes(self) -> int:
+        return 0 if self.outer is None else self.outer.spare_bytes()
 
     def resize(self, size_bytes: int, /) -> None:
         if self.outer is not None:

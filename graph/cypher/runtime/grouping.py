@@ -425,7 +425,7 @@ class Grouper:
         self._pieces: list[list[Vector]] = [[] for _ in range(key_count)]
         self._keeps_keys = keeps_keys
         self._budget = budget
-        self._charged = 0
+        self.size_bytes = 0  # an estimate, which is charged if there is a budget
         self.group_count = 0 if key_count else 1
 
     def assign(self, keys: Sequence[Vector], length: int) -> tuple[IntArray, int]:
@@ -482,13 +482,13 @@ class Grouper:
     def _charge(self, size_bytes: int) -> None:
         if self._budget is not None:
             self._budget.charge(size_bytes)
-            self._charged += size_bytes
+        self.size_bytes += size_bytes
 
     def close(self) -> None:
         """Give back the memory: the grouper is not used any more."""
         if self._budget is not None:
-            self._budget.release(self._charged)
-            self._charged = 0
+            self._budget.release(self.size_bytes)
+        self.size_bytes = 0
 
     def pieces(self, key: int) -> Sequence[Vector]:
         """The values of one key for all groups, in pieces."""

@@ -17,7 +17,7 @@ from rayft.graph.cypher.operators.counting.factors import EXACT_MAX, Floats, Wei
 from rayft.graph.cypher.operators.counting.loading import CompiledPattern, Factors
 from rayft.graph.cypher.operators.counting.network import Network
 from rayft.graph.cypher.operators.counting.room import CannotCountError, Room
-from rayft.graph.cypher.operators.sort import permutation
+from rayft.graph.cypher.operators.sort_keys import permutation
 from rayft.graph.cypher.plan import Measure
 from rayft.graph.cypher.plan.terms import Term
 from rayft.graph.cypher.runtime.budget import Budget, vector_bytes

@@ -371,9 +371,12 @@ def test_what_queries_may_do(here: Path, capsys: pytest.CaptureFixture[str]) -> 
     assert hosts == ("files:443", "files:8443", "[::1]:443") and not plan().queries.import_hosts
     assert plan("--import_directory=x").queries.import_directory == str(here / "x")
     queries = plan("--query-execution-timeout-sec=5", "--query_memory_limit", "64").queries
-    assert queries == QuerySettings(seconds_max=5, bytes_max=64 << 20)
+    assert queries == QuerySettings(seconds_max=5, bytes_max=64 << 20, disk_bytes_max=0)
     assert [queries.seconds(milliseconds) for milliseconds in (0, 900, 9_000)] == [5, 0.9, 5]
     assert queries.server_bytes_max == plan("--memory_limit=0").queries.server_bytes_max == 0
+    assert queries.disk_bytes_max == plan("--query_disk_limit=0").queries.disk_bytes_max == 0
+    assert plan().queries.disk_bytes_max == 8 * 2**30
+    assert plan("--query_memory_limit=64", "--query_disk_limit=9").queries.disk_bytes_max == 9 << 20
     assert plan("--memory_limit=300").queries.server_bytes_max == 300 * 2**20
     for flag in ("--query_execution_timeout_sec", "--query_memory_limit"):
         for wrong in ("0", "-1", "x", "1_0", "9" * 30):

@@ -1,0 +1,128 @@
+"""The temporary files of statements whose rows do not fit in memory.
+
+They are on the disk of the data directory and have no names. So the system frees them when they
+are closed, also by a kill, and nothing has to be cleaned up at a start.
+
+The log comes first. A statement writes only while much more is free than the log's reserve. If
+others fill the disk afterwards, the files are closed before the server would refuse a write.
+"""
+
+from __future__ import annotations
+
+import _thread
+import shutil
+import tempfile
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import IO
+from weakref import WeakSet
+
+from rayft.actors.base import limits
+from rayft.graph.errors import LimitError
+
+__all__ = ["SpillFiles"]
+
+# Files grow while so much stays free, and are closed below the second size.
+_WRITING_FREE_BYTES = 4 * limits.DISK_FREE_BYTES_MIN
+_KEEPING_FREE_BYTES = 2 * limits.DISK_FREE_BYTES_MIN
+# Of one process, whose log and connections need descriptors, too.
+_FILES_MAX = 256
+# The system takes a quarter of a second to free a gigabyte. A thread waits for that.
+_LARGE_BYTES = 32 << 20
+_IS_FULL = f"the last {_WRITING_FREE_BYTES >> 20} MiB of the disk are kept for the database's log"
+
+
+class SpillFiles:
+    """The engine's ``TemporaryFiles`` in a directory, by default the system's. Thread-safe."""
+
+    def __init__(self, directory: Path | None = None) -> None:
+        self._directory = directory
+        self._lock = threading.Lock()
+        self._files: WeakSet[_File] = WeakSet()
+
+    def _free_bytes(self) -> int:
+        return shutil.disk_usage(self._directory or tempfile.gettempdir()).free
+
+    def _open_files(self) -> list[_File]:
+        with self._lock:
+            return [file for file in self._files if file.is_open]
+
+    def has_room(self, size_bytes: int, /) -> bool:
+        try:
+            return self._free_bytes() - size_bytes >= _WRITING_FREE_BYTES
+        except OSError:
+            return False
+
+    def create(self) -> _File:
+        if len(self._open_files()) >= _FILES_MAX:
+            raise _refusal(f"running queries have {_FILES_MAX} of them already")
+        try:
+            file = _File(self, tempfile.TemporaryFile(dir=self._directory))  # noqa: SIM115
+        except OSError as error:
+            raise _refusal(str(error.strerror)) from error
+        with self._lock:
+            self._files.add(file)
+        return file
+
+    def give_way(self) -> None:
+        """Close the largest files if the disk is getting full. Their statements then fail."""
+        if files := sorted(self._open_files(), key=lambda file: file.size_bytes):
+            with suppress(OSError):
+                missing = _KEEPING_FREE_BYTES - self._free_bytes()
+                while files and missing > 0:
+                    missing -= files[-1].size_bytes
+                    files.pop().close()
+
+
+class _File:
+    """One statement uses it. Any thread may close it, for which ``file`` has a lock."""
+
+    def __init__(self, files: SpillFiles, file: IO[bytes]) -> None:
+        self._files, self._file = files, file
+        self.size_bytes, self.is_open = 0, True
+
+    @contextmanager
+    def _at(self, offset: int) -> Iterator[IO[bytes]]:
+        try:
+            self._file.seek(offset)
+            yield self._file
+        except OSError as error:
+            raise _refusal(str(error.strerror)) from error
+        except ValueError:  # it has given way
+            raise _refusal(_IS_FULL) from None
+
+    def append(self, data: bytes, /) -> None:
+        if not self._files.has_room(len(data)):
+            raise _refusal(_IS_FULL)
+        with self._at(self.size_bytes) as file:
+            self.size_bytes += file.write(data)
+
+    def read(self, offset: int, size_bytes: int, /) -> bytes:
+        with self._at(offset) as file:
+            return file.read(size_bytes)
+
+    def close(self) -> None:
+        was_open, self.is_open = self.is_open, False
+        if was_open and self.size_bytes > _LARGE_BYTES:
+            # ``threading`` takes locks, which the code that a finalizer interrupts may hold.
+            with suppress(RuntimeError):  # without another thread, this one closes it
+                _thread.start_new_thread(_close, (self._file,))
+                return
+        if was_open:
+            _close(self._file)
+
+    __del__ = close
+
+
+def _close(file: IO[bytes]) -> None:
+    with suppress(OSError):  # nobody will read what could not be flushed
+        file.close()
+
+
+def _refusal(reason: str) -> LimitError:
+    return LimitError(
+        f"The query needs more than its memory budget, and cannot use temporary files: {reason}. "
+        "Nothing of it was done. Make room on the disk, or raise --query_memory_limit."
+    )

@@ -1,0 +1,138 @@
+"""The order of the rows of a chunk: one stable permutation.
+
+A column of one typed kind becomes NumPy keys, and so do the fields of maps and the elements of
+short lists. Any other is ranked through ``order_key``, Cypher's total order over all types.
+"""
+
+from __future__ import annotations
+
+from itertools import repeat
+from operator import is_not
+from types import NoneType
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE
+from rayft.graph.storage.base.sorting import ranks_in_pieces
+from rayft.graph.values.arrays import stable_order
+from rayft.graph.values.nested.base import NestedVector
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import MapVector, TupleVector
+from rayft.graph.values.references import Work, boxed
+from rayft.graph.values.semantics import order_key
+from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
+from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+
+__all__ = ["SortItems", "permutation", "sorting_bytes"]
+
+SortItems = tuple[tuple[str, bool], ...]
+Keys = list[npt.NDArray[Any]]
+# Lists are sorted position by position if that takes at most so many vectors.
+_LIST_KEYS_MAX = 32
+# An element of a list or map in an order key: a pair in a tuple.
+_KEY_BYTES = 64
+# What sorting takes for each row: for a key in NumPy, and to rank strings or other objects first.
+_SORTED_BYTES, _RANKED_BYTES = 24, 220
+
+
+def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: Budget) -> IntArray:
+    """The order of the rows by ``items`` (column, descending), within each partition."""
+    keys: Keys = [] if partition is None else [chunk.columns[partition].data]
+    with budget.reserving(sorting_bytes([chunk.columns[name] for name, _ in items])):
+        for name, descending in items:
+            keys.extend(_keys(chunk.columns[name], descending, budget))
+        return stable_order(keys)
+
+
+def sorting_bytes(columns: list[Vector]) -> int:
+    """The memory that ``permutation`` needs for a moment to sort by some columns."""
+    ranked = max([len(column) for column in columns if not column.typed], default=0)
+    return _SORTED_BYTES * sum(map(len, columns)) + _RANKED_BYTES * ranked
+
+
+def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
+    """NumPy keys, the most important first, that sort as the values do."""
+    if cells := cell_operands(vector):
+        keys: Keys = [vector.null_mask(), *order_keys(cells[0])]
+        return [~key for key in keys] if descending else keys
+    if isinstance(vector, TextVector) and len(vector) >= CODED_ROWS_MIN:
+        codes, places = distinct_codes(vector.codes)
+        return [key.take(places) for key in _keys(vector.decoded(codes), descending, budget)]
+    if isinstance(vector, NestedVector) and (keys := _nested_keys(vector, descending, budget)):
+        return keys
+    kind, data = vector.kind, vector.data
+    if vector.typed and (kind is not Kind.FLOAT or not np.isnan(data).any()):
+        if kind is Kind.FLOAT:
+            key = -data if descending else data
+        else:
+            # ~x is -x - 1: it reverses the order without overflow at the smallest integer.
+            key = ~data if descending else data
+        if vector.valid is None:
+            return [key]
+        # null is larger than any value: last ascending, first descending.
+        absent = vector.valid if descending else ~vector.valid
+        return [absent, np.where(vector.valid, key, np.zeros_like(key))]
+    values = boxed(vector)
+    types = set(map(type, values))
+    if types == {str}:
+        ranks = ranks_in_pieces(values, check=budget.check)
+    elif types == {str, NoneType}:
+        present = np.fromiter(map(is_not, values, repeat(None)), np.bool_, len(values))
+        ranks = np.full(len(values), len(values), dtype=np.int64)
+        ranks[present] = ranks_in_pieces(data[present].tolist(), check=budget.check)
+    elif list in types or dict in types:
+        ranks = _nested_ranks(values, budget)
+    else:
+        ranks = ranks_in_pieces(values, order_key, budget.check)
+    return [-ranks if descending else ranks]
+
+
+def _nested_keys(vector: NestedVector, descending: bool, budget: Budget) -> Keys:
+    """The keys of maps by their sorted names, and of short lists; none for other values."""
+    keys: Keys = [vector.null_mask() ^ descending]
+    if isinstance(vector, MapVector | TupleVector):
+        places = [*map(vector.keys.index, sorted(vector.keys))] or range(len(vector.fields))
+        for place in places:
+            budget.check()
+            keys += _keys(vector.field(place), descending, budget)
+        return keys
+    if not isinstance(vector, ListVector):
+        return []
+    width = int(vector.sizes.max(initial=0))
+    if width * vector.vector_count > _LIST_KEYS_MAX:
+        return []
+    for position in range(width):
+        budget.check()
+        if isinstance(elements := vector.at(position), NestedVector):
+            return []
+        keys += [(vector.sizes > position) ^ descending, *_keys(elements, descending, budget)]
+    return keys
+
+
+def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
+    """The ranks of values among which are lists or maps.
+
+    A key is as large as its value, and many rows may share one: it is made and compared once.
+    """
+    rows: list[int] = []
+    keys: list[Any] = []
+    known: dict[int, int] = {}
+    charged = 0
+    for value in values:
+        number = known.get(id(value))
+        if number is None:
+            number = known[id(value)] = len(keys)
+            work = Work(budget.check)
+            keys.append(order_key(value, work))
+            if work.elements > LARGE_VALUE:
+                budget.charge(_KEY_BYTES * work.elements)
+                charged += _KEY_BYTES * work.elements
+                budget.check()
+        rows.append(number)
+    ranks = ranks_in_pieces(keys, check=budget.check)[np.array(rows, dtype=np.int64)]
+    budget.release(charged)
+    return ranks

@@ -1,0 +1,133 @@
+"""The states of an aggregation's functions, for groups that are numbered from 0.
+
+Most states take a few numbers for each group. Two kinds grow with the rows, and can spill. DISTINCT
+passes its values through ``DistinctRows``. The values of ``collect`` and the percentiles wait in a
+``Sorter``, and become lists for a few groups at a time. One group's list must fit in memory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from rayft.graph.cypher.functions.aggregates import Aggregate, AggregateState, DistinctAggregate
+from rayft.graph.cypher.functions.aggregates_lists import (
+    VALUE_BYTES,
+    CollectAggregate,
+    PercentileAggregate,
+)
+from rayft.graph.cypher.functions.aggregates_numeric import SumState
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.operators.spilling.columns import ColumnCodec
+from rayft.graph.cypher.operators.spilling.groups import DistinctRows
+from rayft.graph.cypher.operators.spilling.sorter import Sorter, batches, lent
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+
+__all__ = ["Accumulator", "side_by_side"]
+
+_GROUP = "group"
+
+
+class Accumulator:
+    """One aggregate function during one run. ``has_keys``: there may be several groups."""
+
+    __slots__ = ("_aggregate", "_distinct", "_execution", "_state", "_waiting")
+
+    def __init__(self, aggregate: Aggregate, execution: Execution, *, has_keys: bool) -> None:
+        budget = execution.budget
+        self._distinct: DistinctRows | None = None
+        self._waiting: Sorter | None = None
+        if budget.may_spill:
+            if isinstance(aggregate, DistinctAggregate):
+                aggregate, self._distinct = aggregate.inner, DistinctRows((_GROUP, "0"), budget)
+            if has_keys and isinstance(aggregate, CollectAggregate | PercentileAggregate):
+                self._waiting = Sorter(budget, ((_GROUP, False),), VALUE_BYTES)
+        self._aggregate, self._execution = aggregate, execution
+        self._state: AggregateState = aggregate.create_in(execution)
+
+    def update(self, groups: IntArray, count: int, arguments: Sequence[Vector]) -> None:
+        """Take in the arguments of some rows. There are ``count`` groups so far."""
+        if self._distinct is None and self._waiting is None:
+            self._update(groups, count, arguments)
+            return
+        columns = {str(place): argument for place, argument in enumerate(arguments)}
+        chunk = Chunk({_GROUP: Vector(Kind.INT, groups), **columns}, len(groups))
+        if (new := chunk if self._distinct is None else self._distinct.add(chunk)) is not None:
+            self._pass_on(new, count)
+
+    def _pass_on(self, chunk: Chunk, count: int) -> None:
+        if self._waiting is None:
+            self._update(chunk.columns[_GROUP].data, count, _arguments(chunk))
+        else:
+            is_present = ~chunk.columns["0"].null_mask()
+            rows = int(is_present.sum())
+            self._waiting.add(chunk if rows == chunk.length else chunk.take(is_present, rows))
+
+    def _update(self, groups: IntArray, count: int, arguments: Sequence[Vector]) -> None:
+        state = self._state
+        self._aggregate.update(state, groups, count, arguments)
+        refuses = self._execution.context.refuses_float_sums
+        if refuses and type(state) is SumState and len(state.floats):
+            raise CypherArgumentError("A sum of floats depends on their order.")
+
+    def finish(self, name: str, count: int) -> Iterator[Chunk]:
+        """The results of all groups in their order, as a column of one or more chunks."""
+        budget, waiting = self._execution.budget, self._waiting
+        if self._distinct is not None:
+            for chunk in lent(self._distinct.finish(), budget):
+                self._pass_on(chunk, count)
+        if waiting is None:
+            yield Chunk({name: self._aggregate.finish(self._state, count)}, count)
+            return
+        first = 0  # of the groups in the state
+        codec, pieces = ColumnCodec(budget), _pieces(waiting, budget)
+        for begins, chunk in pieces:
+            groups = chunk.columns[_GROUP].data
+            if begins and (done := groups.item(0) - first):
+                yield from self._lists(name, done)
+                first += done
+            self._update(groups - first, count - first, _arguments(chunk))
+            self._state.charge(codec.large_bytes(chunk.columns["0"]))
+        codec.close()
+        yield Chunk({name: self._aggregate.finish(self._state, count - first)}, count - first)
+
+    def _lists(self, name: str, count: int) -> Iterator[Chunk]:
+        state, self._state = self._state, self._aggregate.create_in(self._execution)
+        yield Chunk({name: self._aggregate.finish(state, count)}, count)
+        self._execution.budget.release(state.charged_bytes())
+
+    def charged_bytes(self) -> int:
+        """What is still charged for values that are in the results."""
+        return self._state.charged_bytes()
+
+
+def _pieces(waiting: Sorter, budget: Budget) -> Iterable[tuple[bool, Chunk]]:
+    """The values as ``batches`` gives them. They are one batch if all lists fit in memory."""
+    if budget.should_spill(VALUE_BYTES * waiting.count, 0):  # other lists have taken the room
+        waiting.spill()
+    if waiting.has_spilled:
+        return batches(waiting.drain(), _GROUP)
+    pieces = [(False, chunk) for chunk in waiting.held]
+    waiting.close()
+    return iter(pieces)
+
+
+def _arguments(chunk: Chunk) -> list[Vector]:
+    return [chunk.columns[str(place)] for place in range(len(chunk.columns) - 1)]
+
+
+def side_by_side(streams: Sequence[Iterator[Chunk]], count: int, rows_max: int) -> Iterator[Chunk]:
+    """Join the columns of streams that have ``count`` rows each, and run them to their ends."""
+    heads, starts = list(map(next, streams)), [0] * len(streams)
+    while count:
+        rows = min(count, rows_max, *[h.length - at for h, at in zip(heads, starts, strict=True)])
+        columns: dict[str, Vector] = {}
+        for head, at in zip(heads, starts, strict=True):
+            columns |= (head if rows == head.length else head.slice(at, at + rows)).columns
+        yield Chunk(columns, rows)
+        count -= rows
+        for place, stream in enumerate(streams):
+            starts[place] += rows
+            if starts[place] == heads[place].length:
+                heads[place], starts[place] = next(stream, heads[place]), 0

@@ -1,0 +1,281 @@
+"""What chunks weigh in memory, and their bytes in a temporary file.
+
+A column keeps its form: numbers are arrays, stored strings stay codes, and dates, lists and maps
+are the vectors that they consist of. Only the statement that wrote the bytes reads them. So they
+may refer to objects that stay in memory, which are *pinned*: dictionaries of strings, time zones,
+large values that many rows share, and the few values that have no bytes, such as virtual nodes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from contextlib import suppress
+from itertools import islice
+from operator import length_hint
+from sys import getsizeof
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import msgpack
+
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE
+from rayft.graph.cypher.runtime.part_codec import pack_value, unpack_value
+from rayft.graph.errors import GraphError
+from rayft.graph.values.nested.lazy_lists import LazyLists
+from rayft.graph.values.nested.list_tables import FlatLists
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import StructVector
+from rayft.graph.values.references import PathRef, Work, objects
+from rayft.graph.values.sizes import own_bytes
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.text_vector import TextList, TextVector
+from rayft.graph.values.vector import Chunk, Kind, Vector
+
+__all__ = ["ColumnCodec", "is_stored_text"]
+
+# A vector without its elements, a string without its characters, and an element of a list, which
+# becomes an object where lists of several tables meet.
+_VECTOR_BYTES, _STRING_BYTES, _ELEMENT_BYTES = 200, 64, 32
+# Objects are weighed by a sample of rows, and of the members of each list or map.
+_SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
+# A table of lists is pinned if each list stands in so many rows.
+_SHARING_ROWS = 8
+# Shared values may take one part in so many of the memory that is left.
+_PINNED_PARTS = 4
+# Extension types of MessagePack, beside those of ``part_codec.py``.
+_PINNED, _TEXT = 64, 65
+_NUMBERS = frozenset((type(None), bool, int, float))
+
+
+def is_stored_text(vector: Vector) -> bool:
+    """Whether a vector has codes of strings that the graph holds."""
+    return isinstance(vector, TextVector) and not isinstance(vector.dictionary, TextList)
+
+
+class ColumnCodec:
+    """Weighs, encodes and decodes the chunks of one holder of rows. It charges what it pins."""
+
+    __slots__ = ("_budget", "_numbers", "_pinned", "pinned_bytes")
+
+    def __init__(self, budget: Budget) -> None:
+        self._budget = budget
+        self._pinned: list[Any] = []
+        self._numbers: dict[Hashable, int] = {}
+        self.pinned_bytes = 0
+
+    def close(self) -> None:
+        self._budget.release(self.pinned_bytes)
+        self._pinned, self._numbers, self.pinned_bytes = [], {}, 0
+
+    def _pin(self, key: Hashable, value: Any, size_bytes: int = 0) -> int:
+        if key not in self._numbers:
+            self._budget.keep(size_bytes)
+            self.pinned_bytes += size_bytes
+            self._numbers[key] = len(self._pinned)
+            self._pinned.append(value)
+        return self._numbers[key]
+
+    def _share(self, value: Any, size_bytes: int) -> bool:
+        """Pin a value that rows share, if there is room for it."""
+        if fits := _PINNED_PARTS * (self.pinned_bytes + size_bytes) <= self._budget.left_bytes:
+            self._pin(id(value), value, size_bytes)
+        return fits
+
+    # ----------------------------------------------------------------- weights
+
+    def weigh(self, chunk: Chunk) -> int:
+        """Estimate the memory of a chunk with its strings and lists, without what is pinned."""
+        return sum([_VECTOR_BYTES + self.vector_bytes(v) for v in chunk.columns.values()])
+
+    def vector_bytes(self, vector: Vector) -> int:
+        """Like ``weigh``, for one column."""
+        rows = len(vector)
+        if vector.typed or not rows:
+            return vector.data.nbytes
+        if isinstance(vector, TextVector):
+            is_coded = is_stored_text(vector) and not vector.is_decoded
+            return rows * (8 if is_coded else self.mean_bytes(vector))
+        if isinstance(vector, TemporalVector):
+            return vector.cells.nbytes
+        if isinstance(vector, StructVector):
+            return sum(map(self.vector_bytes, vector.fields))
+        if isinstance(vector, ListVector):
+            return 16 * rows + self._lists_bytes(vector)
+        if rows <= _SAMPLED_ROWS:
+            return self._values_bytes(vector.data.tolist())
+        lengths = np.fromiter(map(length_hint, vector.data.tolist()), np.int64, rows)
+        is_large = lengths > LARGE_VALUE
+        size = self._values_bytes(vector.data[is_large].tolist())
+        if vector.kind is Kind.STRING:
+            return size + _STRING_BYTES * rows + int(lengths[~is_large].sum())
+        small = vector.take(~is_large)
+        return size + 8 * rows + len(small) * self.mean_bytes(small)
+
+    def large_bytes(self, vector: Vector) -> int:
+        """The weight of a column if its values are large, and else 0."""
+        size = self.vector_bytes(vector)
+        return size if size > LARGE_VALUE * len(vector) else 0
+
+    def mean_bytes(self, vector: Vector) -> int:
+        """What a value of a column takes as an object, by a sample."""
+        values = _sample(vector).data.tolist()
+        return self._values_bytes(values) // max(len(values), 1)
+
+    def _lists_bytes(self, vector: ListVector) -> int:
+        if isinstance(vector, LazyLists):
+            return _ELEMENT_BYTES * int(vector.sizes.sum())
+        table = vector.table
+        if id(table) in self._numbers:
+            return 0
+        firsts = _sample(table.elements if isinstance(table, FlatLists) else _sample(vector).at(0))
+        each = self.vector_bytes(firsts) // max(len(firsts), 1)
+        each = max(each, _ELEMENT_BYTES) if isinstance(table, FlatLists) else each
+        if len(vector) >= _SHARING_ROWS * len(table.sizes) and table.sizes.max() > LARGE_VALUE:
+            size = each * int(table.sizes.sum())
+            return 0 if self._share(table, size) else size
+        return each * int(vector.distinct()[0].sizes.sum())
+
+    def _values_bytes(self, values: list[Any]) -> int:
+        seen: set[int] = set()
+        return sum([self._value_bytes(value, seen, _SAMPLED_LEVELS) for value in values])
+
+    def _value_bytes(self, value: Any, seen: set[int], levels: int) -> int:
+        cls = type(value)
+        if id(value) in self._numbers:
+            return 8
+        if cls is PathRef:
+            return 2 * _ELEMENT_BYTES * (len(value.nodes) + 2)
+        if cls is not list and cls is not dict and cls is not str:
+            return 8 + own_bytes(value)
+        size = 8 + getsizeof(value)
+        if cls is not str and value and levels:
+            if cls is dict:
+                sample = list(islice(value.values(), _SAMPLED_KEYS))
+            else:
+                sample = value[:: len(value) // _SAMPLED_MEMBERS or 1]
+            sizes = [self._value_bytes(member, seen, levels - 1) for member in sample]
+            size += sum(sizes) * len(value) // len(sample)
+        if len(value) > LARGE_VALUE:
+            if id(value) in seen and self._share(value, size):
+                return 8
+            seen.add(id(value))
+        return size
+
+    # ----------------------------------------------------------------- bytes
+
+    def encode(self, chunk: Chunk) -> bytes:
+        names = tuple(chunk.columns)
+        columns = list(map(self._packed, chunk.columns.values()))
+        return msgpack.encode([chunk.length, self._pin(names, names), columns])
+
+    def decode(self, data: bytes) -> Chunk:
+        length, names, columns = msgpack.decode(data)
+        return Chunk(
+            dict(zip(self._pinned[names], map(self._vector, columns), strict=True)), length
+        )
+
+    def _packed(self, vector: Vector) -> list[Any]:
+        if vector.typed:
+            return ["numbers", vector.kind, _bytes(vector.data), _bytes(vector.valid)]
+        if isinstance(vector, TextVector) and is_stored_text(vector):
+            return ["codes", self._pin(vector.dictionary, vector.dictionary), _bytes(vector.codes)]
+        if isinstance(vector, TemporalVector):
+            key = vector.type, *map(repr, vector.zones)
+            form = self._pin(key, (vector.type, vector.zones))
+            return ["dates", form, _bytes(vector.cells), _bytes(vector.present)]
+        if isinstance(vector, StructVector):
+            shape, fields = (type(vector), vector.keys), list(map(self._packed, vector.fields))
+            return ["structs", self._pin(shape, shape), fields, _bytes(vector.present)]
+        if isinstance(vector, ListVector) and len(vector):
+            if (table := self._numbers.get(id(vector.table))) is not None:
+                return ["shared", table, _bytes(vector.numbers), _bytes(vector.present)]
+            lists, places = vector.distinct()
+            elements = self._packed(lists.elements())
+            return ["lists", _bytes(lists.sizes), elements, _bytes(places), _bytes(vector.present)]
+        values = vector.data.tolist()
+        is_own = not self.pinned_bytes or self._numbers.keys().isdisjoint(map(id, values))
+        if vector.kind is Kind.STRING and is_own:
+            with suppress(UnicodeError):  # half of a surrogate pair
+                return ["strings", msgpack.encode(values)]
+        check = self._budget.check
+        return ["objects", vector.kind, [self._packed_value(v, Work(check)) for v in values]]
+
+    def _vector(self, packed: list[Any]) -> Vector:
+        match packed:
+            case "numbers", kind, data, valid:
+                return Vector(Kind(kind), _array(data), _array(valid))
+            case "codes", dictionary, codes:
+                return TextVector(_array(codes), self._pinned[dictionary])
+            case "dates", form, cells, present:
+                temporal_type, zones = self._pinned[form]
+                return TemporalVector(temporal_type, _array(cells), _array(present), zones)
+            case "structs", shape, fields, present:
+                cls, keys = self._pinned[shape]
+                found: Vector = cls(list(map(self._vector, fields)), keys, _array(present))
+                return found
+            case "shared", table, numbers, present:
+                return ListVector(_array(numbers), self._pinned[table], _array(present))
+            case "lists", sizes, elements, numbers, present:
+                table = FlatLists(_array(sizes), self._vector(elements), self._budget.check)
+                return ListVector(_array(numbers), table, _array(present))
+            case "strings", data:
+                return objects(msgpack.decode(data), Kind.STRING)
+        return objects(self._value(packed[2]), Kind(packed[1]))
+
+    def _packed_value(self, value: Any, work: Work) -> Any:
+        cls = type(value)
+        if cls in _NUMBERS:
+            return value
+        if id(value) not in self._numbers:
+            if cls is str:
+                is_plain = _is_unicode(value)
+                return (
+                    value if is_plain else msgpack.Ext(_TEXT, value.encode(errors="surrogatepass"))
+                )
+            if cls is list or cls is tuple or (cls is dict and _is_unicode("".join(value))):
+                return self._packed_members(value, work)
+            if cls is not dict:
+                with suppress(GraphError):
+                    return pack_value(value)
+        number = self._pin(id(value), value, _VECTOR_BYTES + own_bytes(value))
+        return msgpack.Ext(_PINNED, number.to_bytes(8))
+
+    def _packed_members(self, value: Any, work: Work) -> Any:
+        is_map = type(value) is dict
+        work.enter(len(value))
+        members = [self._packed_value(v, work) for v in (value.values() if is_map else value)]
+        work.level -= 1
+        return dict(zip(value, members, strict=True)) if is_map else members
+
+    def _value(self, packed: Any) -> Any:
+        cls = type(packed)
+        if cls is list:
+            return list(map(self._value, packed))
+        if cls is dict:
+            return {key: self._value(member) for key, member in packed.items()}
+        if cls is not msgpack.Ext:
+            return packed
+        if packed.code == _PINNED:
+            return self._pinned[int.from_bytes(packed.data)]
+        if packed.code == _TEXT:
+            return str(packed.data, errors="surrogatepass")
+        return unpack_value(packed)
+
+
+def _is_unicode(text: str) -> bool:
+    """Whether MessagePack takes a string: it has no half of a surrogate pair."""
+    return text.isascii() or text.encode(errors="ignore").decode() == text
+
+
+def _sample(vector: Vector) -> Any:
+    return vector.take(np.arange(0, len(vector), len(vector) // _SAMPLED_ROWS + 1))
+
+
+def _bytes(array: npt.NDArray[Any] | None) -> list[Any] | None:
+    return None if array is None else [array.tobytes(), array.dtype.str, array.shape]
+
+
+def _array(packed: list[Any] | None) -> Any:
+    return None if packed is None else np.frombuffer(packed[0], packed[1]).reshape(packed[2])

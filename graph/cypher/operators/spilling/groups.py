@@ -1,0 +1,173 @@
+"""Grouping and DISTINCT with more keys than fit in memory.
+
+Once the table of keys is too large, it is given up, and all further rows are *deferred*. They are
+sorted by the hash of their keys, behind a row for each known group. A small table then finds the
+first row of each group, and a second sort restores the order of those first rows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import numpy as np
+
+from rayft.graph.cypher.operators.spilling.columns import ColumnCodec, is_stored_text
+from rayft.graph.cypher.operators.spilling.hashes import (
+    BY_HASH,
+    BY_ROW,
+    HASH,
+    ROW,
+    hashes,
+    row_numbers,
+)
+from rayft.graph.cypher.operators.spilling.sorter import Sorter, batches
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.grouping import Grouper, first_rows
+from rayft.graph.values.text_vector import Dictionary, TextVector
+from rayft.graph.values.vector import Chunk, Kind, Vector
+
+__all__ = ["DeferredRows", "DistinctRows", "KeyTable"]
+
+
+class KeyTable:
+    """A ``Grouper`` that knows when it is too large. ``group_bytes`` are held elsewhere."""
+
+    __slots__ = ("_budget", "_charged_bytes", "_codec", "_group_bytes", "_values_bytes", "grouper")
+
+    def __init__(self, grouper: Grouper, budget: Budget, group_bytes: int = 0) -> None:
+        self.grouper, self._budget, self._group_bytes = grouper, budget, group_bytes
+        self._codec = ColumnCodec(budget)
+        self._charged_bytes = self._values_bytes = 0
+
+    def admits(self, new_keys: Sequence[Vector]) -> bool:
+        """Charge for the groups that were just made; False if the table must be given up."""
+        budget, grouper = self._budget, self.grouper
+        if budget.may_spill:
+            loose = [key for key in new_keys if not key.typed and not is_stored_text(key)]
+            self._values_bytes += sum(map(self._codec.vector_bytes, loose))
+        size = grouper.size_bytes + self._values_bytes
+        if budget.should_spill(size + self._group_bytes * grouper.group_count, self._charged_bytes):
+            return False
+        if more := size - self._charged_bytes:
+            budget.keep(more) if budget.may_spill else budget.charge(more)
+            self._charged_bytes = size
+        return True
+
+    def close(self) -> None:
+        self._codec.close()
+        self._budget.release(self._charged_bytes)
+        self.grouper, self._charged_bytes = Grouper(0), 0
+
+
+class DeferredRows:
+    """Rows whose groups are found after the last of them. ``keys`` names some of their columns."""
+
+    def __init__(self, keys: Sequence[str], budget: Budget) -> None:
+        self._keys, self._budget = keys, budget
+        self._sorter = Sorter(budget, BY_HASH)
+        self._known = 0
+        # The keys that have only had codes of one dictionary. Their codes are hashed.
+        self._coded: dict[str, Dictionary] = {}
+
+    def add_known(self, keys: Chunk, model: Chunk) -> None:
+        """Add the next of the groups that had rows before. ``model`` has all columns."""
+        rows, columns = np.zeros(keys.length, np.int64), dict(keys.columns)
+        for name in model.columns.keys() - columns.keys():
+            filler = model.columns[name].take(rows)
+            columns[name] = filler if filler.typed else filler.with_nulls(rows != 0)
+        self.add(Chunk(columns, keys.length))
+        self._known += keys.length
+
+    def add(self, chunk: Chunk) -> None:
+        count = self._sorter.count
+        coded = {
+            name: key.dictionary
+            for name in self._keys
+            if isinstance(key := chunk.columns[name], TextVector)
+            and key.dictionary.is_distinct
+            and (not count or key.dictionary == self._coded.get(name))
+        }
+        if coded != self._coded:
+            self._coded, before, self._sorter = coded, self._sorter, Sorter(self._budget, BY_HASH)
+            for earlier in before.drain():
+                self._add_hashed(earlier)
+        self._add_hashed(chunk.with_columns({ROW: row_numbers(count, chunk.length)}))
+
+    def _keys_of(self, chunk: Chunk) -> list[Vector]:
+        keys = [chunk.columns[name] for name in self._keys]
+        return [
+            Vector(Kind.INT, key.codes)
+            if isinstance(key, TextVector) and name in self._coded
+            else key
+            for name, key in zip(self._keys, keys, strict=True)
+        ]
+
+    def _add_hashed(self, chunk: Chunk) -> None:
+        self._sorter.add(chunk.with_columns({HASH: hashes(self._keys_of(chunk), self._budget)}))
+
+    def by_group(self, *, only_first: bool = False) -> Sorter:
+        """The rows by their groups. ``ROW`` has the number of a known group, or a higher one."""
+        found = Sorter(self._budget, BY_ROW)
+        for begins, chunk in batches(self._sorter.drain(), HASH):
+            if begins:
+                grouper, firsts = Grouper(len(self._keys), keeps_keys=False), np.zeros(0, np.int64)
+            numbers, hashed = chunk.columns[ROW].data, chunk.columns.pop(HASH).data
+            # A row that is alone with its hash is a group. The next chunk may have the last hash.
+            repeats = np.append(hashed[1:] == hashed[:-1], True)
+            rows = np.flatnonzero(repeats | np.append(False, repeats[:-1]))
+            keys = [key.take(rows) for key in self._keys_of(chunk)]
+            groups, count = grouper.assign(keys, len(rows))
+            if count > len(firsts):
+                firsts = np.append(firsts, numbers[rows[first_rows(groups, len(firsts), count)]])
+            leaders = numbers.copy()
+            leaders[rows] = firsts.take(groups)
+            is_kept = numbers >= self._known
+            kept = np.flatnonzero(is_kept & (leaders == numbers) if only_first else is_kept)
+            found.add(chunk.with_columns({ROW: Vector(Kind.INT, leaders)}).take(kept, len(kept)))
+        return found
+
+
+class DistinctRows:
+    """Lets the first row with each key through: at once while the keys fit, and else at the end."""
+
+    __slots__ = ("_budget", "_deferred", "_keys", "_seen", "_table")
+
+    def __init__(self, keys: Sequence[str], budget: Budget) -> None:
+        self._keys, self._budget = keys, budget
+        self._table = KeyTable(Grouper(len(keys), keeps_keys=False), budget, 8 * len(keys))
+        self._seen: list[Chunk] = []
+        self._deferred: DeferredRows | None = None
+
+    def add(self, chunk: Chunk) -> Chunk | None:
+        """The rows of a chunk that are known to be the first with their keys."""
+        if self._deferred is not None:
+            self._deferred.add(chunk)
+            return None
+        if (new := self._new_rows(chunk)) is None:
+            return None
+        if self._budget.may_spill:
+            self._seen.append(new)
+        if not self._table.admits([new.columns[name] for name in self._keys]):
+            self._table.close()
+            self._deferred = DeferredRows(self._keys, self._budget)
+            while self._seen:
+                self._deferred.add_known(self._seen.pop(), new)
+        return new
+
+    def _new_rows(self, chunk: Chunk) -> Chunk | None:
+        grouper, keys = self._table.grouper, [chunk.columns[name] for name in self._keys]
+        if len(chunk.columns) == 1 and (first := grouper.first_values(keys)) is not None:
+            return Chunk({self._keys[0]: first}, len(first))
+        rows = grouper.new_rows(keys, chunk.length)
+        if not len(rows):
+            return None
+        return chunk if len(rows) == chunk.length else chunk.take(rows, len(rows))
+
+    def finish(self, sizes: Iterator[int] | None = None) -> Iterator[Chunk]:
+        """Yield the first rows that ``add`` has not given, and give back all memory."""
+        self._table.close()
+        self._seen.clear()
+        if self._deferred is not None:
+            for chunk in self._deferred.by_group(only_first=True).drain(sizes):
+                del chunk.columns[ROW]
+                yield chunk

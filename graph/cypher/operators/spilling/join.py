@@ -1,0 +1,87 @@
+"""A join whose held side does not fit in memory.
+
+Both sides are sorted by the hash of their keys. A table of a few right rows at a time then meets
+the left rows with their hashes, and a last sort restores the order of the left rows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, repeat
+
+from rayft.graph.cypher.operators.base import Execution, pick
+from rayft.graph.cypher.operators.join_table import JoinTable
+from rayft.graph.cypher.operators.spilling.hashes import (
+    BY_HASH,
+    BY_ROW,
+    HASH,
+    ROW,
+    hashes,
+    row_numbers,
+)
+from rayft.graph.cypher.operators.spilling.sorter import Sorter, lent
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.values.vector import Chunk, Vector
+
+__all__ = ["by_hash", "joined"]
+
+_KEY = "\0key "
+
+
+def by_hash(chunks: Iterable[Chunk], keys: Sequence[Compiled], execution: Execution) -> Sorter:
+    """One side of a join, with its keys, their hash and the number of each row as columns."""
+    budget = execution.budget
+    sorter = Sorter(budget, BY_HASH)
+    for chunk in chunks:
+        before = budget.lent_bytes
+        added = {f"{_KEY}{n}": key.evaluate(chunk, execution.context) for n, key in enumerate(keys)}
+        added[HASH] = hashes(list(added.values()), budget)
+        added[ROW] = row_numbers(sorter.count, chunk.length)
+        budget.spent(budget.lent_bytes - before)
+        sorter.add(chunk.with_columns(added))
+    return sorter
+
+
+def joined(left: Sorter, right: Sorter, key_count: int, execution: Execution) -> Iterator[Chunk]:
+    """The pairs of rows with equal keys, as a join in memory orders them. Closes ``left``."""
+    budget = execution.budget
+    found, asking = Sorter(budget, BY_ROW), _Ascending(left.drain())
+    again = Sorter(budget)  # the left rows whose hash the next right rows may have, too
+    for held in right.rows():
+        last = held.columns[HASH].data.item(-1)
+        held, keys = _without_keys(held, key_count)
+        del held.columns[ROW]
+        table, earlier, again = JoinTable(keys), again, Sorter(budget)
+        for chunk in chain(earlier.drain(), asking.up_to(last)):
+            tail = (chunk.columns[HASH].data == last).nonzero()[0]
+            again.add(chunk.take(tail, len(tail)))
+            own, keys = _without_keys(chunk, key_count)
+            for rows, matches in table.matches(keys, execution.chunk_rows):
+                found.add(pick(own, rows, held.take(matches, len(matches)).columns))
+    again.close()
+    left.close()
+    for chunk in lent(found.drain(repeat(execution.chunk_rows)), budget):
+        del chunk.columns[ROW]
+        yield chunk
+
+
+def _without_keys(chunk: Chunk, key_count: int) -> tuple[Chunk, list[Vector]]:
+    columns = dict(chunk.columns)
+    del columns[HASH]
+    return Chunk(columns, chunk.length), [columns.pop(f"{_KEY}{n}") for n in range(key_count)]
+
+
+class _Ascending:
+    """Rows in the order of their hashes, which are taken range by range."""
+
+    def __init__(self, chunks: Iterator[Chunk]) -> None:
+        self._rest, self._next = chunks, next(chunks, None)
+
+    def up_to(self, last: int) -> Iterator[Chunk]:
+        while (chunk := self._next) is not None:
+            if cut := int(chunk.columns[HASH].data.searchsorted(last, "right")):
+                yield chunk.slice(0, cut)
+            if cut < chunk.length:
+                self._next = chunk.slice(cut, chunk.length)
+                return
+            self._next = next(self._rest, None)

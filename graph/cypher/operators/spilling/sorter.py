@@ -1,0 +1,278 @@
+"""The one holder of rows that can spill: a stable external merge sort on chunks.
+
+Rows stay in memory until the budget says that they take too much (``Budget.should_spill``). They
+are then sorted, and written to a temporary file as a *run* of small blocks. Reading merges the
+runs: each step sorts those rows of the blocks at hand that no unread row can precede.
+
+Without sort keys, the rows come back as they were added.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator
+from itertools import repeat
+from typing import NamedTuple
+from zlib import crc32
+
+import numpy as np
+
+from rayft.graph.cypher.operators.base import concat_chunks, pages
+from rayft.graph.cypher.operators.sort_keys import SortItems, permutation, sorting_bytes
+from rayft.graph.cypher.operators.spilling.columns import ColumnCodec
+from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
+from rayft.graph.cypher.runtime.temporary_files import TemporaryFile
+from rayft.graph.errors import GraphError
+from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
+from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
+
+__all__ = ["Sorter", "batches", "lent"]
+
+# So many runs are merged at once. Their blocks take less memory than one run did.
+_RUNS_MAX, _RUN_BLOCKS = 32, 64
+# A smaller block is not worth its calls, and a larger one holds the interpreter's lock too long.
+_BLOCK_BYTES_MIN, _BLOCK_BYTES_MAX = 4 << 10, 4 << 20
+# A merge looks at so many rows of each block to see how far it can go.
+_PROBES = 16
+# Rows that operators do not pass on come in chunks of at most this size.
+_INNER_ROWS = 4 * CHUNK_ROWS
+
+
+class _Block(NamedTuple):
+    offset: int
+    size_bytes: int
+    checksum: int
+
+
+class Sorter:
+    """Takes chunks with the same columns, and gives their rows in the order of ``items``.
+
+    ``row_bytes`` is what the reader will need for each row of a chunk that it gets.
+    """
+
+    def __init__(self, budget: Budget, items: SortItems = (), row_bytes: int = 0) -> None:
+        self._budget, self._items, self._row_bytes = budget, items, row_bytes
+        self._codec = ColumnCodec(budget)
+        self.held: list[Chunk] = []  # the rows that are in no run
+        self.count = 0  # of all rows
+        # What is charged for the held rows, and what they take while they are sorted and read.
+        self._charged_bytes = self._needed_bytes = 0
+        self._file: TemporaryFile | None = None
+        self._runs: list[list[_Block]] = []
+        self._block_bytes = _BLOCK_BYTES_MIN
+
+    @property
+    def has_spilled(self) -> bool:
+        return self._file is not None
+
+    def add(self, chunk: Chunk) -> None:
+        """Hold a chunk. Raises ``GraphError`` if neither memory nor the disk has room."""
+        budget = self._budget
+        budget.check()
+        if not chunk.length:
+            return
+        self.held.append(chunk)
+        self.count += chunk.length
+        if not budget.may_spill:
+            budget.charge(size := chunk_bytes(chunk))
+            self._charged_bytes += size
+            return
+        size = self._codec.weigh(chunk)
+        self._needed_bytes += size + self._working_bytes(chunk)
+        if budget.should_spill(self._needed_bytes, self._charged_bytes):
+            self.spill()
+        else:  # the weight includes what expressions have lent, which they may now take back
+            budget.keep(size)
+            self._charged_bytes += size
+
+    def _working_bytes(self, chunk: Chunk) -> int:
+        size = chunk.length * (self._row_bytes + 8 * len(chunk.columns))
+        for name, _ in self._items:
+            key = chunk.columns[name]
+            if isinstance(key, TextVector) and len(key) >= CODED_ROWS_MIN:
+                size += sorting_bytes([Vector(Kind.INT, key.codes)])
+                key = TextVector(distinct_codes(key.codes)[0], key.dictionary)
+                size += len(key) * self._codec.mean_bytes(key)
+            size += sorting_bytes([key])
+        return size
+
+    def spill(self) -> None:
+        """Write the held rows as a run."""
+        if not self.held:
+            return
+        self._file = self._file or self._budget.files.create()
+        wanted = min(self._needed_bytes // _RUN_BLOCKS, _BLOCK_BYTES_MAX)
+        self._block_bytes = max(self._block_bytes, wanted)
+        rows = sum([chunk.length for chunk in self.held])
+        sizes = repeat(max(rows * self._block_bytes // max(self._needed_bytes, 1), 1))
+        self._runs.append(self._written(self._sorted(sizes), self._file))
+        self._drop_held()
+
+    def _written(self, chunks: Iterable[Chunk], file: TemporaryFile) -> list[_Block]:
+        blocks = []
+        for chunk in chunks:
+            self._budget.check()
+            size = self._codec.weigh(chunk) + self._working_bytes(chunk)
+            if chunk.length > 1 and 2 * size > 3 * self._block_bytes:
+                half = chunk.length // 2
+                blocks += self._written(
+                    (chunk.slice(0, half), chunk.slice(half, chunk.length)), file
+                )
+            else:
+                data = self._codec.encode(chunk)
+                blocks.append(_Block(file.size_bytes, len(data), crc32(data)))
+                self._budget.write(file, data)
+        return blocks
+
+    def _read(self, block: _Block) -> Chunk:
+        assert self._file is not None, "only a sorter that has spilled has blocks"
+        self._budget.check()
+        data = self._file.read(block.offset, block.size_bytes)
+        if crc32(data) != block.checksum:
+            raise GraphError("A temporary file is damaged. Nothing was done. Check the disk.")
+        return self._codec.decode(data)
+
+    def _sorted(self, sizes: Iterator[int]) -> Iterator[Chunk]:
+        everything = concat_chunks(self.held)
+        order = permutation(everything, self._items, None, self._budget) if self._items else None
+        for page in pages(everything.length, sizes):
+            self._budget.check()
+            if order is None:
+                yield everything.slice(page.start, page.stop)
+            else:
+                yield everything.take(order[page], len(order[page]))
+
+    def rows(self, sizes: Iterator[int] | None = None) -> Iterator[Chunk]:
+        """All rows in order, in chunks of at most the next ``sizes``. They can be read again."""
+        sizes = sizes or repeat(_INNER_ROWS)
+        if not self.has_spilled:
+            yield from self._sorted(sizes) if self.held else ()
+            return
+        self.spill()
+        budget = self._budget
+        blocks = 2 * min(len(self._runs), _RUNS_MAX) if self._items else 1
+        budget.release(self._charged_bytes)  # for the blocks of an earlier reading
+        self._charged_bytes = min(blocks * self._block_bytes, budget.left_bytes // 2)
+        budget.keep(self._charged_bytes)
+        if self._items:
+            self._shorten()
+            chunks = self._merged(self._runs)
+        else:
+            chunks = (self._read(block) for run in self._runs for block in run)
+        for chunk in chunks:
+            for page in pages(chunk.length, sizes):
+                yield chunk.slice(page.start, page.stop)
+        self._drop_held()
+
+    def drain(self, sizes: Iterator[int] | None = None) -> Iterator[Chunk]:
+        """Like ``rows``, and then close the sorter."""
+        yield from self.rows(sizes)
+        self.close()
+
+    def _shorten(self) -> None:
+        """Merge runs into longer ones, until one merge can read them all."""
+        while len(runs := self._runs) > _RUNS_MAX:
+            file, starts = self._budget.files.create(), range(0, len(runs), _RUNS_MAX)
+            self._runs = [
+                self._written(self._merged(runs[a : a + _RUNS_MAX]), file) for a in starts
+            ]
+            self._file = file
+
+    def _merged(self, runs: list[list[_Block]]) -> Iterator[Chunk]:
+        cursors = [_Cursor(run) for run in runs]
+        while cursors := [each for each in cursors if each.rows.length or each.blocks]:
+            for each in cursors:
+                if each.blocks and 2 * each.rows.length <= each.block_rows:
+                    each.extend(self._read(each.blocks.popleft()))
+            counts, bounding = self._candidates(cursors)
+            some = [c.rows.slice(0, n) for c, n in zip(cursors, counts, strict=True) if n]
+            found, ends = concat_chunks(some), np.cumsum(counts)
+            if len(some) > 1:
+                order = permutation(found, self._items, None, self._budget)
+                if bounding is not None:
+                    order = order[: (order == ends[bounding] - 1).argmax() + 1]
+                owners = np.arange(len(counts)).repeat(counts).take(order)
+                counts = np.bincount(owners, minlength=len(counts)).tolist()
+                found = found.take(order, len(order))
+            for each, count in zip(cursors, counts, strict=True):
+                each.rows = each.rows.slice(count, each.rows.length)
+            yield found
+
+    def _candidates(self, cursors: list[_Cursor]) -> tuple[list[int], int | None]:
+        """How many rows of each run may come before an unread one, and which run ends first."""
+        lengths = [each.rows.length for each in cursors]
+        unread = [number for number, each in enumerate(cursors) if each.blocks]
+        if not unread:
+            return lengths, None
+        places = np.outer(np.subtract(lengths, 1), np.arange(_PROBES)) // (_PROBES - 1)
+        probes = [
+            Chunk({name: each.rows.columns[name].take(rows) for name, _ in self._items}, _PROBES)
+            for each, rows in zip(cursors, places, strict=True)
+        ]
+        order = permutation(concat_chunks(probes), self._items, None, self._budget)
+        ranks = order.argsort().reshape(places.shape)
+        bounding = unread[ranks[unread, -1].argmin()]
+        stops = np.where(ranks > ranks[bounding, -1], places, places[:, -1:] + 1)
+        return stops.min(axis=1).tolist(), bounding
+
+    def free(self) -> None:
+        """Drop the held chunks one by one, because freeing values holds the interpreter's lock."""
+        while self.held:
+            self.held.pop()
+
+    def _drop_held(self) -> None:
+        self.free()
+        self._budget.release(self._charged_bytes)
+        self._charged_bytes = self._needed_bytes = 0
+
+    def close(self) -> None:
+        """Give back the memory and the file. The sorter is then as good as new."""
+        self._drop_held()
+        self._codec.close()
+        self._file, self._runs, self.count = None, [], 0
+
+
+class _Cursor:
+    """The rows of a run that a merge has read and not given, and the blocks after them."""
+
+    def __init__(self, run: list[_Block]) -> None:
+        self.blocks = deque(run)
+        self.rows, self.block_rows = Chunk({}, 0), 0
+
+    def extend(self, block: Chunk) -> None:
+        self.rows = concat_chunks([self.rows, block]) if self.rows.length else block
+        self.block_rows = block.length
+
+
+def batches(chunks: Iterable[Chunk], name: str) -> Iterator[tuple[bool, Chunk]]:
+    """Cut rows that ascend by a column of integers, so that equal ones are in one batch.
+
+    Yields whether a chunk begins a batch, and the chunk. The further chunks of a batch have only
+    its last integer.
+    """
+    last = None
+    for chunk in chunks:
+        numbers = chunk.columns[name].data
+        cut = 0 if last is None else int(numbers.searchsorted(last, "right"))
+        if cut:
+            yield False, chunk.slice(0, cut)
+        if cut < chunk.length:
+            yield True, chunk.slice(cut, chunk.length)
+        last = numbers[-1]
+
+
+def lent(chunks: Iterable[Chunk], budget: Budget) -> Iterator[Chunk]:
+    """Pass on rows that were held. Their large values stay counted if an operator holds them.
+
+    Unless they come from a file, no more of them is new than expressions have made.
+    """
+    codec, counted = ColumnCodec(budget), 0
+    for chunk in chunks:
+        holdings = budget.holdings
+        yield chunk
+        if budget.may_spill and budget.holdings != holdings:
+            size = sum(map(codec.large_bytes, chunk.columns.values()))
+            size = size if budget.has_spilled else max(min(size, budget.lent_bytes - counted), 0)
+            budget.keep(size)
+            counted += size
+    codec.close()
