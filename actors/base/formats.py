@@ -71,6 +71,7 @@ __all__ = [
     "READS_IN_PARTS",
     "REPAIR",
     "STANDBY_REPORTS",
+    "STORED_SEARCHES",
     "TIME_TO_LIVE",
     "TRIGGERS",
     "appendable",
@@ -129,6 +130,8 @@ READER_TRANSACTIONS = 6
 
 # From here on one of Memgraph's rules may be for a set of labels (``Privilege.label_set``).
 LABEL_SETS = 7
+# From here on checkpoints have text, point and full-text indexes, and the marks of vectors.
+STORED_SEARCHES = 7
 
 
 def require(needed: int, in_force: int, what: str) -> None:

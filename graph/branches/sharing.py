@@ -14,9 +14,11 @@ from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
+from rayft.graph.storage.index.segments import Segment
 from rayft.graph.storage.schema import NODE, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.parts import Unopened
+from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX
 
 __all__ = ["borrowed_index", "index_from", "own_bytes", "unfilled_index"]
 
@@ -33,13 +35,23 @@ _BORROWED_GROWTH_MAX = 1.5
 def borrowed_index(index: Index, lender: Root, root: Root) -> Index | None:
     """Enter what ``root`` has changed into an index of a related root, and return that index.
 
-    Returns None if the new entries would slow the searches of ``lender``.
+    Returns None if the new entries would slow the searches of ``lender``. Of a search index,
+    ``root`` gets entries of its own that share the segments, unless it has changed much.
     """
     info = index.info
     found = diff(lender, root, keys=None if info.whole else info.top_keys)
     changed = found.nodes if info.entity == NODE else found.relationships
     relabelled = [ids for label, ids in changed.labels.items() if label in info.labels]
     ids = distinct(np.concatenate([changed.created, *changed.properties.values(), *relabelled]))
+    if index.segmented:
+        ids = distinct(np.concatenate([ids, changed.deleted]))
+        are_members = root.members(info, ids)
+        if np.count_nonzero(are_members) > FILL_ROWS_MAX:
+            return None
+        entries = lender.searches[info.name].with_changes(ids)
+        root.searches = {**root.searches, info.name: entries}
+        entries.refreshed(root, index)
+        return index
     ids = ids[root.members(info, ids)]
     if index.size + len(ids) > _BORROWED_GROWTH_MAX * lender.live_max(index) + GARBAGE_SPARE / 2:
         return None
@@ -64,13 +76,19 @@ def unfilled_index(root: Root, info: IndexInfo) -> Index:
 def own_bytes(base: Root, root: Root) -> int:
     """The bytes of the chunks and adjacency lists that ``root`` has, and ``base`` has not.
 
-    Mapped files do not count, and neither do the heaps and indexes that both go on writing to.
+    Mapped files do not count, and neither do the heaps and vector indexes that both write to.
     No stored block is read.
     """
     size = _array_bytes(base.alive, root.alive) + _array_bytes(base.table, root.table)
     for name in ("labels_members", "node_columns", "relationship_columns"):
         size += _table_bytes(getattr(base, name), getattr(root, name))
+    size += sum([segment.size_bytes for segment in _held_segments(root) - _held_segments(base)])
     return size + sum(map(_adjacency_bytes, base.topology.sides(), root.topology.sides()))
+
+
+def _held_segments(root: Root) -> set[Segment]:
+    parts = [part for entries in root.searches.values() for part in entries.recent_parts()]
+    return {part.segment for part in parts if part.segment.head.held}
 
 
 def _own_parts(old: Mapping[int, T], new: dict[int, T]) -> tuple[int, list[tuple[T | None, T]]]:

@@ -22,7 +22,7 @@ from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box
 from rayft.graph.storage.index.ranges import RangeShape
-from rayft.graph.storage.index.words import FulltextIndex, all_texts
+from rayft.graph.storage.index.words import FulltextIndex, FulltextReader, all_texts
 from rayft.graph.storage.overlay import NeedsRootError
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RANGE, SEARCHED, ConstraintInfo, IndexInfo
@@ -65,11 +65,10 @@ class RestrictedIndexReads(RestrictedReads):
         return index if index is not None and self._visible.rules.lists(index) else None
 
     def serving_index(self, info: IndexInfo) -> Index:
-        """The index that answers for ``info``; of a full-text index only the visible part."""
-        index = self._root.serving_index(info)
-        if isinstance(index, FulltextIndex):
-            return visible_texts(index, cast(GraphReads, self), self._visible)
-        return index
+        return self._root.serving_index(info)
+
+    def fulltext(self, index: IndexInfo) -> FulltextReader:
+        return visible_texts(self._root.fulltext(index), cast(GraphReads, self), self._visible)
 
     def index_size(self, index: IndexInfo) -> int:
         owner = self._root.serving_index(index)

@@ -84,6 +84,7 @@ class Visibility:
         if self._first_labels is None:
             self._first_labels = self.root.fork()
             self._first_labels.schema, self._first_labels.ranges = Schema(), {}
+            self._first_labels.searches = {}
             self._tests.clear()
 
     def note_new_nodes(self, ids: IntArray, labels: tuple[str, ...]) -> None:

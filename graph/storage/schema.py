@@ -292,7 +292,7 @@ class Schema:
         self._by_form.setdefault(_form(info), index)
         if not self._is_filled(index):
             return
-        if not index.ordered:
+        if not (index.ordered or index.segmented):
             self.shared += (index,)
         for name in info.labels:
             _append(self.by_label if info.entity == NODE else self.by_type, name, index)
@@ -309,7 +309,7 @@ class Schema:
         if info.kind != TTL:
             _remove(self._described, (info.entity, info.label), info)
         if self._is_filled(index):
-            if not index.ordered:
+            if not (index.ordered or index.segmented):
                 self.shared = _less(self.shared, index)
             for name in info.labels:
                 _remove(self.by_label if info.entity == NODE else self.by_type, name, index)
@@ -425,8 +425,8 @@ class Schema:
         If many indexes have the key, ``names_of(entity, ids)`` is asked for the labels or types.
         """
         found = self._by_key.get((entity, key), ())
-        if self.shared and key != EVERY:
-            found += self._by_key.get((entity, EVERY), ())
+        if (entity, EVERY) in self._by_key and key != EVERY:
+            found += self._by_key[entity, EVERY]
         if len(found) <= _FEW_RULES:
             return found
         indexes = self.indexes_on(entity, names_of(entity, ids))

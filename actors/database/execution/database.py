@@ -195,7 +195,7 @@ class Database:
             return index.info == info and index.failure is None
 
         head = self.parent.head
-        yield from ((index, head) for index in filter(fits, head.schema.shared))
+        yield from ((index, head) for index in filter(fits, head.schema.filled))
         numbers = [
             each.number for each in self._databases.directory.branches_of(self.parent.record)
         ]
@@ -249,9 +249,10 @@ class Database:
             return False
         if not self.record.is_branch and data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
             return False
-        indexes = None if self.parent is None else self.head.schema.indexes
+        indexes = None if self.parent is None else self.head.schema.shared
         self.replace_graph(None)
-        self._indexes = indexes  # no checkpoint has their contents
+        if indexes is not None:  # no checkpoint has their contents
+            self._indexes = {index.info.name: index for index in indexes}
         return True
 
     def committed(self) -> Root | StoredRoot | None:

@@ -194,6 +194,7 @@ PARTS: Final = (
             "topology",
             "schema",
             "ranges",
+            "searches",
         ),
         size_bytes=lambda state: graph_bytes(state.root),
         is_pending_data=False,

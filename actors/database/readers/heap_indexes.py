@@ -1,15 +1,15 @@
 """Keeps a reader's graphs free of the indexes that live in the heap.
 
-Text, point, vector and full-text indexes are not in a checkpoint's files. Each reader would build
-its own, and build it again after each checkpoint. So a reader has empty stand-ins for them, and
-leaves the statements that may search one to its server.
+A vector index is not in a checkpoint's files, and neither is another index that has just been
+built. Each reader would build its own, and build it again after each checkpoint. So a reader has
+empty stand-ins for them, and leaves the statements that may search one to its server.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, NoReturn
+from typing import NoReturn
 
 from rayft.actors.database.storage.roots import StoredRoot, StoredRoots
 from rayft.bolt import status as codes
@@ -20,6 +20,7 @@ from rayft.graph.engine import Prepared
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.schema import FULLTEXT, SEARCHED
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import Lender
 from rayft.graph.values.vector import Vector
@@ -33,9 +34,6 @@ class _AbsentIndex(Index):
     """An index that takes no entries, and refuses every search."""
 
     __slots__ = ()
-
-    def key(self, values: Sequence[Any]) -> None:
-        return None
 
     def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
         return [None] * len(columns[0])
@@ -74,17 +72,20 @@ class WithoutHeapIndexes(StoredRoots):
 
 def drop_heap_indexes(root: Root) -> None:
     """Exchange the heap indexes that log entries have made in ``root`` for stand-ins."""
-    for index in root.schema.shared:
+    unfilled = [index for name in root.searches if (index := root.schema.indexes[name]).expected]
+    for index in (*root.schema.shared, *unfilled):
         if not isinstance(index, _AbsentIndex):
             root.schema = root.schema.replaced(_AbsentIndex(index.info))
+            root.searches = {n: kept for n, kept in root.searches.items() if n != index.info.name}
 
 
 def may_search_heap_index(prepared: Prepared, root: Root) -> bool:
     """Whether a statement's plan for ``root`` uses a heap index, or calls what could."""
-    if not root.schema.shared:
-        return False
-    calls = prepared.shape.analysed.calls - _ALGORITHMS
-    if not all(name.startswith("gds.") for name in calls):
+    absent = {index.info.kind for index in root.schema.shared}
+    harmless = ("gds.",) if FULLTEXT in absent else ("gds.", "db.index.fulltext.")
+    if not all(name.startswith(harmless) for name in prepared.shape.analysed.calls - _ALGORITHMS):
         return True
+    if absent.issubset(SEARCHED):
+        return False
     plan = prepared.shape.executable(root).plan
     return any(isinstance(node, IndexSearch | IndexArea) for node in walk(plan))

@@ -51,6 +51,8 @@ from rayft.actors.raft.ready import (
 )
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.stored.searches import has_unstored_searches
+from rayft.graph.storage.writes.index_upkeep import BUILDING
 
 if TYPE_CHECKING:
     from rayft.actors.database.server.repair.upkeep import Upkeep
@@ -264,6 +266,7 @@ class MachineThread:
         self._wanted = 0  # somebody needs a snapshot of at least this index
         self._needed = 0  # likewise, another server
         self._is_owed = False  # a snapshot is wanted even if the log has not grown
+        self._building_seen = -1  # ``BUILDING.progress`` at the last look for new indexes
         self._spawn = spawn
         self._clock = clock
         self._thread_time = thread_time
@@ -365,6 +368,7 @@ class MachineThread:
         is_idle = self._clock() - self._applied_at >= IDLE_SECONDS
         compaction.is_in_burst &= not is_idle
         if compaction.incremental and not self._saving:
+            self._note_built_indexes()
             is_time = self.is_short or is_idle
             # The files of a dropped database are freed by the next checkpoint.
             databases = self.machine.replica.databases
@@ -376,6 +380,30 @@ class MachineThread:
             if frees_memory or self._has_image or (is_time and is_due):
                 self._wanted = max(self._wanted, self.machine.replica.applied_index)
         self._maybe_save()
+
+    def _note_built_indexes(self) -> None:
+        """Owe a checkpoint for the indexes that threads have built, which no log entry shows."""
+        replica, progress = self.machine.replica, BUILDING.progress
+        can_store = self._compaction.incremental and replica.format >= formats.STORED_SEARCHES
+        if can_store and progress != self._building_seen and not self._saving:
+            self._building_seen = progress
+            for database in list(replica.databases.open):
+                if has_unstored_searches(database.head):
+                    database.set_changed()
+                    self._is_owed = True
+
+    def _save_once_more(self) -> bool:
+        """Before the end, begin the snapshot that is wanted; return whether one will come.
+
+        One that is owed may need an empty entry, on which only a single server can count.
+        """
+        self._note_built_indexes()
+        self._maybe_save()
+        awaits_entry = not self._compaction.lacks(self.machine.replica.applied_index)
+        is_alone = not self.may_have_followers and self._compaction.incremental
+        return self._saving or (
+            self._is_owed and awaits_entry and is_alone and self._snapshots.has_room()
+        )
 
     def save_now(self, at_least: int) -> None:
         """Take a snapshot now, unless there is one of log index ``at_least`` or later."""
@@ -399,8 +427,7 @@ class MachineThread:
             frees_log = not self.may_have_followers and (self.saved_count or self._saving)
             if self._compaction.leaves_much or frees_log:
                 self._wanted = self.machine.replica.applied_index
-                self._maybe_save()
-            if not (self._saving and replays):
+            if not (self._save_once_more() and replays):
                 self._last.set()
 
         self.lane.submit(task)
@@ -520,10 +547,9 @@ class MachineThread:
         membership = meta.decoded_membership()
         self._post(SnapshotSaved(meta.index, meta.term, keep_from, membership))
         self.upkeep.saved(meta.index)
-        if self._ending:
-            self._maybe_save()  # the one that was under way may be older than what is wanted
-            if not self._saving:
-                self._last.set()
+        # The one that was under way may be older than what is wanted.
+        if self._ending and not self._save_once_more():
+            self._last.set()
 
     def save_neighbours(self) -> None:
         """Save the HNSW indexes that have grown, in a thread of their own.

@@ -30,10 +30,12 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
 from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
 from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks
+from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import Directory, MendingSink, Steps
+from rayft.graph.storage.base.blocks import Directory, MendingSink, Steps, blocks_of
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import write_root
+from rayft.graph.storage.stored.roots import searches_of, write_root
+from rayft.graph.storage.stored.searches import mark_damaged_segments
 
 __all__ = ["CheckpointWriter", "Written"]
 
@@ -117,7 +119,11 @@ class CheckpointWriter(MendingSink):
         catalog, tops = base.catalog, dict[int, bytes | None]()
         if self._blocks.damage.missing:  # a damaged page of the catalog is written anew from memory
             catalog, tops = CheckpointCatalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
-        for number, root in self._changes(roots).items():
+        changes = self._changes(roots)
+        for number, top in tops.items():
+            if top and number not in changes:
+                tops[number] = self._with_sound_indexes(StoredGraph(base, top, number, None)) or top
+        for number, root in changes.items():
             try:
                 tops[number] = None if root is None else self._top_of(root)
             except DamageError as error:
@@ -158,9 +164,20 @@ class CheckpointWriter(MendingSink):
             return self._finish(root.write(self))
         if not isinstance(root, StoredGraph):
             return self._write_graph(opened(root))
+        if self._blocks.damage.missing and (top := self._with_sound_indexes(root)):
+            return top
         self._copy_tree(root.top, root.checkpoint)
         self.taken_over.append(root)
         return root.top
+
+    def _with_sound_indexes(self, graph: StoredGraph) -> bytes | None:
+        """Write a stored graph again if a search index has a damaged block, and return its top."""
+        missing, source = self._blocks.damage.missing, graph.checkpoint
+        with suppress(CorruptionError):  # the graph itself is damaged, and needs a repair
+            searches = searches_of(Directory(source, graph.top))
+            if searches and any(name in missing for name in blocks_of(searches, source)):
+                return self._write_graph(graph.open(unfilled_index))
+        return None
 
     def _copy_tree(self, top: bytes, source: Checkpoint) -> None:
         """Copy the blocks that the base lacks from another checkpoint, without opening a graph."""
@@ -176,6 +193,8 @@ class CheckpointWriter(MendingSink):
         self._copied.add(top)
 
     def _write_graph(self, root: Root) -> bytes:
+        if missing := self._blocks.damage.missing:
+            mark_damaged_segments(root, set(missing))
         return self._finish(write_root(root, self, self._root_version))
 
     def _finish(self, steps: Steps[bytes]) -> bytes:

@@ -8,7 +8,7 @@ from typing import Protocol, TypeAlias
 
 from rayft.actors.base import formats
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import LEGACY_VERSION, VERSION, Lender
+from rayft.graph.storage.stored.roots import LEGACY_VERSION, SEARCH_VERSION, VERSION, Lender
 
 __all__ = [
     "ChangedRoots",
@@ -16,6 +16,7 @@ __all__ = [
     "Roots",
     "StoredRoot",
     "StoredRoots",
+    "checkpoint_version",
     "opened",
     "root_version",
 ]
@@ -62,6 +63,11 @@ class ChangedRoots(Mapping[int, Root | StoredRoot]):
 def root_version(log_format: int) -> int:
     """The version in which graphs are stored while the log has this format."""
     return LEGACY_VERSION if formats.CHECKPOINTS <= log_format < formats.COMPACT_ROOTS else VERSION
+
+
+def checkpoint_version(log_format: int) -> int:
+    """Like ``root_version``, with the indexes that checkpoints have and backups leave out."""
+    return SEARCH_VERSION if log_format >= formats.STORED_SEARCHES else root_version(log_format)
 
 
 def opened(root: Root | StoredRoot, lend: Lender | None = None) -> Root:

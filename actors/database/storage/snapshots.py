@@ -35,7 +35,7 @@ from rayft.actors.database.storage.checkpoint_writer import CheckpointWriter, Wr
 from rayft.actors.database.storage.damage import Keeper
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.incoming import Incoming
-from rayft.actors.database.storage.roots import Roots, opened, root_version
+from rayft.actors.database.storage.roots import Roots, checkpoint_version, opened
 from rayft.actors.database.storage.snapshot_file import (
     SNAPSHOT_MAGIC,
     FileReader,
@@ -212,7 +212,7 @@ class SnapshotStore:
             return None
         draft = self.blocks.begin()
         try:
-            version = root_version(meta.log_format)
+            version = checkpoint_version(meta.log_format)
             writer = CheckpointWriter(draft, self.blocks, rest, version)
             written = writer.write(roots, meta.databases, saved)
             name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])

@@ -20,6 +20,7 @@ with it after a restart. A saved graph may be older than the database. Each vect
 *mark*, which depends on the vector and its owner. A vector whose mark is there need not be entered
 again, and all others are new. So a graph that has missed writes costs time, but no result.
 Copies are not saved: they are new after a restart, and find their node without a search.
+A checkpoint has the marks of all vectors, so a start reads only those that the saved graph lacks.
 
 *The library* is Voyager: it releases the interpreter while it works, gives equal graphs for equal
 seeds, needs nothing but NumPy, and has wheels for all versions of Python that we support.
@@ -41,7 +42,7 @@ import voyager
 
 from rayft.graph.storage.base.distinct import among, distinct, last_places
 from rayft.graph.storage.index.entries import RECENT
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Floats", "Found", "SavedNeighbours", "Space"]
 
@@ -181,7 +182,7 @@ class Space:
         with self._lock:
             known = last_places(self._marks[max(self._count - RECENT, 0) : self._count], marks) >= 0
             if len(self._resumed):
-                known |= among(marks, self._resumed)
+                known |= self.has_resumed(marks)
             matrix, owners, marks = matrix[~known], owners[~known], marks[~known]
             count, total = self._count, self._count + len(owners)
             if total > len(self._owners):
@@ -294,6 +295,19 @@ class Space:
         return rounded
 
     # saved graphs
+
+    @property
+    def is_large(self) -> bool:
+        return self._count > GRAPH_ROWS_MIN
+
+    def marks(self) -> tuple[IntArray, IntArray]:
+        """The owner and the mark of each vector."""
+        with self._lock:
+            return self._owners[: self._count], self._marks[: self._count]
+
+    def has_resumed(self, marks: IntArray) -> BoolArray:
+        """Whether the graph from which the space has started has each of these marks."""
+        return among(marks, self._resumed)
 
     @property
     def worth_saving(self) -> bool:

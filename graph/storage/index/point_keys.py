@@ -1,7 +1,9 @@
-"""The distinct points of a point index, searched by bounding box.
+"""Point indexes, in which a point is one term of a segment (``segments.py``).
 
-Points of one coordinate system stand in an array, so that a box is a few comparisons of whole
-columns. A distance is looked up as the box around it; on the globe that box is reckoned with a
+Terms have one width, and are sorted by coordinate system and first coordinate. So a box is a range
+of them, and a few comparisons of whole columns.
+
+A distance is looked up as the box around it; on the globe that box is reckoned with a
 margin, may cross the 180th meridian, and has every longitude near a pole. What is found is
 therefore a superset, and who asks tests each point again.
 """
@@ -9,18 +11,24 @@ therefore a superset, and who asks tests each point again.
 from __future__ import annotations
 
 import math
+import struct
 from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 from neo4j.spatial import Point, WGS84Point
 
-from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.segments import SEPARATOR
+from rayft.graph.values.vector import IntArray
 
-__all__ = ["Box", "Points", "box_around"]
+__all__ = ["Box", "PointIndex", "box_around", "find_points"]
 
-_RUN_KEYS = 65_536
+# A term has the coordinate system, the first coordinate in a form that sorts, and the two others.
+_TERM = struct.Struct(">BQdd")
+_IN_PAGE = np.dtype([("before", "V10"), ("others", ">f8", 2)])  # with the separator
+_FLOAT = struct.Struct(">d")
+_SORTED_BYTES = 9
 # A little less than the radius that distances are reckoned with, so that boxes are a little large.
 _EARTH_RADIUS_M = 6_378_000.0
 
@@ -28,40 +36,35 @@ _EARTH_RADIUS_M = 6_378_000.0
 Box = tuple[Sequence[float], Sequence[float]]
 
 
-class Points:
-    """Keys of points (``keys.py``), by coordinate system."""
+class PointIndex(SearchIndex):
+    """A point index on one property."""
 
-    __slots__ = ("_runs",)
+    __slots__ = ()
 
-    def __init__(self) -> None:
-        self._runs: dict[tuple[str, int], list[tuple[list[Any], npt.NDArray[np.float64]]]] = {}
+    def key(self, values: Sequence[Any]) -> bytes | None:
+        return _term(values[0], *values[0]) if isinstance(values[0], Point) else None
 
-    def add(self, keys: list[Any]) -> None:
-        """Add points that the index does not have yet."""
-        by_system: dict[tuple[str, int], list[Any]] = {}
-        for key in keys:
-            by_system.setdefault((key[1], len(key) - 2), []).append(key)
-        for system, members in by_system.items():
-            runs = list(self._runs.get(system, ()))
-            if runs and len(runs[-1][0]) < _RUN_KEYS:
-                members = runs.pop()[0] + members
-            for start in range(0, len(members), _RUN_KEYS):
-                part = members[start : start + _RUN_KEYS]
-                runs.append((part, np.array([key[2:] for key in part], dtype=np.float64)))
-            self._runs[system] = runs
 
-    def within(self, system: Point, box: Box) -> list[Key]:
-        """The keys of the points that lie in ``box`` and have the coordinate
-        system of ``system``.
-        """
-        low, high = box
-        found: list[Key] = []
-        for keys, places in self._runs.get((type(system).__name__, len(system)), ()):
-            inside = (places >= low) & (places <= high)
-            if low[0] > high[0] and isinstance(system, WGS84Point):
-                inside[:, 0] = (places[:, 0] >= low[0]) | (places[:, 0] <= high[0])
-            found += [keys[row] for row in np.flatnonzero(inside.all(axis=1)).tolist()]
-        return found
+def _term(system: Point, x: float, y: float = 0.0, z: float = 0.0) -> bytes:
+    bits = int.from_bytes(_FLOAT.pack(x + 0.0))  # the sum has no negative zero
+    bits ^= 2**64 - 1 if bits >> 63 else 2**63
+    return _TERM.pack(2 * len(system) + isinstance(system, WGS84Point), bits, y + 0.0, z + 0.0)
+
+
+def find_points(parts: Parts, system: Point, box: Box) -> IntArray:
+    """The ascending ids of the points in ``box`` that have the coordinate system of ``system``."""
+    (west, *low), (east, *high) = box
+    is_split = west > east and isinstance(system, WGS84Point)
+    found = []
+    for strip in ((west, math.inf), (-math.inf, east)) if is_split else ((west, east),):
+        first, last = (_term(system, x)[:_SORTED_BYTES] for x in strip)
+        for part in parts:
+            for page, start, stop in part.segment.between(0, first, last + SEPARATOR * _TERM.size):
+                others = np.frombuffer(page.text, _IN_PAGE, stop)["others"][start:, : len(low)]
+                inside = np.flatnonzero(((others >= low) & (others <= high)).all(axis=1))
+                if len(inside):
+                    found.append(part.ids(page.places(inside + start)))
+    return joined_ids(found)
 
 
 def box_around(centre: Point, distance: float) -> Box:

@@ -1,87 +1,59 @@
-"""The distinct strings of a text index, searched by what they contain.
+"""Text indexes, in which a whole string is one term of a segment (``segments.py``).
 
-The keys of a run stand one after the other in one long string with a separator between them;
-searching that is a single call that runs at the speed of memory, and the place that it finds tells
-the key. No key is missed whatever it holds; a match may reach over a separator if the text sought
-has one, so what is found is checked by the reader.
-
-``Texts`` is filled when it is first asked for and takes in later keys when it is asked again. Runs
-are small so that making one holds the interpreter lock for a few milliseconds only. One thread adds
-at a time; others may read meanwhile, since tuples of runs are exchanged and never changed.
+The terms are sorted, which finds a prefix. Those of a page stand one after the other with a
+separator between them, so one search of its bytes finds what they contain or end with.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from itertools import accumulate
+from itertools import islice
 from typing import Any
 
-__all__ = ["Texts"]
+from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.segments import SEPARATOR
+from rayft.graph.values.vector import IntArray, Vector
 
-_RUN_CHARS = 1 << 18
-
-
-class _TextRun:
-    """Strings of a text index joined into one, with a separator around each."""
-
-    __slots__ = ("keys", "places", "text")
-
-    def __init__(self, keys: list[str]) -> None:
-        self.keys = keys
-        self.text = "\0" + "\0".join(keys) + "\0"
-        # Where the separator before each key stands, and the last one of all.
-        self.places = list(accumulate((len(key) + 1 for key in keys), initial=0))
-
-    def find(self, part: str) -> Iterator[str]:
-        place = self.text.find(part)
-        while place >= 0:
-            number = bisect_right(self.places, place) - 1
-            if number >= len(self.keys):
-                return
-            yield self.keys[number]
-            place = self.text.find(part, self.places[number + 1])
+__all__ = ["TextIndex", "encoded", "find_strings"]
 
 
-class Texts:
-    """The distinct strings of a text index, searchable by prefix, suffix and substring."""
-
-    __slots__ = ("_runs",)
-
-    def __init__(self) -> None:
-        self._runs: tuple[_TextRun, ...] = ()
-
-    def add(self, keys: list[Any]) -> None:
-        """Add strings that the index does not have yet."""
-        runs = self._runs
-        if runs and len(runs[-1].text) < _RUN_CHARS:
-            keys = runs[-1].keys + keys
-            runs = runs[:-1]
-        self._runs = (*runs, *[_TextRun(part) for part in _parts(keys)])
-
-    def search(self, operator: str, text: str) -> Iterator[str]:
-        """Yield a superset of the strings for which ``key operator text`` holds.
-
-        ``operator``: ``CONTAINS``, ``STARTS WITH`` or ``ENDS WITH``.
-        """
-        if not text:
-            return (key for run in self._runs for key in run.keys)
-        if operator == "STARTS WITH":
-            text = "\0" + text
-        elif operator == "ENDS WITH":
-            text += "\0"
-        return (key for run in self._runs for key in run.find(text))
+def encoded(text: str) -> bytes:
+    """The term of a string. Terms compare as their strings do in Python."""
+    return text.encode("utf-8", "surrogatepass")
 
 
-def _parts(keys: Sequence[str]) -> Iterator[list[str]]:
-    """Split the keys into lists of about ``_RUN_CHARS`` characters."""
-    part: list[str] = []
-    size = 0
-    for key in keys:
-        part.append(key)
-        size += len(key) + 1
-        if size >= _RUN_CHARS:
-            yield part
-            part, size = [], 0
-    if part:
-        yield part
+class TextIndex(SearchIndex):
+    """A text index on one property."""
+
+    __slots__ = ()
+
+    def key(self, values: Sequence[Any]) -> bytes | None:
+        return encoded(values[0]) if isinstance(values[0], str) else None
+
+    def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
+        return [encoded(one) if isinstance(one, str) else None for one in columns[0].to_list()]
+
+
+def find_strings(
+    parts: Parts, comparison: str, text: str, sizes: Iterator[int]
+) -> Iterator[IntArray]:
+    """Yield the entities for whose string ``comparison`` holds, for ``sizes`` strings at a time.
+
+    ``comparison`` is ``CONTAINS``, ``STARTS WITH`` or ``ENDS WITH``.
+    """
+    is_range = comparison == "STARTS WITH" or not text
+    sought = encoded(text) + (SEPARATOR if comparison == "ENDS WITH" else b"")
+    prefix = encoded(text) if is_range else b""
+    found, wanted = [], next(sizes)
+    for part in parts:
+        for page, start, stop in part.segment.between(0, prefix, prefix + SEPARATOR):
+            numbers = iter(range(start, stop)) if is_range else page.containing(sought)
+            while some := list(islice(numbers, wanted)):
+                found.append(part.ids(page.places(some)))
+                wanted -= len(some)
+                if not wanted:
+                    yield joined_ids(found)
+                    found, wanted = [], next(sizes)
+    if found:
+        yield joined_ids(found)

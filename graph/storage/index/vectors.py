@@ -1,9 +1,9 @@
 """Vector indexes: which entities have the vectors nearest to a given one.
 
-*Entries.* An entry is a vector of 32-bit numbers and the entity that had it. As in every index
-(``entries.py``) nothing is taken out, so a search gives candidates, and the reading root says which
-of them exist, have the label, and how near their *present* vectors are. ``Found.reach`` tells the
-reader when it has enough: whatever was not found is farther away than that.
+*Entries.* An entry is a vector of 32-bit numbers and the entity that had it. Roots share the index
+(``entries.py``). Nothing is taken out, so a search gives candidates, and the reading root says
+which of them exist, have the label, and how near their *present* vectors are. ``Found.reach`` tells
+the reader when it has enough: whatever was not found is farther away than that.
 
 Vectors of different lengths are in spaces of their own (``neighbours.py``), which search them: an
 index without ``vector.dimensions`` takes any length.
@@ -11,20 +11,22 @@ index without ``vector.dimensions`` takes any length.
 
 from __future__ import annotations
 
+import threading
 from array import array
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.keys import Key
-from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.neighbours import Floats, Found, SavedNeighbours, Space
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values.cosine import similarities, unit_vectors
 from rayft.graph.values.number_vectors import DIMENSIONS_MAX, numbers_of
-from rayft.graph.values.vector import BoolArray, Vector
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["COSINE", "EUCLIDEAN", "VectorIndex"]
 
@@ -34,7 +36,7 @@ COSINE, EUCLIDEAN = "COSINE", "EUCLIDEAN"
 class VectorIndex(Index):
     """A vector index on one property. Its keys are normalised vectors as bytes."""
 
-    __slots__ = ("cosine", "dimensions", "options", "spaces")
+    __slots__ = ("_lock", "cosine", "dimensions", "options", "spaces")
 
     def __init__(self, info: IndexInfo) -> None:
         super().__init__(info)
@@ -42,6 +44,7 @@ class VectorIndex(Index):
         self.dimensions = self.options.get("vector.dimensions")
         self.cosine = self.options.get("vector.similarity_function", COSINE) == COSINE
         self.spaces: dict[int, Space] = {}
+        self._lock = threading.Lock()
 
     # keys
 
@@ -100,9 +103,6 @@ class VectorIndex(Index):
 
     # writes
 
-    def add_one(self, key: Key, owner: int) -> None:
-        self.add([key], [owner])
-
     def add(self, keys: Sequence[Key | None], owners: Sequence[int]) -> None:
         rows: dict[int, tuple[list[bytes], list[int]]] = {}
         for key, owner in zip(keys, owners, strict=True):
@@ -127,9 +127,25 @@ class VectorIndex(Index):
             self.spaces[length] = Space(length, self.cosine, self.options)
         return self.spaces[length]
 
-    def needs_sweep(self, live_max: int) -> bool:
-        self.sweep_size = 2 * live_max + GARBAGE_SPARE
-        return self.size > self.sweep_size
+    # marks
+
+    @property
+    def is_large(self) -> bool:
+        """Whether the index has enough vectors for an HNSW graph."""
+        return any(space.is_large for space in list(self.spaces.values()))
+
+    def marks(self, rows: int) -> Iterator[IntArray]:
+        """Yield the owner and the mark of each vector, in arrays of so many rows."""
+        for space in list(self.spaces.values()):
+            owners, marks = space.marks()
+            for start in range(0, len(owners), rows):
+                yield np.column_stack((owners[start : start + rows], marks[start : start + rows]))
+
+    def lacking(self, marks: IntArray) -> IntArray:
+        """The ascending owners of those rows of ``marks`` whose vectors no resumed graph has."""
+        for space in self.spaces.values():
+            marks = marks[~space.has_resumed(marks[:, 1])]
+        return distinct(marks[:, 0].copy())
 
     # reads
 

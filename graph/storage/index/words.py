@@ -1,9 +1,7 @@
 """Full-text indexes: which entities have which words, and how well they answer a query.
 
-*Entries.* Each text that an entity has had is a *document* with a number of its own. A term of a
-property refers to documents, with how often it stands in each. As in every index (``entries.py``)
-nothing is taken out: the reading root says which documents are still what their entities have
-(``fulltext.py``). So a search sees what its transaction sees, and a write is searchable at once.
+*Entries.* Each root has its own (``search_entries.py``), in which the words of a text are terms.
+So a search sees what its transaction sees, and a write is searchable at once.
 That is why this is not Tantivy: there a write is visible after a commit of the index, which takes
 tens of milliseconds, and then to everybody.
 
@@ -12,134 +10,182 @@ positions are kept.
 
 *All properties.* An index on ``*`` has one such "property": the texts of all, each behind the name
 of its property. What is asked of one property is looked for in all, and then in its own texts.
-
-A posting is a number: the document and, in the last byte, how often the term stands there (up to
-255). Most terms stand in one document alone and have that number, others have an array of them.
 """
 
 from __future__ import annotations
 
-from array import array
-from collections.abc import Iterable, Iterator, Sequence
+import math
+import unicodedata
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import lru_cache
+from itertools import chain, compress, pairwise
 from typing import Any, Final, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
+import Stemmer
 
-from rayft.graph.storage.base.distinct import last_places
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.analyzers import DEFAULT_ANALYZER, find_analyzer
-from rayft.graph.storage.index.entries import GARBAGE_SPARE, RECENT, Index
+from rayft.graph.storage.index.search_entries import Filling, Part, Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.segments import (
+    FREQUENCY_BITS,
+    FREQUENCY_MAX,
+    SEPARATOR,
+    Segment,
+    built,
+)
+from rayft.graph.storage.index.text_keys import encoded
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Documents", "Field", "FulltextIndex", "Scores", "Text", "all_texts"]
+__all__ = [
+    "Documents",
+    "Field",
+    "FulltextIndex",
+    "FulltextReader",
+    "Postings",
+    "Scores",
+    "Text",
+    "all_texts",
+]
 
 Text = str | tuple[str, ...] | None
 Scores = npt.NDArray[np.float64]
 
 _K1: Final = 1.2
 _B: Final = 0.75
-_FREQUENCY_BITS: Final = 8
 _BEHIND_NAME: Final = "\0"
-_FREQUENCY_MAX: Final = (1 << _FREQUENCY_BITS) - 1
+# A pattern remembers its verdict on so many terms, which come again in each segment.
+_VERDICTS_MAX: Final = 65_536
+_EMPTY: Final[IntArray] = np.empty(0, np.int64)
 
 
 class Documents(NamedTuple):
-    """Hits of a full-text query: ascending document numbers and their scores."""
+    """Hits of a full-text query: the ids of entities, and their scores."""
 
     numbers: IntArray
     scores: Scores
 
 
+class Postings(NamedTuple):
+    """The ascending ids that have a term, with its frequency and their numbers of terms."""
+
+    ids: IntArray
+    frequencies: npt.NDArray[Any]
+    lengths: npt.NDArray[Any]
+
+    def take(self, rows: npt.NDArray[Any]) -> Postings:
+        return Postings(self.ids[rows], self.frequencies[rows], self.lengths[rows])
+
+
 class Field:
-    """The inverted index of one property: its terms, postings and document lengths."""
+    """Reads the terms of the property with the number ``place``, for one search."""
 
-    def __init__(self) -> None:
-        self.postings: dict[str, int | array[int]] = {}
-        self.terms: list[str] = []  # in the order in which they came
-        self.lengths = np.zeros(1_024, dtype=np.int32)  # terms of each document
-        self.documents = 0  # that have the property
-        self.total = 0  # terms of all documents
+    def __init__(self, parts: Parts, place: int) -> None:
+        self._parts, self._place = parts, place
+        self._located: dict[str, list[tuple[Part, npt.NDArray[np.uint32]]]] = {}
+        self.documents = sum([part.sums[2 * place] for part in parts])  # that have the property
+        self.total = sum([part.sums[2 * place + 1] for part in parts])  # terms of all documents
 
-    def add(self, document: int, terms: list[str]) -> None:
-        if not terms:
-            return
-        # The length first: whoever finds the document in a posting asks for it.
-        if document >= len(self.lengths):
-            grown = np.zeros(2 * document, dtype=np.int32)
-            grown[: len(self.lengths)] = self.lengths
-            self.lengths = grown
-        self.lengths[document] = len(terms)
-        self.documents += 1
-        self.total += len(terms)
-        counts: dict[str, int] = {}
-        for term in terms:
-            counts[term] = counts.get(term, 0) + 1
-        postings = self.postings
-        for term, count in counts.items():
-            posting = document << _FREQUENCY_BITS | min(count, _FREQUENCY_MAX)
-            found = postings.get(term)
-            if found is None:
-                postings[term] = posting
-                self.terms.append(term)
-            elif isinstance(found, int):
-                postings[term] = array("q", (found, posting))
-            else:
-                found.append(posting)
+    def _locate(self, term: str) -> list[tuple[Part, npt.NDArray[np.uint32]]]:
+        """The postings of a term in each part that has any, with those of dead documents."""
+        if term not in self._located:
+            sought = encoded(term)
+            found = [(part, part.segment.postings(self._place, sought)) for part in self._parts]
+            self._located[term] = [(part, packed) for part, packed in found if packed is not None]
+        return self._located[term]
 
     def count(self, term: str) -> int:
         """The number of documents that contain a term."""
-        found = self.postings.get(term, ())
-        return 1 if isinstance(found, int) else len(found)
+        return sum(
+            len(packed)
+            if part.live is None
+            else int(np.count_nonzero(part.live.take(packed >> FREQUENCY_BITS)))
+            for part, packed in self._locate(term)
+        )
 
-    def _packed(self, term: str) -> IntArray:
-        found = self.postings.get(term, ())
-        if isinstance(found, array):
-            # A copy that is made in one go: a writer may make the array longer meanwhile.
-            return np.frombuffer(found.tobytes(), dtype=np.int64)
-        return np.array([found] if isinstance(found, int) else (), dtype=np.int64)
+    def postings(self, term: str, among: IntArray | None = None) -> Postings:
+        """The documents that contain a term: all, or those among some ascending ids."""
+        found = []
+        for part, packed in self._locate(term):
+            kept = packed
+            if among is not None:
+                if not len(wanted := part.places(among).astype(np.uint32)):
+                    continue
+                near = packed.take(packed.searchsorted(wanted << FREQUENCY_BITS), mode="clip")
+                kept = near[near >> FREQUENCY_BITS == wanted]
+            elif part.live is not None:
+                kept = packed[part.live.take(packed >> FREQUENCY_BITS)]
+            if len(kept):
+                ids, lengths = part.segment.documents()
+                places = (kept >> FREQUENCY_BITS).astype(np.int64)
+                found.append((ids[places], kept & FREQUENCY_MAX, lengths[self._place][places]))
+        if len(found) < 2:
+            return Postings(*found[0]) if found else Postings(_EMPTY, _EMPTY, _EMPTY)
+        joined = Postings(*map(np.concatenate, zip(*found, strict=True)))
+        if all(before[0][-1] < after[0][0] for before, after in pairwise(found)):
+            return joined
+        return joined.take(np.argsort(joined.ids, kind="stable"))
 
-    def posting(self, term: str) -> tuple[IntArray, IntArray]:
-        """The documents that contain a term, and the term's frequency in each."""
-        packed = self._packed(term)
-        return packed >> _FREQUENCY_BITS, packed & _FREQUENCY_MAX
+    def terms(self) -> Iterator[list[str]]:
+        """Yield at least all terms, a page at a time. Those of several segments come repeatedly."""
+        for part in self._parts:
+            for page, start, stop in part.segment.between(self._place):
+                yield _decoded(page.terms(start, stop))
 
-    def frequencies(self, term: str, documents: IntArray) -> IntArray:
-        """The frequency of an indexed term in each of ``documents``."""
-        packed = self._packed(term)
-        places = np.searchsorted(packed, documents << _FREQUENCY_BITS)
-        near = packed[np.minimum(places, len(packed) - 1)]
-        return np.where(near >> _FREQUENCY_BITS == documents, near & _FREQUENCY_MAX, 0)
+    def holders(
+        self, low: str, high: str, accepts: Callable[[str], object], check: Callable[[], None]
+    ) -> IntArray:
+        """The ascending ids with an accepted term, from ``low`` to those that begin as ``high``."""
+        bounds = encoded(low), encoded(high) + SEPARATOR
+        accepts, found = lru_cache(_VERDICTS_MAX)(accepts), []
+        for part in self._parts:
+            places = []
+            for page, start, stop in part.segment.between(self._place, *bounds):
+                check()
+                verdicts = map(accepts, _decoded(page.terms(start, stop)))
+                if numbers := [*compress(range(start, stop), verdicts)]:
+                    places.append(page.places(numbers))
+            if places:
+                found.append(part.ids(joined_ids(places)))
+        return joined_ids(found)
 
     def rarity(self, documents: int) -> float:
         """Lucene's inverse document frequency for a term that occurs in ``documents``."""
-        return float(np.log(1 + (self.documents - documents + 0.5) / (documents + 0.5)))
+        return math.log(1 + (self.documents - documents + 0.5) / (documents + 0.5))
 
-    def weighed(self, documents: IntArray, frequencies: npt.NDArray[Any], worth: float) -> Scores:
-        """The BM25 scores of ``documents``, without the factor that is the same for all."""
-        average = self.total / max(self.documents, 1)
-        lengths = self.lengths[documents] / max(average, 1e-9)
-        found: Scores = worth * frequencies / (frequencies + _K1 * (1 - _B + _B * lengths))
+    def weighed(self, postings: Postings, worth: float) -> Documents:
+        """The BM25 scores of documents, without the factor that is the same for all."""
+        ids, frequencies, lengths = postings
+        average = max(self.total / max(self.documents, 1), 1e-9)
+        divisors = lengths * (_K1 * _B / average)
+        divisors += _K1 * (1 - _B)
+        divisors += frequencies
+        return Documents(ids, worth * frequencies / divisors)
+
+
+def _decoded(terms: list[bytes]) -> list[str]:
+    found = b"\0".join(terms).decode("utf-8", "surrogatepass").split("\0")
+    if len(found) == len(terms):
         return found
+    return [term.decode("utf-8", "surrogatepass") for term in terms]
 
 
-class FulltextIndex(Index):
+class FulltextIndex(SearchIndex):
     """A full-text index. The key of an entity is its texts, one for each property."""
 
-    __slots__ = ("analyze", "fields", "owners", "texts")
+    __slots__ = ("analyze",)
 
     partial = True
+    # Raise the first number when an analyzer comes to make other terms.
+    terms_version = f"1 {Stemmer.version()} {unicodedata.unidata_version}".encode()
 
     def __init__(self, info: IndexInfo) -> None:
         super().__init__(info)
         name = dict(info.options).get("fulltext.analyzer", DEFAULT_ANALYZER)
         self.analyze = find_analyzer(str(name))
-        self.fields = {name: Field() for name in info.properties}
-        # By number of the document. Readers need no copy: what they look up stays as it is.
-        self.owners: IntArray = np.empty(1_024, dtype=np.int64)
-        self.texts: list[Key] = []
 
     # keys
 
@@ -153,44 +199,16 @@ class FulltextIndex(Index):
             return [None if text is None else (text,) for text in columns[0].to_list()]
         return [self.key(row) for row in zip(*[c.to_list() for c in columns], strict=True)]
 
-    # writes
+    def key_bytes(self, keys: Iterable[Any]) -> int:
+        size = 0
+        for text in chain.from_iterable(filter(None, keys)):
+            size += len(text) if isinstance(text, str) else sum(map(len, text or ()))
+        return size
 
-    def add_one(self, key: Key, owner: int) -> None:
-        self.add([key], [owner])
+    # terms
 
-    def add(self, keys: Sequence[Key | None], owners: Sequence[int]) -> None:
-        with self._lock:
-            first = max(len(self.texts) - RECENT, 0)
-            recent = self.owners[first : len(self.texts)]
-            before = last_places(recent, np.array(owners, dtype=np.int64)) + first
-        for key, owner, place in zip(keys, owners, before.tolist(), strict=True):
-            # A transaction's writes come once while it runs, and again when it is committed.
-            if key is None or (place >= first and self.texts[place] == key):
-                continue
-            terms = [self.terms(text) for text in key]  # type: ignore[attr-defined]
-            with self._lock:
-                document = len(self.texts)
-                if document == len(self.owners):
-                    grown = np.empty(2 * document, dtype=np.int64)
-                    grown[:document] = self.owners
-                    self.owners = grown
-                self.owners[document] = owner
-                self.texts.append(key)
-                for field, found in zip(self.fields.values(), terms, strict=True):
-                    field.add(document, found)
-                self.size += 1
-
-    def needs_sweep(self, live_max: int) -> bool:
-        self.sweep_size = 2 * live_max + GARBAGE_SPARE
-        return self.size > self.sweep_size
-
-    # reads
-
-    @property
-    def memory_bytes(self) -> int:
-        postings = sum([field.total for field in self.fields.values()])
-        terms = sum([len(field.terms) for field in self.fields.values()])
-        return 120 * (self.size + terms) + 8 * postings
+    def segment(self, ids: IntArray, keys: Sequence[Any]) -> Segment:
+        return built(ids, [map(self.terms, texts) for texts in zip(*keys, strict=True)], encoded)
 
     def terms(self, text: Text) -> list[str]:
         """Analyze a property's text, or list of texts, into its terms in order."""
@@ -201,25 +219,35 @@ class FulltextIndex(Index):
             parts = tuple([part.partition(_BEHIND_NAME)[2] for part in parts])
         return [term for part in parts for term in self.analyze(part)]
 
-    def only(self, field: str, documents: IntArray) -> FulltextIndex:
-        """Build a temporary index of the texts that some documents have in one property.
 
-        Its owners are the places of the documents.
-        """
-        found = FulltextIndex(replace(self.info, properties=(field,)))
-        begin = field + _BEHIND_NAME
-        keys: list[Key | None] = []
-        for document in documents.tolist():
-            (parts,) = self.texts[document]
+class FulltextReader:
+    """A full-text index as one root has it, for one search. ``keys`` reads the texts of entities.
+
+    Its methods, and those of its fields, raise ``DamagedSegmentError``.
+    """
+
+    def __init__(
+        self, index: FulltextIndex, parts: Parts, keys: Callable[[IntArray], list[Any]]
+    ) -> None:
+        self.index, self.parts, self.keys = index, parts, keys
+        self.fields = {key: Field(parts, place) for place, key in enumerate(index.info.properties)}
+
+    def ids(self) -> IntArray:
+        """All entities that have a text, ascending."""
+        return joined_ids(part.ids() for part in self.parts)
+
+    def only(self, field: str, ids: IntArray) -> FulltextReader:
+        """Of an index on all properties, a temporary one of what some entities have in one."""
+        index = FulltextIndex(replace(self.index.info, properties=(field,)))
+        begin, filling = field + _BEHIND_NAME, Filling()
+        keys: dict[int, Key | None] = {}
+        for owner, (parts,) in zip(ids.tolist(), self.keys(ids), strict=True):
             texts = [part[len(begin) :] for part in parts if part.startswith(begin)]
-            keys.append((tuple(texts),) if texts else None)
-        found.add(keys, range(len(keys)))
-        return found
-
-    def all_terms(self, field: str, prefix: str = "") -> Iterator[str]:
-        """The terms of a property that begin with ``prefix``."""
-        terms = self.fields[field].terms
-        return (term for term in terms[: len(terms)] if term.startswith(prefix))
+            keys[owner] = (tuple(texts),) if texts else None
+        filling.add(index, [*keys.values()], ids)
+        return FulltextReader(
+            index, filling.finish(index), lambda some: [*map(keys.get, some.tolist())]
+        )
 
 
 def all_texts(columns: Iterable[tuple[str, Sequence[Any]]], rows: int) -> Vector:

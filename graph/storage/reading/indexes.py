@@ -1,36 +1,45 @@
 """Lookups in indexes.
 
-A range index has exactly the entries of the root that is asked. Text and point indexes hold a
-superset (``entries.py``), so each of their candidates is checked here: the node has the label (the
-relationship is of the type) and the key in *this* root. An ``IndexInfo`` is only a description; the
-entries are found by its name in the root that is asked.
+Every index but a vector index has exactly the entries of the root that is asked. An ``IndexInfo``
+is only a description; the entries are found by its name in that root.
 """
 
 from __future__ import annotations
 
-import operator
-from collections.abc import Callable, Iterator, Sequence
-from itertools import chain, islice, repeat
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import chain, repeat
 from typing import Any
 
 import numpy as np
 from neo4j.spatial import Point
 
 from rayft.graph.errors import SchemaError
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.point_keys import Box, Points
+from rayft.graph.storage.index.point_keys import Box, find_points
 from rayft.graph.storage.index.ranges import RangeIndex, RangeShape
+from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.segments import DamagedSegmentError
 from rayft.graph.storage.index.sort_keys import END, equality_key, sort_key
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
-from rayft.graph.storage.index.text_keys import Texts
+from rayft.graph.storage.index.text_keys import find_strings
 from rayft.graph.storage.index.vectors import VectorIndex
-from rayft.graph.storage.index.words import all_texts
+from rayft.graph.storage.index.words import FulltextIndex, FulltextReader, all_texts
 from rayft.graph.storage.reading.bulk import Reads
-from rayft.graph.storage.schema import ANY_TYPE, NODE, RANGE, TTL, ConstraintInfo, IndexInfo
+from rayft.graph.storage.schema import (
+    ANY_TYPE,
+    NODE,
+    RANGE,
+    SEARCHED,
+    TTL,
+    ConstraintInfo,
+    IndexInfo,
+)
 from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 
 __all__ = ["IndexReads"]
@@ -85,7 +94,14 @@ class IndexReads(Reads):
         owner = self.serving_index(index)
         if isinstance(owner, RangeIndex):
             return owner.distinct_keys(self.ranges[owner.info.name])
-        return max(len(owner.entries), owner.expected)
+        entries = self.searches.get(index.name)
+        if entries is None or index.kind in SEARCHED or owner.expected:
+            return owner.expected
+        segments = [part.segment for part in entries.refreshed(self, owner).parts]
+        counts = [segment.dictionaries[0].term_count for segment in segments]
+        # The more often keys repeat within segments, the more of them the segments have in common.
+        most, total = max(counts, default=0), sum(counts)
+        return most + (total - most) * total // max(sum([one.size for one in segments]), 1)
 
     def index_size(self, index: IndexInfo) -> int:
         """The number of indexed nodes or relationships; an upper bound but for a range index."""
@@ -139,8 +155,12 @@ class IndexReads(Reads):
             return []
         if index.ordered:
             return self.ranges[index.info.name].ids_with(key, index.unique)
-        found: list[int] = self._holding(_filled(index), [key]).tolist()
-        return found
+        while True:
+            parts = self._search_parts(index)
+            assert isinstance(index, SearchIndex), "nobody looks up a vector"
+            with suppress(DamagedSegmentError):
+                found: list[int] = index.holders(parts, key).tolist()
+                return found
 
     # ranges
 
@@ -201,6 +221,18 @@ class IndexReads(Reads):
 
     # texts and points
 
+    def _search_parts(self, index: Index) -> Parts:
+        """The parts of a search index, once it is filled. Damaged ones have been replaced."""
+        index.wait(lambda: None)
+        return self.searches[index.info.name].refreshed(self, index).parts
+
+    def fulltext(self, index: IndexInfo) -> FulltextReader:
+        """A reader of a full-text index. The root must not be changed while it is in use."""
+        owner = self.serving_index(index)
+        parts = self._search_parts(owner)
+        assert isinstance(owner, FulltextIndex), "only a full-text index knows words"
+        return FulltextReader(owner, parts, partial(self.entry_keys, owner))
+
     def index_search(
         self, index: IndexInfo, comparison: str, text: str, sizes: Iterator[int]
     ) -> Iterator[IntArray]:
@@ -210,34 +242,23 @@ class IndexReads(Reads):
             comparison: ``STARTS WITH``, ``ENDS WITH`` or ``CONTAINS``.
             sizes: of how many different strings each array is.
         """
-        owner = self.serving_index(index)
-        order = _filled(owner).order()
-        assert isinstance(order, Texts), "only a text index knows how strings go on"
-        holds, found = _COMPARISONS[comparison], order.search(comparison, text)
-        while keys := list(islice(found, next(sizes))):
-            yield self._holding(owner, [key for key in keys if holds(key, text)])
-
-    def _holding(self, index: Index, keys: Sequence[Key]) -> IntArray:
-        """The members of a text or point index that have one of ``keys``, ascending."""
-        ids = self._still_members(index.info, index.candidates(keys))
-        wanted = set(keys)
-        return ids[np.array([key in wanted for key in self.entry_keys(index, ids)], dtype=np.bool_)]
+        owner, yielded = self.serving_index(index), list[IntArray]()
+        while True:
+            parts, earlier = self._search_parts(owner), joined_ids(yielded)
+            with suppress(DamagedSegmentError):
+                for ids in find_strings(parts, comparison, text, sizes):
+                    yielded.append(ids)
+                    yield ids[~among(ids, earlier)]
+                return
 
     def index_area(self, index: IndexInfo, system: Point, box: Box) -> IntArray:
         """A superset of a point index's members that lie in ``box``, ascending.
 
         ``system`` is any point of the coordinate system that is meant.
         """
-        owner = self.serving_index(index)
-        order = _filled(owner).order()
-        assert isinstance(order, Points), "only a point index knows where points lie"
-        return self._still_members(index, owner.candidates(order.within(system, box)))
-
-    def _still_members(self, index: IndexInfo, candidates: list[int]) -> IntArray:
-        if not candidates:
-            return _EMPTY
-        ids = distinct(np.array(candidates, dtype=np.int64))
-        return ids[self.members(index, ids)]
+        while True:
+            with suppress(DamagedSegmentError):
+                return find_points(self._search_parts(self.serving_index(index)), system, box)
 
     # members and their keys
 
@@ -283,6 +304,16 @@ class IndexReads(Reads):
         scan = self.scan_nodes if rule.entity == NODE else self.scan_relationships
         return scan(None if rule.label == ANY_TYPE else rule.label, start, limit)
 
+    def members_between(self, info: IndexInfo, first: int, last: int) -> IntArray:
+        """The ascending members of an index with ids from ``first`` to ``last``."""
+        scan, found = self.scan_nodes if info.entity == NODE else self.scan_relationships, []
+        for label in info.labels:
+            start: int | None = first
+            while start is not None and start <= last:
+                ids, start = scan(label, start, CHUNK_ROWS)
+                found.append(ids[ids <= last])
+        return joined_ids(found)
+
     def values_of(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> list[Vector]:
         """Read the ``top_keys`` of an index or constraint for ``ids``, whatever their labels."""
         read = self.node_property if rule.entity == NODE else self.relationship_property
@@ -324,6 +355,17 @@ class IndexReads(Reads):
             return index.stored_keys(self._columns_of(index.info)[number].stored(ids))
         return index.keys(self.values_of(index.info, ids))
 
+    def member_keys(self, index: Index, ids: IntArray) -> list[Key | None]:
+        """The key of each of ``ids``; None also for those that are no members."""
+        rows = np.flatnonzero(self.members(index.info, ids))
+        if len(rows) == len(ids):
+            return self.entry_keys(index, ids)
+        keys: list[Key | None] = [None] * len(ids)
+        if len(rows):
+            for row, key in zip(rows.tolist(), self.entry_keys(index, ids[rows]), strict=True):
+                keys[row] = key
+        return keys
+
     def live_max(self, index: Index) -> int:
         """An upper bound of the entries of ``index`` that are live in this root."""
         info = index.info
@@ -346,18 +388,5 @@ class IndexReads(Reads):
         return index
 
 
-def _filled(index: Index) -> Index:
-    """Wait for a text or point index that a thread fills since its root was opened."""
-    index.wait(lambda: None)
-    return index
-
-
 def _names_of(rule: IndexInfo | ConstraintInfo) -> tuple[str, ...]:
     return rule.labels if isinstance(rule, IndexInfo) else (rule.label,)
-
-
-_COMPARISONS: dict[str, Callable[[Any, str], bool]] = {
-    "CONTAINS": operator.contains,
-    "ENDS WITH": str.endswith,
-    "STARTS WITH": str.startswith,
-}

@@ -7,7 +7,7 @@ roots new epochs: from then on neither owns any piece, and each copies what it w
 
 from __future__ import annotations
 
-from collections.abc import MutableMapping
+from collections.abc import Mapping, MutableMapping
 from typing import Self
 
 from rayft.graph.storage.adjacency import Topology
@@ -20,6 +20,7 @@ from rayft.graph.storage.cells.labels import Labels
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.cells.tables import MANY_NAMES
+from rayft.graph.storage.index.search_entries import SearchEntries
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.schema import Schema
@@ -50,6 +51,7 @@ class RootState:
         "ranges",
         "relationship_columns",
         "schema",
+        "searches",
         "table",
         "topology",
         "triggers",
@@ -69,6 +71,8 @@ class RootState:
         self.topology = Topology(self.epoch)
         self.schema = Schema()
         self.ranges: MutableMapping[str, SortedEntries] = {}  # of range indexes, by name
+        # Likewise of text, point and full-text indexes. A write replaces the dictionary.
+        self.searches: Mapping[str, SearchEntries] = {}
         self.next_node_id = 0
         self.next_relationship_id = 0
         # The UUID in element ids. Whoever owns the root sets it, before others see the root.
@@ -98,6 +102,7 @@ class RootState:
         self.relationship_columns = parent.relationship_columns
         self.topology = parent.topology
         self.schema = parent.schema
+        self.searches = parent.searches
         self.ranges = forked(ranges := parent.ranges)
         if type(self.ranges) is not type(ranges):  # the parent may no longer write to it either
             parent.ranges = forked(ranges)
@@ -116,6 +121,10 @@ class RootState:
         kept = self.database, self.changes, self.projections, self.triggers
         self._become_fork_of(fork)
         self.database, self.changes, self.projections, self.triggers = kept
+
+    def search_bytes(self) -> int:
+        """The size of the text, point and full-text indexes, whether they are mapped or not."""
+        return sum([entries.size_bytes for entries in self.searches.values()])
 
     def add_names(self, labels: list[str], types: list[str], keys: list[str]) -> None:
         """Add new names to the catalog.

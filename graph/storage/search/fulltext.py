@@ -2,13 +2,13 @@
 
 Each part of a query (``lucene.py``) gives documents of the index with scores (``words.py``), and
 the parts are joined as Lucene joins them: a text that is asked of several properties has the sum of
-what it scores in each; patterns and ranges score 1 for each property. In the end, from the best on,
-the root is asked whether the entity still has the document's texts.
+what it scores in each; patterns and ranges score 1 for each property.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import islice
@@ -21,7 +21,13 @@ from rapidfuzz.process import extract_iter
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.index.analyzers import ANALYZERS, DEFAULT_ANALYZER, find_analyzer
-from rayft.graph.storage.index.words import Documents, Field, FulltextIndex, Scores
+from rayft.graph.storage.index.segments import DamagedSegmentError
+from rayft.graph.storage.index.words import (
+    Documents,
+    Field,
+    FulltextReader,
+    Scores,
+)
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EVERY, IndexInfo
 from rayft.graph.storage.search import lucene as q
@@ -35,13 +41,13 @@ _NONE: Final = Documents(np.empty(0, np.int64), np.empty(0, np.float64))
 _EXPANSIONS_MAX: Final = 50
 # Words of a plain text; each costs a search, as a clause of a query does.
 _WORDS_MAX: Final = 1_024
-# Documents that the root is asked about at a time; most callers want a few.
-_VERIFIED_ROWS: Final = 32
-_VERIFIED_ROWS_MAX: Final = 4_096
-# Beyond those that are wanted: some may have changed or gone.
-_SPARE: Final = 4
+# Hits that are yielded at a time; most callers want a few.
+_BATCH_ROWS: Final = 32
+_BATCH_ROWS_MAX: Final = 4_096
+# Texts that are read at a time to look for a phrase.
+_PHRASE_ROWS: Final = 256
 # A term that so many documents have is worth being avoided.
-_COMMON: Final = 32_768
+_COMMON: Final = 4_096
 # Scores are rounded to 32 bits before they are compared.
 _MARGIN: Final = 1 + 1e-6
 
@@ -71,70 +77,57 @@ def find_texts(
     Raises:
         CypherArgumentError: the query cannot be read.
     """
-    index = root.serving_index(info)
-    assert isinstance(index, FulltextIndex), "only a full-text index knows words"
     name = analyzer or str(dict(info.options).get("fulltext.analyzer", DEFAULT_ANALYZER))
-    search = _Search(index, check, name)
-    parsed = search.plain(query) if is_plain else q.parse_query(query, ANALYZERS[name].normalize)
-    seen: set[int] = set()
-    size = _VERIFIED_ROWS if wanted is None else wanted + _SPARE
-    found, whole = None, False
-    if wanted is not None and len(index.texts) >= _COMMON:
-        found, whole = search.best(parsed, size)
-    if found is not None:
-        yield from _verified_hits(root, index, found, owners, size, seen, check)
-    if not whole:
-        found = search.run(parsed) or _NONE
-        yield from _verified_hits(root, index, found, owners, size, seen, check)
+    parsed = _plain(query, name) if is_plain else q.parse_query(query, ANALYZERS[name].normalize)
+    size = _BATCH_ROWS if wanted is None else max(wanted, 1)
+
+    def evaluate(count: int | None) -> tuple[Documents, bool]:
+        while True:
+            with suppress(DamagedSegmentError):  # the root replaces the segment
+                return _Search(root.fulltext(info), check, name).best(parsed, count)
+
+    best, are_all = evaluate(None if wanted is None else size)
+    yield from _batches(best, owners, size, check)
+    if not are_all:
+        found, _ = evaluate(None)
+        rest = ~among(found.numbers, best.numbers)
+        yield from _batches(Documents(found.numbers[rest], found.scores[rest]), owners, size, check)
 
 
-def _verified_hits(
-    root: GraphReads,
-    index: FulltextIndex,
-    found: Documents,
-    owners: IntArray | None,
-    size: int,
-    seen: set[int],
-    check: Check,
+def _plain(text: str, analyzer: str) -> q.Query:
+    """The query for any word of a text. Raises ``CypherArgumentError`` for a very long one."""
+    if len(find_analyzer(analyzer)(text)) > _WORDS_MAX:
+        raise CypherArgumentError(
+            f"The text to search for has more than {_WORDS_MAX:,} words. Pass a part of it."
+        )
+    return q.Words(text=text)
+
+
+def _batches(
+    found: Documents, owners: IntArray | None, size: int, check: Check
 ) -> Iterator[Documents]:
-    """Yield the documents whose entities still have their text, best first, unless ``seen``."""
-    if owners is not None:
-        inside = among(index.owners[found.numbers], owners)
-        found = Documents(found.numbers[inside], found.scores[inside])
-    ids, scores = index.owners[found.numbers], found.scores.astype(np.float32).astype(np.float64)
-    for rows in _best_first(ids, scores, size):
+    """Yield the hits that are among ``owners``, best first."""
+    ids, exact = found if owners is None else _only(found, owners)
+    scores = exact.astype(np.float32).astype(np.float64)
+    for rows in _best_first(scores, size):
         check()
-        kept: list[int] = []
-        members = root.members(index.info, ids[rows])
-        present = root.entry_keys(index, ids[rows])
-        for row, member, key in zip(rows.tolist(), members.tolist(), present, strict=True):
-            owner = ids.item(row)
-            if member and key == index.texts[found.numbers.item(row)] and owner not in seen:
-                seen.add(owner)
-                kept.append(row)
-        best = np.array(kept, dtype=np.int64)
-        yield Documents(ids[best], scores[best])
+        yield Documents(ids[rows], scores[rows])
 
 
-def _best_first(ids: IntArray, scores: Scores, size: int) -> Iterator[IntArray]:
-    """Yield row numbers by falling score, then id, in batches of which the first has ``size``.
+def _best_first(scores: Scores, size: int) -> Iterator[IntArray]:
+    """Yield row numbers by falling score, then row, in batches of which the first has ``size``.
 
     Callers seldom want another, so the others are put in order only then.
     """
-    size = min(size, _VERIFIED_ROWS_MAX)
-    rest = np.arange(len(ids))
-    if size < len(ids):
-        border = np.partition(scores, len(ids) - size)[len(ids) - size]
-        rows, rest = np.flatnonzero(scores >= border), np.flatnonzero(scores < border)
-    else:
-        rows, rest = rest, rest[:0]
-    while len(rows):
-        rows = rows[np.lexsort((ids[rows], -scores[rows]))]
+    size = min(size, _BATCH_ROWS_MAX)
+    border = np.partition(scores, -size)[-size] if size < len(scores) else -np.inf
+    for are_later in (False, True):
+        rows = np.flatnonzero((scores < border) == are_later)
+        rows = rows[np.argsort(-scores[rows], kind="stable")]
         start = 0
         while start < len(rows):
             yield rows[start : start + size]
-            start, size = start + size, min(2 * size, _VERIFIED_ROWS_MAX)
-        rows, rest = rest, rest[:0]
+            start, size = start + size, min(2 * size, _BATCH_ROWS_MAX)
 
 
 class _Term(NamedTuple):
@@ -149,25 +142,17 @@ class _Term(NamedTuple):
 class _Search:
     """Evaluates one full-text query. No hits give ``_NONE``, and no terms give None."""
 
-    def __init__(self, index: FulltextIndex, check: Check, analyzer: str | None) -> None:
-        self._index = index
+    def __init__(self, reader: FulltextReader, check: Check, analyzer: str | None) -> None:
+        self._reader, self._index = reader, reader.index
         self._check = check
-        self._analyze = index.analyze if analyzer is None else find_analyzer(analyzer)
-
-    def plain(self, text: str) -> q.Query:
-        """The query for any word of a text. Raises ``CypherArgumentError`` for a very long one."""
-        if len(self._analyze(text)) > _WORDS_MAX:
-            raise CypherArgumentError(
-                f"The text to search for has more than {_WORDS_MAX:,} words. Pass a part of it."
-            )
-        return q.Words(text=text)
+        self._analyze = reader.index.analyze if analyzer is None else find_analyzer(analyzer)
 
     def run(self, query: q.Query) -> Documents | None:
         self._check()
         if isinstance(query, q.Group):
             found = self._group(query)
         elif isinstance(query, q.Everything):
-            numbers = np.arange(len(self._index.texts))
+            numbers = self._reader.ids()
             found = Documents(numbers, np.ones(len(numbers)))
         else:
             known = self._fields(query)
@@ -184,36 +169,37 @@ class _Search:
         kept: list[IntArray] = []
         for start in range(0, len(found.numbers), _COMMON):
             numbers = found.numbers[start : start + _COMMON]
-            one = self._index.only(query.field or "", numbers)
+            one = self._reader.only(query.field or "", numbers)
             part = _Search(one, self._check, None).run(replace(query, boost=1.0)) or _NONE
-            kept.append(numbers[one.owners[part.numbers]])
+            kept.append(part.numbers)
         return _only(found, np.concatenate(kept)) if kept else found
 
-    def best(self, query: q.Query, wanted: int) -> tuple[Documents | None, bool]:
-        """Find the ``wanted`` best hits of a disjunction of terms, and say if they are all hits.
+    def best(self, query: q.Query, wanted: int | None) -> tuple[Documents, bool]:
+        """Find at least the ``wanted`` best hits, and say if they are all hits.
 
-        None if the query is another, or so cheap that ``run`` does as well.
-
+        Only a disjunction with a common term leaves any out.
         The rarest terms come first. When ``wanted`` documents score more already than all other
         terms could give, documents with these alone need no look (MaxScore, Turtle and Flood 1995).
         """
+        if wanted is None or all(of.documents < _COMMON for of in self._reader.fields.values()):
+            return self.run(query) or _NONE, True
         terms = sorted(self._any_of(query, 1.0) or (), key=lambda term: term.documents)
-        if len(terms) < 2 or terms[-1].documents < _COMMON:
-            return None, False
+        if not terms or (terms[2:] and terms[-1].documents < _COMMON):
+            return self.run(query) or _NONE, True
         found, rest = _NONE, sum([term.worth for term in terms])
-        for place, (of, term, worth, _) in enumerate(terms):
+        for place, (of, term, worth, documents) in enumerate(terms):
             self._check()
-            if len(found.numbers) >= wanted:
+            if len(found.numbers) >= wanted and documents >= _COMMON:
                 border = np.partition(found.scores, -wanted)[-wanted]
                 if border > rest * _MARGIN:
                     near = found.scores + rest >= border
                     numbers, scores = found.numbers[near], found.scores[near]
                     for of, term, worth, _ in terms[place:]:
-                        scores = scores + of.weighed(numbers, of.frequencies(term, numbers), worth)
+                        more = of.weighed(of.postings(term, numbers), worth)
+                        scores[numbers.searchsorted(more.numbers)] += more.scores
                     sure = scores >= border
                     return Documents(numbers[sure], scores[sure]), False
-            numbers, frequencies = of.posting(term)
-            found = _sum([found, Documents(numbers, of.weighed(numbers, frequencies, worth))])
+            found = _sum([found, of.weighed(of.postings(term), worth)])
             rest -= worth
         return found, True
 
@@ -229,7 +215,7 @@ class _Search:
         if not isinstance(query, q.Words) or (self._index.info.whole and query.field is not None):
             return None
         terms = self._analyze(query.text)
-        fields = [self._index.fields[field] for field in self._fields(query)]
+        fields = [self._reader.fields[field] for field in self._fields(query)]
         counts = [(of, term, of.count(term)) for of in fields for term in terms]
         return [_Term(of, term, boost * of.rarity(n), n) for of, term, n in counts if n]
 
@@ -237,8 +223,8 @@ class _Search:
         """The index's properties that a part of a query is about."""
         if self._index.info.whole:
             return [EVERY]
-        fields = [*self._index.fields] if query.field is None else [query.field]
-        return [field for field in fields if field in self._index.fields]
+        fields = [*self._reader.fields] if query.field is None else [query.field]
+        return [field for field in fields if field in self._reader.fields]
 
     def _group(self, query: q.Group) -> Documents | None:
         parts = [(clause.occur, self.run(clause.query)) for clause in query.clauses]
@@ -269,72 +255,61 @@ class _Search:
             return self._fuzzy(field, query.text, query.edits)
         if isinstance(query, q.Pattern):
             matches = partial(_compiled(query.expression).matches, deadline_check=self._check)
-            return self._alike(field, filter(matches, self._index.all_terms(field, query.prefix)))
+            return self._alike(field, query.prefix, query.prefix, matches)
         assert isinstance(query, q.Range), "there are no other kinds"
         low, high = query.low, query.high
         return self._alike(
             field,
-            (
-                term
-                for term in self._index.all_terms(field)
-                if (low is None or term > low or (term == low and query.low_inclusive))
+            low or "",
+            high or "",
+            lambda term: (
+                (low is None or term > low or (term == low and query.low_inclusive))
                 and (high is None or term < high or (term == high and query.high_inclusive))
             ),
         )
 
     def _term(self, field: str, term: str) -> Documents:
         self._check()
-        of = self._index.fields[field]
-        numbers, frequencies = of.posting(term)
-        if not len(numbers):
-            return _NONE
-        return Documents(numbers, of.weighed(numbers, frequencies, of.rarity(len(numbers))))
+        of = self._reader.fields[field]
+        found = of.postings(term)
+        return of.weighed(found, of.rarity(len(found.ids))) if len(found.ids) else _NONE
 
-    def _alike(self, field: str, terms: Iterable[str]) -> Documents:
-        """The documents that have any of the terms, each with the score 1."""
-        of = self._index.fields[field]
-        found = []
-        for place, term in enumerate(terms):
-            if place % 1_024 == 0:
-                self._check()
-            found.append(of.posting(term)[0])
-        if not found:
-            return _NONE
-        numbers = np.unique(np.concatenate(found), return_index=True)[0]
+    def _alike(
+        self, field: str, low: str, high: str, accepts: Callable[[str], object]
+    ) -> Documents:
+        """The documents that have an accepted term within bounds, each with the score 1."""
+        numbers = self._reader.fields[field].holders(low, high, accepts, self._check)
         return Documents(numbers, np.ones(len(numbers)))
 
     def _fuzzy(self, field: str, text: str, edits: int) -> Documents:
-        self._check()
-        near: list[tuple[float, str]] = []
-        terms = [*self._index.all_terms(field)]
-        for term, changes, _ in extract_iter(
-            text, terms, scorer=OSA.distance, processor=None, score_cutoff=edits
-        ):
-            alike = 1 - changes / min(len(text), len(term)) if changes else 1.0
-            near.append((-max(alike, 0.0), term))
-        count = self._index.fields[field].count  # 0 for a term that only hidden texts have
+        near: set[tuple[float, str]] = set()
+        for terms in self._reader.fields[field].terms():
+            self._check()
+            for term, changes, _ in extract_iter(
+                text, terms, scorer=OSA.distance, processor=None, score_cutoff=edits
+            ):
+                alike = 1 - changes / max(min(len(text), len(term)), 1) if changes else 1.0
+                near.add((-max(alike, 0.0), term))
+        count = self._reader.fields[field].count  # 0 if only hidden or dead texts have the term
         best = islice((each for each in sorted(near) if count(each[1])), _EXPANSIONS_MAX)
         return _sum([_times(self._term(field, term), -alike) for alike, term in best])
 
     def _phrase(self, field: str, terms: list[str], slop: int) -> Documents | None:
         if len(terms) < 2:
             return self._term(field, terms[0]) if terms else None
-        of, index = self._index.fields[field], self._index
-        postings = [of.posting(term)[0] for term in dict.fromkeys(terms)]
-        numbers = min(postings, key=len)
-        for other in postings:
-            numbers = numbers[among(numbers, other)]
-        place = list(index.fields).index(field)
-        frequencies = np.zeros(len(numbers))
-        for row, number in enumerate(numbers.tolist()):
-            if row % 256 == 0:
-                self._check()
-            text = index.texts[number][place]
-            frequencies[row] = _phrase_frequency(index.terms(text), terms, slop)
-        worth = sum([of.rarity(len(of.posting(term)[0])) for term in terms])
-        hits = frequencies > 0
-        numbers, frequencies = numbers[hits], frequencies[hits]
-        return Documents(numbers, of.weighed(numbers, frequencies, worth))
+        of, place = self._reader.fields[field], self._index.info.properties.index(field)
+        rarest, *others = sorted(dict.fromkeys(terms), key=of.count)
+        found = of.postings(rarest)
+        for term in others:
+            found = of.postings(term, found.ids)
+        frequencies = np.zeros(len(found.ids))
+        for start in range(0, len(found.ids), _PHRASE_ROWS):
+            self._check()
+            keys = self._reader.keys(found.ids[start : start + _PHRASE_ROWS])
+            for row, key in enumerate(keys, start):
+                frequencies[row] = _phrase_frequency(self._index.terms(key[place]), terms, slop)
+        worth = sum([of.rarity(of.count(term)) for term in terms])
+        return of.weighed(found._replace(frequencies=frequencies).take(frequencies > 0), worth)
 
 
 def _times(documents: Documents, boost: float) -> Documents:
@@ -343,16 +318,17 @@ def _times(documents: Documents, boost: float) -> Documents:
 
 def _sum(parts: Sequence[Documents]) -> Documents:
     """Unite the hits of several parts of a query, and add up each document's scores."""
+    parts = [part for part in parts if len(part.numbers)]
     if len(parts) < 2:
         return parts[0] if parts else _NONE
     numbers = np.concatenate([part.numbers for part in parts])
     scores = np.concatenate([part.scores for part in parts])
-    if not len(numbers):
-        return _NONE
     order = np.argsort(numbers, kind="stable")
     numbers, scores = numbers[order], scores[order]
-    first = np.flatnonzero(np.concatenate(([True], numbers[1:] != numbers[:-1])))
-    return Documents(numbers[first], np.add.reduceat(scores, first))
+    is_first = np.concatenate(([True], numbers[1:] != numbers[:-1]))
+    again, sums = np.flatnonzero(~is_first), scores[is_first]
+    np.add.at(sums, again - np.arange(1, len(again) + 1), scores[again])
+    return Documents(numbers[is_first], sums)
 
 
 def _only(documents: Documents, numbers: IntArray) -> Documents:

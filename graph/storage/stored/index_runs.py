@@ -42,9 +42,16 @@ from rayft.graph.storage.index.runs import (
 )
 from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.storage.index.sorted_entries import Part, SortedEntries
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["adopt_entries", "open_entries", "purged_entries", "write_entries"]
+__all__ = [
+    "adopt_entries",
+    "open_entries",
+    "open_marks",
+    "packed_marks",
+    "purged_entries",
+    "write_entries",
+]
 
 # A segment has 2 ** this many entries, and fewer if they are wide, but whole pages of marks.
 _SEGMENT_BITS = 16
@@ -251,8 +258,7 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
         listing.leaves += [block.name for block in stored.blocks]
         for entry in (stored.first, *stored.lasts):
             listing.data(entry)
-        marks = b"" if live is None else np.packbits(live.between(0, run.size)).tobytes()
-        listing.data(marks and zstandard.ZstdCompressor(level=1).compress(marks))
+        listing.data(packed_marks(None if live is None else live.between(0, run.size)))
     for entry in entries.recent:
         listing.data(entry)
     names = entries.stored = (*listing.leaves, listing.put(sink))
@@ -302,16 +308,29 @@ def _open_part(directory: Directory) -> Part:
     first, lasts = directory.data(), tuple([directory.data() for _ in names])
     form = (size, width, bits, first, lasts, names)
     run = directory.shared.part(("entries", form), partial(_run, directory, *form))
+    live = open_marks(directory, size)
+    return run, None if live is None else Liveness.of(live)
+
+
+def packed_marks(live: BoolArray | None) -> bytes:
+    """The form in which a directory says which entries are live. None stands for all."""
+    if live is None:
+        return b""
+    return zstandard.ZstdCompressor(level=1).compress(np.packbits(live).tobytes())
+
+
+def open_marks(directory: Directory, size: int) -> BoolArray | None:
+    """Read what ``packed_marks`` has made of ``size`` marks."""
     packed = directory.data()
     if not packed:
-        return run, None
+        return None
     try:
         if zstandard.frame_content_size(packed) != (size + 7) // 8:
             raise directory.malformed()
         marks = np.frombuffer(zstandard.ZstdDecompressor().decompress(packed), np.uint8)
     except zstandard.ZstdError as error:
         raise directory.malformed() from error
-    return run, Liveness.of(np.unpackbits(marks, count=size).view(np.bool_))
+    return np.unpackbits(marks, count=size).view(np.bool_)
 
 
 def _run(

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from rayft.graph.storage.base.blocks import Steps, Store
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.stored.cells import purge_cells
 from rayft.graph.storage.stored.groups import purge_groups
 from rayft.graph.storage.stored.index_runs import purged_entries
-from rayft.graph.storage.stored.roots import open_root, write_root
+from rayft.graph.storage.stored.roots import SEARCH_VERSION, open_root, write_root
+from rayft.graph.storage.stored.searches import purge_searches
 
 __all__ = ["purge_root"]
 
@@ -21,16 +21,15 @@ __all__ = ["purge_root"]
 def purge_root(top: bytes, store: Store) -> Steps[bytes]:
     """Write a root with the contents of ``top`` and no garbage, and return the name of its top.
 
-    Of the indexes, only range indexes are kept. Raises ``CorruptionError``.
+    The marks of vector indexes are left out. Raises ``CorruptionError``.
     """
     # This root shares no object with any other, so its pieces are changed in place.
     root = open_root(top, store, lend=lambda _, info: Index(info))
-    indexes = root.schema.indexes.items()
-    kept = {name: index if index.ordered else Index(index.info) for name, index in indexes}
-    root.schema = Schema(kept, dict(root.schema.constraints))
+    yield from purge_searches(root, store)
     for side in root.topology.sides():
         yield from purge_groups(side, root.table, store)
     yield from purge_cells(root, store)
     for name, entries in list(root.ranges.items()):
         root.ranges[name] = yield from purged_entries(entries, store)
-    return (yield from write_root(root, store))
+    # The root has search indexes only if it was stored in the version that has them.
+    return (yield from write_root(root, store, SEARCH_VERSION))

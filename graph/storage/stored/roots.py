@@ -35,22 +35,25 @@ from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.legacy.adjacency import adopt_sides, list_sides, open_sides, write_sides
 from rayft.graph.storage.legacy.cells import open_arrays, write_arrays
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
-from rayft.graph.storage.schema import ORDERED, IndexInfo, Schema
+from rayft.graph.storage.schema import ORDERED, VECTOR, IndexInfo, Schema
 from rayft.graph.storage.snapshot import describe, described
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells, write_cells
 from rayft.graph.storage.stored.description import open_description, write_description
 from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_groups
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
+from rayft.graph.storage.stored.searches import StoredSearches, adopt_searches, write_searches
 from rayft.graph.storage.writes.index_upkeep import Saved, build_index
 
 __all__ = [
     "LEGACY_VERSION",
+    "SEARCH_VERSION",
     "VERSION",
     "Lender",
     "adopt",
     "blocks_of",
     "open_root",
+    "searches_of",
     "version_of",
     "write_root",
 ]
@@ -59,6 +62,8 @@ __all__ = [
 Lender = Callable[[Root, IndexInfo], Index | None]
 
 VERSION = 3
+# The same, with a first directory for search and vector indexes. A root without any has version 3.
+SEARCH_VERSION = 4
 # The version that the release before reads (``legacy/``).
 LEGACY_VERSION = 2
 # The segments of the change log in one directory have their numbers in a range of this length.
@@ -83,6 +88,11 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
         array.is_stored |= bool(array.chunks)
     topology, type_count = root.topology, len(root.type_names)
     top = Listing()
+    if version == SEARCH_VERSION:
+        if searches := (yield from write_searches(root, sink)):
+            top.directories.append(searches)
+        else:
+            version = VERSION
     top.numbers(version)
     if version == LEGACY_VERSION:
         sides = yield from write_sides(topology, root.table, type_count, sink)
@@ -138,7 +148,7 @@ def open_root(
 ) -> Root:
     """Open the root whose top block is named ``top``. Other blocks are read when they are needed.
 
-    Only range indexes are stored. The other kinds are built again, by threads if they are large.
+    Indexes that are not stored are built again, by threads if they are large.
 
     Args:
         saved: finds saved HNSW graphs for vector indexes.
@@ -150,10 +160,10 @@ def open_root(
     """
     directory = Directory(source, top, shared)
     version = directory.number()
-    if version not in (LEGACY_VERSION, VERSION):
+    if version not in (LEGACY_VERSION, VERSION, SEARCH_VERSION):
         raise CorruptionError(
-            f"the graph is stored in version {version}, but this server reads version {VERSION}; "
-            "use the release that wrote it"
+            f"the graph is stored in version {version}, but this server reads versions up to "
+            f"{SEARCH_VERSION}; use the release that wrote it"
         )
     try:
         return _open(directory, version, saved, lend)
@@ -166,7 +176,13 @@ def version_of(top: bytes, source: Source) -> int:
     return Directory(source, top).number()
 
 
+def searches_of(top: Directory) -> bytes | None:
+    """The name of the directory of a root's search and vector indexes, which it can do without."""
+    return top.directories[0] if top.directories and top.number() == SEARCH_VERSION else None
+
+
 def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None) -> Root:
+    stored = StoredSearches(top, are_listed=version == SEARCH_VERSION)
     if version == LEGACY_VERSION:
         root, indexes, constraints = described(top.data())
         root.alive.count, root.table.count = top.numbers(2)
@@ -178,7 +194,7 @@ def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None
         open_cells(root, top)
         for side in root.topology.sides():
             open_groups(side, top)
-    built = {info.name: _index(root, info, saved, lend) for info in indexes}
+    built = {info.name: _index(root, info, stored, saved, lend) for info in indexes}
     root.schema = Schema(built, {rule.name: rule for rule in constraints})
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)
@@ -195,10 +211,15 @@ def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None
     return root
 
 
-def _index(root: Root, info: IndexInfo, saved: Saved | None, lend: Lender | None) -> Index:
-    must_fill = info.kind not in ORDERED and info.properties
-    lent = lend(root, info) if lend is not None and must_fill else None
-    return build_index(root, info, saved, hurried=True) if lent is None else lent
+def _index(
+    root: Root, info: IndexInfo, stored: StoredSearches, saved: Saved | None, lend: Lender | None
+) -> Index:
+    if info.kind in ORDERED or not info.properties:
+        return build_index(root, info)
+    if index := stored.open(root, info) or (None if lend is None else lend(root, info)):
+        return index
+    marks = stored.marks(info) if info.kind == VECTOR else None
+    return build_index(root, info, saved, marks, hurried=True)
 
 
 def _open_changes(top: Directory) -> ChangeLog:
@@ -233,6 +254,7 @@ def adopt(root: Root, source: Source) -> None:
     adopt_sides(root.topology, source)
     for entries in root.ranges.values():
         adopt_entries(entries, source)
+    adopt_searches(root, source)
     for segment in root.changes.segments:
         if segment.block is not None and segment.block.locate(source):
             segment.held = None

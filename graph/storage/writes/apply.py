@@ -47,6 +47,7 @@ from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_o
 from rayft.graph.storage.writes.index_upkeep import (
     entries_before,
     index_created,
+    refresh_searches,
     sweep_indexes,
     update_entries,
 )
@@ -78,6 +79,8 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
             if partial and shrinks:
                 root.dangling = dangling(root, write_set)
             sweep_indexes(root, shrinks)
+        if root.searches:
+            refresh_searches(root)
     except BaseException:
         del root.alive, root.table, root.topology, root.ranges
         del root.labels_members, root.node_columns, root.relationship_columns
@@ -208,12 +211,13 @@ def _remove_label(root: IndexReads, op: RemoveLabel, counters: Counters) -> None
         update_entries(root, before)
 
 
-def _range_indexes(root: IndexReads, entity: str, ids: IntArray) -> list[Index]:
-    """The range indexes that may have entries of these entities."""
+def _exact_indexes(root: IndexReads, entity: str, ids: IntArray) -> list[Index]:
+    """The range and search indexes that may have entries of these entities."""
     schema = root.schema
     if not (schema.by_label if entity == NODE else schema.by_type):
         return []
-    return [one for one in schema.indexes_on(entity, root.names_of(entity, ids)) if one.ordered]
+    indexes = schema.indexes_on(entity, root.names_of(entity, ids))
+    return [index for index in indexes if index.ordered or index.segmented]
 
 
 def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None:
@@ -222,7 +226,7 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
     if not len(ids):
         return
     parts = pieces(ids)
-    before = entries_before(root, _range_indexes(root, NODE, ids), ids)
+    before = entries_before(root, _exact_indexes(root, NODE, ids), ids)
     root.own_labels().erase(parts)
     root.own_node_columns().erase(parts)
     root.own_alive().clear(parts)
@@ -283,7 +287,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
     if not len(ids):
         return
     parts = pieces(ids)
-    before = entries_before(root, _range_indexes(root, RELATIONSHIP, ids), ids)
+    before = entries_before(root, _exact_indexes(root, RELATIONSHIP, ids), ids)
     table = root.own_table()
     table.erase(parts)
     root.own_relationship_columns().erase(parts)

@@ -23,7 +23,6 @@ from rayft.graph.storage.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import (
@@ -73,16 +72,15 @@ _STORED_CELL_BYTES = 9  # without the log
 _HEAP_ENTRY_BYTES = 80
 # An entry of an index, with what building it takes.
 _INDEX_ENTRY_BYTES = 64
-# A word counts so much in the estimate of its text, and takes so much in a full-text index.
-_WORD_BYTES, _POSTING_BYTES, _TERM_BYTES = 16, 8, 120
 _SAMPLE_ROWS = 256
 
 
 def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     """Bytes that ``root`` and the log grow by; 0 if and only if the write set adds nothing."""
     size = sum([_step_bytes(root, step) for step in write_set.steps])
-    for step in write_set.steps if root.schema.shared else ():
-        size += sum([_upkeep_bytes(one, step) for one in _indexes(root, step) if not one.ordered])
+    for step in write_set.steps if root.schema.shared or root.searches else ():
+        indexes = _indexes(root, step)
+        size += sum([_upkeep_bytes(root, one, step) for one in indexes if not one.ordered])
     if size:
         size += _names_bytes(root, write_set.steps)
     for change in write_set.projections:
@@ -122,7 +120,7 @@ def graph_bytes(root: RootState) -> int:
     for column in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
         heap, in_heap = column.heap, column.counts[STRING] + column.counts[OBJECT]
         size += heap.size_bytes * min(in_heap, heap.count - 1) // max(heap.count - 1, 1)
-    return size + sum([index.memory_bytes for index in root.schema.shared])
+    return size + root.search_bytes() + sum([index.memory_bytes for index in root.schema.shared])
 
 
 def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:
@@ -214,8 +212,8 @@ def _names_bytes(root: RootState, steps: list[Step]) -> int:
     return size
 
 
-def _upkeep_bytes(index: Index, step: Step) -> int:
-    """What a step adds to an index that stays in memory. A value that is set may be indexed."""
+def _upkeep_bytes(root: IndexReads, index: Index, step: Step) -> int:
+    """What a step adds to a search or vector index. A value that is set may be indexed."""
     info = index.info
     values: dict[str, Any] = {}
     match step:
@@ -229,21 +227,15 @@ def _upkeep_bytes(index: Index, step: Step) -> int:
             values = {step.key: step.values}
         case LabelAdded() | AddLabel() if step.label in info.labels:
             rows = len(step.ids) if isinstance(step, AddLabel) else 1
+            if index.segmented:
+                return rows * root.searches[info.name].size_bytes // max(root.live_max(index), 1)
             return rows * index.memory_bytes // max(index.size, 1)
     size = sum(
         _column_bytes(value) if isinstance(value, Vector) else _values_bytes([value])
         for key, value in values.items()
         if info.whole or key in info.top_keys
     )
-    return size + _words_bytes(index, size) if isinstance(index, FulltextIndex) else size // 2
-
-
-def _words_bytes(index: FulltextIndex, values_bytes: int) -> int:
-    """The postings of texts, of whose words as many are taken to be new as have been so far."""
-    words = sum([field.total for field in index.fields.values()])
-    new = sum([len(field.terms) for field in index.fields.values()])
-    each = _POSTING_BYTES + _TERM_BYTES * (new + 1) // (words + 1)
-    return values_bytes // _WORD_BYTES * each
+    return size if index.segmented else size // 2
 
 
 def _values_bytes(values: Iterable[Any]) -> int:

@@ -2,8 +2,8 @@
 
 Created entities are entered with the values that stand in the operation. For existing ones, the
 keys are read from the root before the change (``entries_before``) and after it
-(``update_entries``). A range index loses the old entry; the other kinds keep it as garbage until
-they are swept (``entries.py``).
+(``update_entries``). A range index loses the old entry; a vector index keeps it as garbage until it
+is swept (``entries.py``). A search index only notes the ids (``search_entries.py``).
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import operator
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import compress, count
 from typing import Any
 
@@ -23,17 +23,26 @@ from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
 from rayft.graph.storage.index.neighbours import SavedNeighbours
+from rayft.graph.storage.index.point_keys import PointIndex
 from rayft.graph.storage.index.ranges import PathIndex, RangeIndex
+from rayft.graph.storage.index.search_entries import (
+    Filling,
+    SearchEntries,
+    SearchIndex,
+    Tree,
+)
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
+from rayft.graph.storage.index.text_keys import TextIndex
 from rayft.graph.storage.index.vectors import VectorIndex
-from rayft.graph.storage.index.words import FulltextIndex, all_texts
+from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.storage.schema import FULLTEXT, ORDERED, VECTOR, IndexInfo
+from rayft.graph.storage.schema import FULLTEXT, ORDERED, POINT, SEARCHED, TEXT, VECTOR, IndexInfo
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
+    "BUILDING",
     "Saved",
     "build_index",
     "enter_new",
@@ -42,6 +51,8 @@ __all__ = [
     "entry_batches",
     "index_created",
     "members_of",
+    "new_index",
+    "refresh_searches",
     "remove_entries",
     "replace_entries",
     "sweep_indexes",
@@ -60,34 +71,79 @@ _SWEPT_MAX = 16
 _SWEEPS = count()
 
 
+@dataclass
+class Building:
+    """``progress`` changes whenever the process has built more of any index."""
+
+    progress: int = 0
+
+
+BUILDING = Building()
+
+
+def new_index(info: IndexInfo) -> Index:
+    """An index of the class that its kind needs, without entries."""
+    if info.kind in ORDERED:
+        return PathIndex(info) if info.has_paths else RangeIndex(info)
+    return _KINDS.get(info.kind, Index)(info)
+
+
 def build_index(
-    root: IndexReads, info: IndexInfo, saved: Saved | None = None, *, hurried: bool = False
+    root: IndexReads,
+    info: IndexInfo,
+    saved: Saved | None = None,
+    marks: IntArray | None = None,
+    *,
+    hurried: bool = False,
 ) -> Index:
     """Build an index over ``root``. If filling it takes long, a thread goes on with that.
 
-    A range index has no entries of its own: ``entries_of`` makes them.
+    The root gets the entries of a search index. Those of a range index are made by ``entries_of``.
 
     Args:
         saved: finds saved HNSW graphs, by the length of their vectors.
+        marks: the stored marks of a vector index (``VectorIndex.marks``).
         hurried: a thread also fills a large text or point index, which is otherwise filled here.
     """
-    if info.kind in ORDERED:
-        return PathIndex(info) if info.has_paths else RangeIndex(info)
-    index = _KINDS.get(info.kind, Index)(info)
+    index, filling, lacking = new_index(info), Filling(), None
+    if info.kind not in _KINDS:
+        return index
     if isinstance(index, VectorIndex) and saved is not None:
         for length, neighbours in saved(info).items():
             index.resume(length, neighbours)
-    if (info.kind in _KINDS or (hurried and info.properties)) and root.live_max(
-        index
-    ) > FILL_ROWS_MAX:
-        index.expected = root.live_max(index)
+        if marks is not None:
+            lacking, index.is_stored = index.lacking(marks), True
+    rows = root.live_max(index)
+    if (hurried or info.kind in SEARCHED) and rows > FILL_ROWS_MAX:
+        index.expected = rows
         index.filled.clear()
-        arguments = (weakref.ref(index), root.fork(), info)
+        arguments = (weakref.ref(index), root.fork(), info, lacking, filling)
         threading.Thread(target=_fill, args=arguments, name="index").start()
-        return index
-    for ids in members_of(root, info) if info.properties else ():
-        index.add(root.entry_keys(index, ids), ids.tolist())
+        tree = Tree(filling=filling)
+    else:
+        for ids in _batches(root, info, lacking):
+            _enter(root, index, ids, filling)
+        tree = Tree(filling.finish(index) if isinstance(index, SearchIndex) else ())
+    if index.segmented:
+        root.searches = {**root.searches, info.name: SearchEntries(tree)}
     return index
+
+
+def _batches(root: IndexReads, info: IndexInfo, ids: IntArray | None) -> Iterator[IntArray]:
+    """Yield the members of an index in small batches: all, or those among ``ids``."""
+    for found in members_of(root, info) if ids is None else [ids[root.members(info, ids)]]:
+        for start in range(0, len(found), _FILLED_ROWS):
+            yield found[start : start + _FILLED_ROWS]
+
+
+def _enter(root: IndexReads, index: Index, ids: IntArray, filling: Filling) -> None:
+    keys = root.entry_keys(index, ids)
+    if isinstance(index, SearchIndex):
+        filling.add(index, keys, ids)
+        index.size += len(keys) - keys.count(None)
+    else:
+        index.add(keys, ids.tolist())
+    BUILDING.progress += 1
 
 
 def entries_of(root: IndexReads, index: Index) -> SortedEntries:
@@ -111,15 +167,21 @@ def _without_missing(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntAr
     return list(filter(None, keys)), ids[np.array(list(map(bool, keys)), dtype=np.bool_)]
 
 
-def _fill(reference: weakref.ref[Index], root: IndexReads, info: IndexInfo) -> None:
+def _fill(
+    reference: weakref.ref[Index],
+    root: IndexReads,
+    info: IndexInfo,
+    among: IntArray | None,
+    filling: Filling,
+) -> None:
     """Populate an index from a root, in a thread that ends if the index is dropped.
 
     It pauses while the process has no memory for more.
     """
     try:
-        for ids in members_of(root, info):
-            start = 0
-            while start < len(ids):
+        for ids in _batches(root, info, among):
+            is_entered = False
+            while not is_entered:
                 index = reference()
                 if index is None or not threading.main_thread().is_alive():
                     return
@@ -127,9 +189,11 @@ def _fill(reference: weakref.ref[Index], root: IndexReads, info: IndexInfo) -> N
                 if index.lacks_memory:
                     index.filled.wait(_NO_MEMORY_SECONDS)  # a pause: only this thread sets it
                 else:
-                    some, start = ids[start : start + _FILLED_ROWS], start + _FILLED_ROWS
-                    index.add(root.entry_keys(index, some), some.tolist())
+                    _enter(root, index, ids, filling)
+                    is_entered = True
                 del index
+        if isinstance(index := reference(), SearchIndex):
+            filling.finish(index)
         failure = None
     except BaseException as error:  # searches say so
         failure = error
@@ -137,10 +201,16 @@ def _fill(reference: weakref.ref[Index], root: IndexReads, info: IndexInfo) -> N
     if index is not None:
         index.failure, index.expected = failure, 0
         index.filled.set()
+        BUILDING.progress += 1
 
 
 Saved = Callable[[IndexInfo], Mapping[int, SavedNeighbours]]
-_KINDS: dict[str, type[Index]] = {VECTOR: VectorIndex, FULLTEXT: FulltextIndex}
+_KINDS: dict[str, type[Index]] = {
+    VECTOR: VectorIndex,
+    FULLTEXT: FulltextIndex,
+    TEXT: TextIndex,
+    POINT: PointIndex,
+}
 
 
 def members_of(root: IndexReads | GraphReads, info: IndexInfo) -> Iterator[IntArray]:
@@ -166,9 +236,8 @@ def _created_keys(
 
     Other threads run between the slices.
     """
-    names = op.properties if index.info.whole else index.info.top_keys
-    needed = names if index.partial else index.info.top_keys[:1]
-    if not any(name in op.properties for name in needed):
+    names = index.info.top_keys
+    if names[0] not in op.properties:
         return
     for start in range(0, len(op.ids), SLICE_KEYS):
         ids = op.ids[start : start + SLICE_KEYS]
@@ -178,10 +247,6 @@ def _created_keys(
             else op.properties[name].slice(start, start + SLICE_KEYS)
             for name in names
         ]
-        if index.info.whole:
-            held = zip(names, columns, strict=True)
-            texts = [(name, one.to_list()) for name, one in held if one.kind >= Kind.STRING]
-            columns = [all_texts(texts, len(ids))]
         yield index.keys(columns), ids
 
 
@@ -190,12 +255,9 @@ def enter_new(
 ) -> None:
     """Enter one new entity in the indexes that concern its labels or type."""
     for index in indexes:
-        if not index.ordered and index.info.whole:
-            texts = [(name, [value]) for name, value in values.items()]
-            key = index.keys([all_texts(texts, 1)])[0]
-        else:
-            key = index.key([*map(values.get, index.info.top_keys)])
-        if key is not None:
+        if index.segmented:
+            _note_changes(root, index, owner)
+        elif (key := index.key([*map(values.get, index.info.top_keys)])) is not None:
             _replace_entry(root, index, owner, None, key)
 
 
@@ -204,6 +266,8 @@ def remove_entries(root: IndexReads, indexes: Sequence[Index], owner: int) -> No
     for index in indexes:
         if index.ordered:
             _replace_entry(root, index, owner, root.entry_key(index, owner), None)
+        elif index.segmented:
+            _note_changes(root, index, owner)
 
 
 def replace_entries(
@@ -213,6 +277,9 @@ def replace_entries(
     for index in indexes:
         info = index.info
         if not root.is_member(info, owner):
+            continue
+        if index.segmented:
+            _note_changes(root, index, owner)
             continue
         if not index.ordered:
             _replace_entry(root, index, owner, None, root.entry_key(index, owner))
@@ -229,7 +296,7 @@ def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: An
     """Change the key of an entity; None stands for no entry."""
     if not index.ordered:
         if new is not None:
-            index.add_one(new, owner)
+            index.add([new], [owner])
     elif old != new:
         name = index.info.name
         entries = root.ranges[name]
@@ -240,6 +307,9 @@ def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: An
 
 def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelationships) -> None:
     """Add the entities that an operation has created to an index."""
+    if index.segmented:
+        _note_changes(root, index, op.ids.copy())
+        return
     name = index.info.name
     for keys, ids in _created_keys(index, op):
         if index.ordered:
@@ -248,7 +318,7 @@ def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelati
             index.add(keys, ids.tolist())
 
 
-# For each index: the id or the ids that change, and of a range index the key or keys that they had.
+# For each index: the id or the ids that change, and what ``_held`` says of them.
 Before = list[tuple[Index, Any, Any]]
 
 
@@ -258,25 +328,42 @@ def entries_before(root: IndexReads, indexes: Iterable[Index], ids: int | IntArr
     One entity is handled without NumPy.
     """
     if isinstance(ids, int):
-        return [(i, ids, _member_key(root, i, ids) if i.ordered else None) for i in indexes]
+        return [(i, ids, _held(root, i, ids)) for i in indexes]
     return [
-        (index, some, _member_keys(root, index, some) if index.ordered else None)
+        (index, some, _held(root, index, some))
         for index in indexes
         for some in np.split(ids, range(SLICE_KEYS, len(ids), SLICE_KEYS))
     ]
 
 
+def _held(root: IndexReads, index: Index, ids: int | IntArray) -> Any:
+    """The keys that entities have in a range index; whether they are members of a search index."""
+    if isinstance(ids, int):
+        if index.ordered:
+            return _member_key(root, index, ids)
+        return index.segmented and root.is_member(index.info, ids)
+    if index.ordered:
+        return root.member_keys(index, ids)
+    return index.segmented and root.members(index.info, ids)
+
+
 def update_entries(root: IndexReads, before: Before) -> None:
     """Bring the indexes up to date after the change that ``entries_before`` preceded."""
     for index, ids, old in before:
-        if not isinstance(ids, int):
+        if index.segmented:
+            concerned = old | _held(root, index, ids)
+            if not isinstance(ids, int):
+                _note_changes(root, index, ids[concerned])
+            elif concerned:
+                _note_changes(root, index, ids)
+        elif not isinstance(ids, int):
             _update_many(root, index, ids, old)
         else:
             _replace_entry(root, index, ids, old, _member_key(root, index, ids))
 
 
 def _update_many(root: IndexReads, index: Index, ids: IntArray, old: list[Key | None]) -> None:
-    new = _member_keys(root, index, ids)
+    new = root.member_keys(index, ids)
     if not index.ordered:
         if any(key is not None for key in new):
             index.add(new, ids.tolist())
@@ -292,16 +379,25 @@ def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:
     return root.entry_key(index, owner) if root.is_member(index.info, owner) else None
 
 
-def _member_keys(root: IndexReads, index: Index, ids: IntArray) -> list[Key | None]:
-    """The key of each of ``ids``; None also for those that are no members."""
-    rows = np.flatnonzero(root.members(index.info, ids))
-    if len(rows) == len(ids):
-        return root.entry_keys(index, ids)
-    keys: list[Key | None] = [None] * len(ids)
-    if len(rows):
-        for row, key in zip(rows.tolist(), root.entry_keys(index, ids[rows]), strict=True):
-            keys[row] = key
-    return keys
+def _note_changes(root: IndexReads, index: Index, ids: int | IntArray) -> None:
+    """Note entities that have changed, or are about to be deleted, with the size of their keys."""
+    assert isinstance(index, SearchIndex)
+    entries = root.searches[index.info.name]
+    if not isinstance(ids, np.ndarray):
+        size = index.key_bytes([root.entry_key(index, ids)])
+    elif not len(ids):
+        return
+    else:
+        keys = () if entries.is_due(len(ids)) else root.entry_keys(index, ids)
+        size = index.key_bytes(keys)
+    root.searches = {**root.searches, index.info.name: entries.with_changes(ids, size)}
+
+
+def refresh_searches(root: IndexReads, *, all_of_them: bool = False) -> None:
+    """Refresh the search indexes for which many changes wait, or all."""
+    for name, entries in root.searches.items():
+        if all_of_them or entries.is_due():
+            entries.refreshed(root, root.schema.indexes[name])
 
 
 def sweep_indexes(root: IndexReads, shrinks: bool) -> None:

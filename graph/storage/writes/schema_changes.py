@@ -93,11 +93,12 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
     Raises ``SchemaError`` (exists already, is not there), ``ConstraintError`` (the data breaks a
     new constraint), ``LimitError``, ``GraphError`` (data operations in the same write set).
     """
+    draft = root.fork()  # takes the entries of new search indexes
     schema, ranges = root.schema, root.ranges
     names: dict[str, list[str]] = {NODE: [], RELATIONSHIP: [], "key": []}
     for op in write_set.operations:
         if isinstance(op, CreateIndex):
-            changed = _create_index(root, schema, op)
+            changed = _create_index(draft, schema, op)
             counters.indexes_added += changed is not schema
         elif isinstance(op, CreateConstraint):
             changed = _create_constraint(root, schema, op)
@@ -106,6 +107,8 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
             absent = op.if_exists and op.name not in schema.indexes
             changed = schema if absent else schema.without_index(op.name)
             counters.indexes_removed += changed is not schema
+            if op.name in draft.searches:
+                draft.searches = {n: kept for n, kept in draft.searches.items() if n != op.name}
         elif isinstance(op, DropConstraint):
             absent = op.if_exists and op.name not in schema.constraints
             changed = schema if absent else schema.without_constraint(op.name)
@@ -122,7 +125,7 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
             ranges = _ranges_after(root, op, (schema, changed), ranges)
         schema = changed
     root.add_names(names[NODE], names[RELATIONSHIP], names["key"])
-    root.schema, root.ranges = schema, ranges
+    root.schema, root.ranges, root.searches = schema, ranges, draft.searches
 
 
 def _ranges_after(

@@ -32,7 +32,8 @@ def search_branches_of_the_past(life: Life) -> None:
     site = life.site
     life.run("CREATE DATABASE library OPTIONS {pastRetention: '1 day'}")
     life.run("CREATE FULLTEXT INDEX words FOR (n:Book) ON EACH [n.text]", "library")
-    life.run("UNWIND range(1, 2500) AS i CREATE (:Book {text: 'w' + i})", "library")
+    life.run("CREATE VECTOR INDEX near FOR (n:Book) ON n.vector", "library")
+    life.run("UNWIND range(1, 2500) AS i CREATE (:Book {text: 'w' + i, vector: [1, i]})", "library")
     moment = site.bookmark
     life.run("MATCH (n) DELETE n", "library")
     for branch in _SIBLINGS:
@@ -43,7 +44,7 @@ def search_branches_of_the_past(life: Life) -> None:
         assert life.run(_SEARCH, f"library@{branch}") == [["w7"]]
     for server in site.servers:
         branches = [server.machine.replica.databases.named(f"library@{b}") for b in _SIBLINGS]
-        held = site.do(lambda found=branches: {one.head.schema.indexes["words"] for one in found})
+        held = site.do(lambda found=branches: {one.head.schema.indexes["near"] for one in found})
         assert len(held) == 1, "each branch has built its own index"
     shown = sum(size for (size,) in life.run("SHOW BRANCHES FROM library YIELD memory"))
     assert shown > held.pop().memory_bytes / 2, "SHOW BRANCHES overlooks the index"

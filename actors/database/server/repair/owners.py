@@ -9,17 +9,23 @@ from rayft.actors.database.execution.database import owner_of
 from rayft.actors.database.storage.checkpoint import Checkpoint
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Directory
+from rayft.graph.storage.stored.roots import searches_of
 
 __all__ = ["owners_of"]
 
 
 def owners_of(names: Set[bytes], checkpoint: Checkpoint) -> set[int]:
-    """The numbers of the databases that use one of the blocks. This reads all directories."""
+    """The numbers of the databases that need one of the blocks. This reads all directories.
+
+    None needs those of a search index, which the next checkpoint replaces.
+    """
 
     @cache
-    def leads_to_one(name: bytes) -> bool:
+    def leads_to_one(name: bytes, *, is_top: bool = False) -> bool:
         try:
             directory = Directory(checkpoint, name)
+            if is_top and (searches := searches_of(directory)):
+                directory.directories.remove(searches)
         except CorruptionError:
             return True
         return not names.isdisjoint(directory.leaves) or any(
@@ -27,4 +33,5 @@ def owners_of(names: Set[bytes], checkpoint: Checkpoint) -> set[int]:
         )
 
     pages = checkpoint.catalog.graph_pages.values()
-    return {owner_of(n) for page in pages for n, top in page.tops.items() if leads_to_one(top)}
+    tops = [pair for page in pages for pair in page.tops.items()]
+    return {owner_of(number) for number, top in tops if leads_to_one(top, is_top=True)}

@@ -252,7 +252,7 @@ def test_a_search_sees_what_its_transaction_sees() -> None:
 
 
 def test_a_limit_changes_nothing_about_the_best(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Texts that have common words alone are passed over, unless better ones have gone."""
+    """Texts that have common words alone are passed over, unless the caller wants more."""
     monkeypatch.setattr(fulltext, "_COMMON", 1)
     rng = random.Random(4)
     words = [f"w{int(rng.paretovariate(0.6)) % 60}" for _ in range(4_000)]
@@ -263,15 +263,18 @@ def test_a_limit_changes_nothing_about_the_best(monkeypatch: pytest.MonkeyPatch)
     )
     runs, run = [], fulltext._Search.run
     monkeypatch.setattr(fulltext._Search, "run", lambda *given: runs.append(1) or run(*given))
-    for step in range(2):
+    for _ in range(2):
         for query in ("w1 w17", "w1 w2 w9", "w9^3 w1 OR a:w5", "(w3 w4)^2 w1", "w1 w50 w51 w52"):
             best = graph.run(ASK, q=query, o={})
             runs.clear()
             for limit in (1, 3, 200):
                 assert graph.run(ASK, q=query, o={"limit": limit}) == best[:limit], (query, limit)
-            assert step or not runs, query
+            assert not runs, query
         graph.run("MATCH (n:A) WHERE n.b CONTAINS 'w1' AND n.id % 5 > 0 DELETE n")
-    assert runs, "too few of the best were left"
+    info = graph.root.schema.indexes["i"].info
+    found = [fulltext.find_texts(graph.root, info, "w1 w9", bool, wanted=n) for n in (1, None)]
+    beyond, whole = ([hit for batch in each for hit in batch.numbers] for each in found)
+    assert beyond == whole
 
 
 def test_an_index_on_all_properties_sees_what_each_root_has() -> None:

@@ -278,10 +278,8 @@ def test_a_search_sees_what_its_transaction_sees() -> None:
 
 def test_what_a_transaction_writes_is_entered_once() -> None:
     """It writes on a fork, which has the same indexes, and again when it is committed."""
-    graph = Graph(
-        "CREATE VECTOR INDEX i FOR (n:A) ON n.e", "CREATE FULLTEXT INDEX t FOR (n:A) ON EACH [n.x]"
-    )
-    indexes = [graph.root.schema.indexes[name] for name in "it"]
+    graph = Graph("CREATE VECTOR INDEX i FOR (n:A) ON n.e")
+    index = graph.root.schema.indexes["i"]
     for text, size in (
         ("CREATE (:A {e: [1, 2], x: 'a'})", 1),
         ("UNWIND range(1, 9) AS i CREATE (:A {e: [i, 2], x: toString(i)})", 10),
@@ -292,7 +290,7 @@ def test_what_a_transaction_writes_is_entered_once() -> None:
         transaction.base = graph.root.fork()
         transaction.run(graph.engine.prepare(text), {}).rows()
         graph.root.apply(transaction.write_set)
-        assert [index.size for index in indexes] == [size, size], text
+        assert index.size == size, text
 
 
 @pytest.mark.extended

@@ -34,7 +34,7 @@ from rayft.graph.storage.projections import Action, CatalogChange
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import heaps, index_runs
-from rayft.graph.storage.stored.roots import adopt, blocks_of, open_root, write_root
+from rayft.graph.storage.stored.roots import VERSION, adopt, blocks_of, open_root, write_root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes import index_upkeep as upkeep
 from rayft.graph.storage.writes.compaction import compact
@@ -313,7 +313,7 @@ def test_a_search_waits_for_the_text_index_that_is_filled_after_opening(
     write_set.create_index(IndexSpec("P", ("name",), "text", name="texts"))
     root.apply(write_set)
     monkeypatch.setattr(upkeep, "_fill", lambda *given: may_fill.wait(60) and fill(*given))
-    root, write_set = BlockStore().reopened(root), WriteSet()
+    root, write_set = BlockStore(VERSION).reopened(root), WriteSet()
     index = root.schema.indexes["texts"]
     write_set.set_node_property([1, 12_345], "name", Vector.from_values(["x12345", "y"]))
     root.apply(write_set)

@@ -198,12 +198,12 @@ def test_the_estimate_of_growth_is_near_what_is_allocated(created: str, traced: 
 )
 def test_the_estimate_includes_a_full_text_index(write: str, word: str, traced: None) -> None:
     text = f"apoc.text.join([w IN range(1, 40) | {word}], ' ') + ' ' + i"
-    statement = f"UNWIND range($first, $first + 99) AS i WITH {text} AS text {write}"
+    statement = f"UNWIND range($first, $first + 299) AS i WITH {text} AS text {write}"
     graph = Graph()
     graph.run("CREATE FULLTEXT INDEX words FOR (n:T) ON EACH [n.text]")
     graph.run(statement, first=100)
     before = held_bytes()
-    graph.run(statement, first=200)
+    graph.run(statement, first=400)
     estimate, graph.written = growth_bytes(graph.root, graph.written), WriteSet()
     assert 0.7 < estimate / (held_bytes() - before) < 4
 

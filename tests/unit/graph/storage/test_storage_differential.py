@@ -31,7 +31,7 @@ from rayft.graph.storage.base import forked_dict, names
 from rayft.graph.storage.cells import chunked
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.index import entries as index_entries
-from rayft.graph.storage.index import sorted_entries, text_keys
+from rayft.graph.storage.index import search_entries, segments, sorted_entries
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
@@ -102,7 +102,8 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch.setattr(index_upkeep, "GARBAGE_SPARE", 3)
         self.patch.setattr(sorted_entries, "_RECENT_MAX", 3)
         self.patch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
-        self.patch.setattr(text_keys, "_RUN_CHARS", 6)
+        self.patch.setattr(segments, "_PAGE_BYTES", 32)
+        self.patch.setattr(search_entries, "_SEGMENT_BYTES_MIN", 0)
         self.patch.setattr(chunks, "PATCH_CELLS_MAX", 2)
         self.patch.setattr(chunks, "_LONE_CELLS_MAX", 4)
         self.patch.setattr(groups, "_MERGE_RATIO", 3)

@@ -112,5 +112,5 @@ def test_purging_knows_each_piece_of_a_root() -> None:
     named = {"changes", "projections", "triggers"}
     names = {"label_names", "type_names", "key_names", "database"}
     without_values = {"next_node_id", "next_relationship_id", "dangling", "epoch", *names}
-    known = {*cells, "topology", "ranges", "schema", *named, *without_values}
+    known = {*cells, "topology", "ranges", "searches", "schema", *named, *without_values}
     assert set(RootState.__slots__) == known

@@ -176,7 +176,7 @@ def test_a_queue_leaves_no_garbage_behind() -> None:
         root.apply(write_set)
         assert root.nodes_alive(node).tolist() == [False]
     assert (root.node_count, root.relationship_count) == (1, 0)
-    assert root.schema.filled[0].size < 10_000
+    assert root.search_bytes() < 10_000
     assert root.node_columns[0].heap.count < 10_000
     assert sum(group.size for group in root.topology.outgoing.groups.values()) < 3_000
     assert not root.table.chunks
@@ -186,28 +186,24 @@ def test_a_queue_leaves_no_garbage_behind() -> None:
 def test_garbage_of_aborted_transactions_is_swept() -> None:
     root = Root.empty()
     write_set = WriteSet()
-    write_set.create_index(IndexSpec("N", ("k",), "text"))
+    write_set.create_index(IndexSpec("N", ("k",), "vector"))
     root.apply(write_set)
     shared = root.schema.filled[0]
     for step in range(60):
         private = root.fork()
         write_set = WriteSet()
         ids = np.arange(200) + 10 + step * 200
-        texts = [f"{step} {i}" for i in range(200)]
-        write_set.create_nodes(ids, ("N",), {"k": Vector.from_values(texts)})
+        vectors = [[step + 1.0, i + 1.0] for i in range(200)]
+        write_set.create_nodes(ids, ("N",), {"k": Vector.from_values(vectors)})
         private.apply(write_set)
     assert shared.size > 4_096
     old = root.fork()
     write_set = WriteSet()
-    write_set.create_nodes([1], ("N",), {"k": Vector.from_values(["kept"])})
+    write_set.create_nodes([1], ("N",), {"k": Vector.from_values([[1.0, 2.0]])})
     root.apply(write_set)
     assert root.schema.filled[0] is not shared
     assert root.schema.filled[0].size == 1
     assert old.schema.filled[0] is shared, "another root's index must be left alone"
-    index = root.find_index("N", ("k",), "text")
-    assert index is not None
-    assert root.index_lookup_one(index, ("kept",)) == [1]
-    assert old.index_lookup_one(index, ("kept",)) == []
 
 
 def test_many_nodes_under_one_key() -> None:

@@ -250,23 +250,26 @@ def test_a_backup_is_made_by_a_reader() -> None:
 
 
 @pytest.mark.parametrize("checkpointed", [False, True])
-def test_searches_in_heap_indexes_stay_on_the_server(checkpointed: bool) -> None:
+def test_only_searches_in_vector_indexes_stay_on_the_server(checkpointed: bool) -> None:
     cluster, server = filled()
     cluster.write("CREATE TEXT INDEX FOR (n:N) ON (n.text)")
     cluster.write("CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]")
+    cluster.write("CREATE VECTOR INDEX near FOR (n:N) ON n.vector")
     if checkpointed:
         cluster.checkpoint(server)
-    cluster.write("CREATE (:N {text: 'needle 77'})")
+    cluster.write("CREATE (:N {text: 'needle 77', vector: [1, 2]})")
     cluster.pass_time(0.2)
     assert in_reader(cluster, server, COUNT) == [[301]]
     for search in (
         "MATCH (n:N) WHERE n.text ENDS WITH 'e 77' RETURN count(n)",
         "CALL db.index.fulltext.queryNodes('words', '77') YIELD node RETURN count(node)",
     ):
-        assert in_server(cluster, server, search) == [[2]]
-        assert begun(cluster, server, f"RETURN {len(search)}", **LINEARIZABLE).run(search) == [[2]]
+        assert in_reader(cluster, server, search) == [[2]]
+    search = "CALL db.index.vector.queryNodes('near', 5, [1, 1]) YIELD node RETURN count(node)"
+    assert in_server(cluster, server, search) == [[1]]
+    assert begun(cluster, server, "RETURN 7", **LINEARIZABLE).run(search) == [[1]]
     schema = cluster.readers(server)[0].reader.follower.replica.database.head.schema
-    assert [index.size for index in schema.shared] == [0, 0]
+    assert [index.size for index in schema.shared] == [0]
 
 
 def test_a_write_without_a_keyword_is_seldom_offered_and_is_done_once() -> None:
@@ -806,7 +809,7 @@ def test_readers_run_the_parts_of_a_dataset_while_they_have_its_state(size: int)
 
 # --- The same outcome as without readers ----------------------------------------------------------
 
-SEARCH = "CALL db.index.fulltext.queryNodes('words', '77') YIELD node RETURN count(node)"
+SEARCH = "CALL db.index.vector.queryNodes('near', 5, [1, 1]) YIELD node RETURN count(node)"
 LOCAL = {"read_only": True, "staleness_ms_max": requests.ANY_STALENESS}
 
 
@@ -829,13 +832,14 @@ def test_a_first_read_does_not_go_on_in_the_database_that_replaces_its_own() -> 
 @pytest.mark.parametrize("is_written", [False, True])
 def test_a_local_transaction_searches_without_a_majority(leads: bool, is_written: bool) -> None:
     cluster, leader = filled(3)
-    cluster.write("CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]")
+    cluster.write("MATCH (n:N) WITH n LIMIT 1 SET n.vector = [1, 2]")
+    cluster.write("CREATE VECTOR INDEX near FOR (n:N) ON n.vector")
     cluster.pass_time(0.3)
     server = leader if leads else follower_of(cluster)
     transaction = begun(cluster, server, COUNT, **LOCAL)
     cluster.pass_time(0.2)
     if is_written:
-        cluster.write("CREATE (:N {text: '77'})")
+        cluster.write("CREATE (:N {vector: [2, 1]})")
     for other in set(cluster.servers.values()) - {server}:
         die(cluster, other)
     cluster.pass_time(4.0)
@@ -846,10 +850,11 @@ def test_a_local_transaction_searches_without_a_majority(leads: bool, is_written
 @pytest.mark.parametrize("has_leader", [False, True])
 def test_a_state_that_its_own_server_has_passed_is_only_at_the_leader(has_leader: bool) -> None:
     cluster, leader = filled(3)
-    cluster.write("CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]")
+    cluster.write("MATCH (n:N) WITH n LIMIT 1 SET n.vector = [1, 2]")
+    cluster.write("CREATE VECTOR INDEX near FOR (n:N) ON n.vector")
     server = follower_of(cluster)
     transaction = begun(cluster, server, COUNT, **LINEARIZABLE)
-    cluster.write("CREATE (:N {text: '77'})")
+    cluster.write("CREATE (:N {vector: [2, 1]})")
     in_server(cluster, server, SEARCH, **LOCAL, bookmark=leader.core.commit_index)
     if has_leader:
         assert transaction.run(SEARCH) == [[1]] and transaction.steps.server == leader.id

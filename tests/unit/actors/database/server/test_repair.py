@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from random import Random
 from typing import Any
 
@@ -26,10 +27,15 @@ from rayft.actors.database.storage.block_files import file_name
 from rayft.actors.database.storage.checkpoint_transfer import Outgoing
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.snapshots import mark_of
+from rayft.graph.storage.base.blocks import Directory, blocks_of
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored import searches
+from rayft.graph.storage.stored.roots import searches_of
+from rayft.graph.storage.writes import index_upkeep
 from tests.checkers.integrity import check_integrity
 from tests.life.disks import damaged_places, flip, places_of, scrub
+from tests.unit.actors.database.state_machine.test_many_databases import values
 
 NAMES = "one", "two", "three"
 
@@ -290,6 +296,51 @@ def test_a_parent_takes_no_id_of_a_suspended_branch() -> None:
     cluster.await_loss(server.start())
     assert server.machine.replica.databases.branch_ids() == databases.branch_ids()
     cluster.add("one")
+
+
+WORDS = "CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.one]"
+NEEDLES = "CALL db.index.fulltext.queryNodes('words', 'needle') YIELD node RETURN count(*)"
+
+
+@pytest.mark.parametrize("block", [0, 2, 3, 4], ids=["list", "segment", "documents", "terms"])
+@pytest.mark.parametrize("is_used", [False, True])
+def test_a_damaged_search_index_without_any_copy_is_built_again(block: int, is_used: bool) -> None:
+    cluster = Cluster(1)
+    (server,) = cluster.all
+    cluster.write(WORDS, database="one")
+    cluster.write("MATCH (n) WITH n LIMIT 1 DELETE n", database="one")
+    cluster.change(CreateBranch("one@b"))
+    cluster.checkpoint(server)
+    base = server.assembly.snapshots.blocks.base
+    top = base.catalog.top_of(server.machine.replica.databases.named("one").record.number)
+    name = list(blocks_of(searches_of(Directory(base, top)), base))[block]
+    server.die()
+    flip(server, base.table.get(name).place, Random(1))
+    server.start()
+    if is_used:
+        assert values(cluster.write(NEEDLES, database="one")) == [49]
+    scrub(server)
+    cluster.await_repair()
+    server.start()
+    assert [values(cluster.write(NEEDLES, database=one)) for one in ("one", "one@b")] == [[49]] * 2
+
+
+def test_an_index_that_a_thread_has_filled_is_stored_without_a_write(monkeypatch) -> None:
+    cluster, may_fill, fill = Cluster(1), threading.Event(), index_upkeep._fill
+    (server,) = cluster.all
+    for module in (index_upkeep, searches):
+        monkeypatch.setattr(module, "FILL_ROWS_MAX", 5)
+    monkeypatch.setattr(index_upkeep, "_fill", lambda *given: may_fill.wait(60) and fill(*given))
+    cluster.write(WORDS, database="one")
+    cluster.checkpoint(server)
+    may_fill.set()
+    for thread in threading.enumerate():
+        if thread.name == "index":
+            thread.join(60)
+    cluster.pass_time(1)
+    monkeypatch.delattr(index_upkeep, "_fill")
+    server.start()
+    assert values(cluster.write(NEEDLES, database="one")) == [50]
 
 
 def test_a_branch_builds_the_index_that_its_damaged_parent_cannot_lend() -> None:

@@ -142,6 +142,7 @@ def test_writes_on_overlays_end_at_the_limit(bench: Branches, text: str) -> None
 def test_branches_from_the_past_share_an_index_and_show_its_memory() -> None:
     bench = Branches()
     bench.do("one", WORDS, texts(2_500, "old", 1))
+    bench.do("one", "CREATE VECTOR INDEX near FOR (n:P) ON n.v", "MATCH (n) SET n.v = [1, id(n)]")
     bench.change(c.AlterDatabase("one", past_seconds=10**6))
     moment = bookmark_of(len(bench.log))
     bench.do("one", "MATCH (n) DELETE n")
@@ -154,7 +155,7 @@ def test_branches_from_the_past_share_an_index_and_show_its_memory() -> None:
     for name in "abc":
         assert sorted(values(bench.query(f"one@{name}", search))) == [f"oldy7 {name}", "x oldy7"]
         branch = databases.named(f"one@{name}")
-        indexes.add(branch.head.schema.indexes["words"])
+        indexes.add(branch.head.schema.indexes["near"])
         assert branch.close()
     (index,) = indexes
     shown, _ = unpack(bench.answer(bench.request(requests.ShowBranches)).body, 0, RESULTS)

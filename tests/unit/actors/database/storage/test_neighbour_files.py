@@ -20,6 +20,8 @@ from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.search.nearest import nearest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.stored.roots import open_root
+from tests.block_store import BlockStore
 
 ROWS, LENGTH, BLOCK = 3_000, 16, 1_024
 ENGINE = Engine()
@@ -91,6 +93,16 @@ def test_a_restart_resumes_with_what_was_saved(data: Any, tmp_path: Path, monkey
         assert resumed() == 0, path
         path.write_bytes(sound)
     assert resumed() == whole
+
+    # With the marks of a checkpoint, only the vectors that the saved graph lacks are read.
+    store, read, entry_keys = BlockStore(), [], Root.entry_keys
+    with monkeypatch.context() as patched:
+        patched.setattr(Root, "entry_keys", lambda *a: read.extend(a[2]) or entry_keys(*a))
+        again = open_root(store.write(root), store, files.load)
+    assert read == [*range(50), *range(whole, ROWS + 1)]
+    for row in (7, 500, ROWS - 1):
+        index = index_of(again)
+        assert nearest(again, index.info, index.normalised(data[row]), 1)[0].tolist() == [row]
 
     root = run(root, "DROP INDEX i")
     root = run(root, "CREATE VECTOR INDEX i FOR (n:A) ON n.other")

@@ -1,0 +1,316 @@
+"""Segments: the immutable inverted indexes of which text, point and full-text indexes consist.
+
+A segment has some entities, its *documents*, in the order of their ids. For each property of the
+index it has a *dictionary*: the sorted *terms*, each with its *postings*. A term is a byte string,
+which stands for a word, a whole string or a point. A posting is the place of a document and, in the
+last byte, how often the term stands there (up to 255).
+
+A segment consists of *pages*, which lie in memory as they do in blocks::
+
+    documents   i64 ids; for each property, i32 number of terms of each document
+    terms       u32 count; where terms begin; where their postings begin; hashes; postings; terms
+
+A dictionary has a *fence* before each of its pages, so a lookup reads one page. The hashes of a
+page are sorted, and each has the number of its term in its low bits.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain, compress, count, islice, pairwise
+from typing import Any, Final, NamedTuple, TypeVar
+from zlib import crc32
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Block
+from rayft.graph.storage.base.distinct import spans
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = [
+    "FREQUENCY_BITS",
+    "FREQUENCY_MAX",
+    "SEPARATOR",
+    "DamagedSegmentError",
+    "Dictionary",
+    "Page",
+    "Segment",
+    "TermPage",
+    "built",
+    "merged",
+]
+
+FREQUENCY_BITS: Final = 8
+FREQUENCY_MAX: Final = (1 << FREQUENCY_BITS) - 1
+# It stands before and behind each term of a page. UTF-8 never has this byte.
+SEPARATOR: Final = b"\xff"
+# A page is verified as a whole at its first use. The postings of one term are never divided.
+_PAGE_BYTES = 128 * 1024
+# A term takes 17 bytes of a page at least, so its number fits into these bits.
+_NUMBER_MASK: Final = 2**13 - 1
+_ANALYZED_ROWS: Final = 128  # documents whose terms are in memory as objects at one time
+_TERM_SHIFT: Final = 32  # while postings are sorted, they have the number of their term above this
+
+T = TypeVar("T")
+Packed = npt.NDArray[np.uint32]
+Lengths = npt.NDArray[np.int32]
+
+
+class DamagedSegmentError(CorruptionError):
+    """A segment cannot be read. Whoever asks a root for its segments again gets a new one."""
+
+
+class Page:
+    """Bytes that are ``held`` in the heap until their block has a place."""
+
+    __slots__ = ("block", "held")
+
+    def __init__(self, data: bytes | None, block: Block | None = None) -> None:
+        self.held = None if data is None else _Held(data)
+        self.block = block
+
+
+class _Held:
+    """Stands for the block of a page that has none yet."""
+
+    __slots__ = ("data", "parsed")
+
+    def __init__(self, data: bytes) -> None:
+        self.data = data
+        self.parsed: Any = None
+
+    def read(self) -> memoryview:
+        return memoryview(self.data)
+
+
+class TermPage:
+    """A view of some consecutive terms and their postings. Raises ``ValueError`` if malformed."""
+
+    __slots__ = ("begins", "count", "hashes", "postings", "starts", "text")
+
+    def __init__(self, data: memoryview) -> None:
+        self.count = size = int(np.frombuffer(data, np.uint32, 1)[0])
+        bounds = np.frombuffer(data, np.uint32, 3 * size + 2, 4)
+        self.begins = bounds[: size + 1].data  # of the separator before each term, and the last one
+        self.starts = bounds[size + 1 : 2 * size + 2]
+        self.hashes = bounds[2 * size + 2 :].data
+        self.postings: Packed = np.frombuffer(
+            data, np.uint32, self.starts.item(-1), 4 + bounds.nbytes
+        )
+        self.text = data[4 + bounds.nbytes + self.postings.nbytes :]
+        if len(self.text) != self.begins[-1] + 1:
+            raise ValueError("the terms do not end with their page")
+
+    def term(self, number: int) -> bytes:
+        return self.text[self.begins[number] + 1 : self.begins[number + 1]].tobytes()
+
+    def postings_of(self, term: bytes) -> Packed | None:
+        hashes, least = self.hashes, crc32(term) & ~_NUMBER_MASK
+        place = bisect_left(hashes, least)
+        while place < self.count and (number := hashes[place] - least) <= _NUMBER_MASK:
+            if self.term(number) == term:
+                return self.postings[self.starts.item(number) : self.starts.item(number + 1)]
+            place += 1
+        return None
+
+    def position(self, term: bytes) -> int:
+        """The number of terms that are less than ``term``."""
+        return bisect_left(range(self.count), term, key=self.term)
+
+    def terms(self, start: int, stop: int) -> list[bytes]:
+        found = self.text[self.begins[start] + 1 : self.begins[stop]].tobytes().split(SEPARATOR)
+        return found if len(found) == stop - start else [*map(self.term, range(start, stop))]
+
+    def containing(self, part: bytes) -> Iterator[int]:
+        """Yield the numbers of the terms that have ``part``, which may end with the separator."""
+        text, begins = self.text.tobytes(), self.begins
+        place = text.find(part)
+        while place >= 0:
+            following = bisect_right(begins, place)
+            yield following - 1
+            place = text.find(part, begins[following])
+
+    def places(self, numbers: Sequence[int] | IntArray) -> IntArray:
+        """The places of the documents that have some terms, once for each term."""
+        chosen = np.asarray(numbers, dtype=np.int64)
+        starts = self.starts[chosen].astype(np.int64)
+        rows = spans(starts, self.starts[chosen + 1] - starts)
+        return self.postings[rows].astype(np.int64) >> FREQUENCY_BITS
+
+
+class Dictionary(NamedTuple):
+    """The terms of one property. No term of a page is less than its fence; the first is empty."""
+
+    term_count: int
+    fences: list[bytes]
+    pages: list[Page]
+
+
+@dataclass(eq=False, slots=True, weakref_slot=True)
+class Segment:
+    """``size`` documents, with ids from ``first`` to ``last``.
+
+    Its methods raise ``DamagedSegmentError``.
+    """
+
+    size: int
+    first: int
+    last: int
+    size_bytes: int
+    head: Page
+    dictionaries: list[Dictionary]
+    is_damaged: bool = False
+
+    def pages(self) -> list[Page]:
+        return [self.head, *[page for each in self.dictionaries for page in each.pages]]
+
+    def damaged(self, cause: Exception) -> DamagedSegmentError:
+        """Mark the segment, and return the error to raise."""
+        self.is_damaged = True
+        return DamagedSegmentError(f"a segment of an index cannot be read: {cause}")
+
+    def _view(self, page: Page, parse: Callable[[memoryview], T]) -> T:
+        source = page.held or page.block
+        assert source is not None, "a page has its bytes or their block"
+        view: T | None = source.parsed
+        if view is None:
+            try:
+                view = source.parsed = parse(source.read())
+            except (CorruptionError, ValueError) as error:
+                raise self.damaged(error) from error
+        return view
+
+    def documents(self) -> tuple[IntArray, Lengths]:
+        """The ids of the documents, and for each property a row with their numbers of terms."""
+        return self._view(self.head, self._parse_documents)
+
+    def _parse_documents(self, data: memoryview) -> tuple[IntArray, Lengths]:
+        lengths = np.frombuffer(data, np.int32, offset=8 * self.size)
+        shape = len(self.dictionaries), self.size
+        return np.frombuffer(data, np.int64, self.size), lengths.reshape(shape)
+
+    def postings(self, field: int, term: bytes) -> Packed | None:
+        """The ascending postings of a term in the property with the number ``field``."""
+        _, fences, pages = self.dictionaries[field]
+        if not pages:
+            return None
+        return self._view(pages[bisect_right(fences, term) - 1], TermPage).postings_of(term)
+
+    def between(
+        self, field: int, low: bytes = b"", high: bytes = SEPARATOR
+    ) -> Iterator[tuple[TermPage, int, int]]:
+        """Yield the terms from ``low`` to below ``high``, as pages with ranges of their numbers."""
+        _, fences, pages = self.dictionaries[field]
+        for each in pages[bisect_right(fences, low) - 1 : bisect_left(fences, high)]:
+            page = self._view(each, TermPage)
+            start = page.position(low) if low else 0
+            stop = page.count if high == SEPARATOR else page.position(high)
+            if start < stop:
+                yield page, start, stop
+
+
+def built(
+    ids: IntArray, fields: Iterable[Iterable[Sequence[T]]], encode: Callable[[T], bytes]
+) -> Segment:
+    """Make a segment of ascending ids, from the terms that each has in each property."""
+    lengths, dictionaries = [], []
+    for documents in map(iter, fields):
+        known = defaultdict[T, int](count().__next__)
+        number_of, numbers, sizes = known.__getitem__, list[int](), list[int]()
+        while batch := list(islice(documents, _ANALYZED_ROWS)):
+            numbers += map(number_of, chain.from_iterable(batch))
+            sizes += map(len, batch)
+        terms, ranks = _ranked([*map(encode, known)])
+        places = np.repeat(np.arange(len(ids)), sizes)
+        keys = np.sort(ranks[np.array(numbers, np.int64)] << _TERM_SHIFT | places << FREQUENCY_BITS)
+        bounds = _bounds(keys)
+        postings = keys[bounds[:-1]] | np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX)
+        dictionaries.append(_dictionary(terms, postings))
+        lengths.append(sizes)
+    return _segment(ids, np.array(lengths, np.int32), dictionaries)
+
+
+def merged(sources: Sequence[tuple[Segment, BoolArray | None]]) -> Segment:
+    """Make one segment of the marked documents of several. It has no trace of the others."""
+    all_ids, all_lengths = zip(*[segment.documents() for segment, _ in sources], strict=True)
+    ids = np.concatenate(all_ids)
+    marks = [np.ones(segment.size, np.bool_) if live is None else live for segment, live in sources]
+    kept = np.flatnonzero(np.concatenate(marks))
+    kept = kept[np.argsort(ids[kept], kind="stable")]
+    places = np.full(len(ids), -1)
+    places[kept] = np.arange(len(kept))
+    segments, lengths = [segment for segment, _ in sources], np.concatenate(all_lengths, axis=1)
+    dictionaries = [_merged_dictionary(segments, field, places) for field in range(len(lengths))]
+    return _segment(ids[kept], lengths[:, kept], dictionaries)
+
+
+def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) -> Dictionary:
+    """``places`` has the new place of each document of all segments, or -1."""
+    known = defaultdict[bytes, int](count().__next__)
+    pieces, first = [], 0
+    for segment in segments:
+        for page, start, stop in segment.between(field):
+            numbers = np.fromiter(map(known.__getitem__, page.terms(start, stop)), np.int64)
+            pieces.append((page, numbers, places[first:]))
+        first += segment.size
+    terms, ranks = _ranked([*known])
+    keys: list[IntArray] = [np.empty(0, np.int64)]
+    for page, numbers, moved in pieces:
+        packed = page.postings.astype(np.int64)
+        found = moved[packed >> FREQUENCY_BITS] << FREQUENCY_BITS | packed & FREQUENCY_MAX
+        found |= np.repeat(ranks[numbers] << _TERM_SHIFT, page.starts[1:] - page.starts[:-1])
+        keys.append(found[found >= 0])
+    return _dictionary(terms, np.sort(np.concatenate(keys), kind="stable"))
+
+
+def _ranked(terms: list[bytes]) -> tuple[list[bytes], IntArray]:
+    """Distinct terms in ascending order, and the place of each given one among those."""
+    order = sorted(range(len(terms)), key=terms.__getitem__)
+    ranks = np.empty(len(terms), np.int64)
+    ranks[order] = np.arange(len(terms))
+    return [*map(terms.__getitem__, order)], ranks
+
+
+def _bounds(values: IntArray) -> IntArray:
+    """Where each run of equal values begins, and where the last one ends."""
+    changes = np.ones(len(values) + 1, np.bool_)
+    changes[1:-1] = values[1:] != values[:-1]
+    return np.flatnonzero(changes)
+
+
+def _dictionary(terms: list[bytes], postings: IntArray) -> Dictionary:
+    """Cut sorted postings, which have the numbers of their terms, into pages."""
+    counts = np.bincount(postings >> _TERM_SHIFT, minlength=len(terms))
+    terms, counts = [*compress(terms, counts.tolist())], counts[counts > 0]
+    bounds = np.zeros((2, len(terms) + 1), np.int64)
+    bounds[0, 1:], bounds[1, 1:] = np.fromiter(map(len, terms), np.int64) + 1, counts
+    bounds = bounds.cumsum(axis=1)
+    offsets = bounds[0, :-1] + 4 * bounds[1, :-1] + 12 * np.arange(len(terms))
+    hashes = np.fromiter(map(crc32, terms), np.int64) & ~_NUMBER_MASK
+    fences, pages = [], []
+    for start, stop in pairwise(_bounds(offsets // _PAGE_BYTES).tolist()):
+        own = bounds[:, start : stop + 1]
+        table = np.sort(hashes[start:stop] + np.arange(stop - start))
+        arrays = [stop - start], (own - own[:, :1]).ravel(), table, postings[own[1, 0] : own[1, -1]]
+        numbers = np.concatenate(arrays).astype(np.uint32).tobytes()
+        pages.append(Page(SEPARATOR.join([numbers, *terms[start:stop], b""])))
+        fences.append(_fence(terms[start - 1], terms[start]) if start else b"")
+    return Dictionary(len(terms), fences, pages)
+
+
+def _fence(before: bytes, term: bytes) -> bytes:
+    """The shortest beginning of ``term`` that is greater than ``before``."""
+    return term[: bisect_right(range(len(term)), before, key=lambda length: term[:length])]
+
+
+def _segment(ids: IntArray, lengths: Lengths, dictionaries: list[Dictionary]) -> Segment:
+    assert 0 < len(ids) < 1 << (_TERM_SHIFT - FREQUENCY_BITS), "a posting has room for the place"
+    head = Page(ids.astype(np.int64).tobytes() + lengths.tobytes())
+    pages = chain([head], *[each.pages for each in dictionaries])
+    size_bytes = sum([len(page.held.data) for page in pages if page.held])
+    return Segment(len(ids), ids.item(0), ids.item(-1), size_bytes, head, dictionaries)

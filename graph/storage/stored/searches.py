@@ -1,0 +1,243 @@
+"""The entries of text, point, full-text and vector indexes as blocks.
+
+One directory names the indexes of a root, and lists a directory for each. That of a search index
+lists one for each segment, whose pages are its blocks, and says which documents are live. That of
+a vector index lists the owners and marks of its vectors (``index/neighbours.py``).
+
+All of this is derived data. An index whose directories cannot be read counts as not stored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Set
+from contextlib import suppress
+from functools import partial
+
+import numpy as np
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import (
+    Block,
+    Directory,
+    Listing,
+    Sink,
+    Source,
+    Steps,
+    Store,
+    put,
+)
+from rayft.graph.storage.index.search_entries import (
+    Part,
+    SearchEntries,
+    SearchIndex,
+    Tree,
+    rewritten,
+)
+from rayft.graph.storage.index.segments import DamagedSegmentError, Dictionary, Page, Segment
+from rayft.graph.storage.index.text_keys import encoded
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.index_runs import open_marks, packed_marks
+from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX, new_index
+from rayft.graph.values.vector import IntArray
+
+__all__ = [
+    "StoredSearches",
+    "adopt_searches",
+    "has_unstored_searches",
+    "mark_damaged_segments",
+    "purge_searches",
+    "write_searches",
+]
+
+# The marks of so many vectors are one block. Only the last block changes when vectors are added.
+_MARK_ROWS = 8_192
+# An index that is being filled asks for a checkpoint when it has so much in the heap.
+_HELD_BYTES_MAX = 32 * 2**20
+
+
+def _segments(root: Root) -> Iterator[Segment]:
+    return (part.segment for entries in root.searches.values() for part in entries.recent_parts())
+
+
+def _marked_indexes(root: Root) -> list[VectorIndex]:
+    """The vector indexes that have all vectors of the root, and enough for an HNSW graph."""
+    indexes = [index for index in root.schema.shared if isinstance(index, VectorIndex)]
+    return [index for index in indexes if index.state == "ONLINE" and index.is_large]
+
+
+def has_unstored_searches(root: Root) -> bool:
+    """Whether a large index of ``root``, or much of one, has been built and is in no blocks."""
+    indexes = [*map(root.schema.indexes.__getitem__, root.searches), *_marked_indexes(root)]
+    new = [index for index in indexes if not index.is_stored and index.size > FILL_ROWS_MAX]
+    held = (segment.size_bytes for segment in _segments(root) if segment.head.held)
+    return bool(new) and (any(one.filled.is_set() for one in new) or sum(held) > _HELD_BYTES_MAX)
+
+
+# writing
+
+
+def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
+    """Write the indexes, and return the name of their directory; None if there are none."""
+    listing = Listing()
+    for name, entries in root.searches.items():
+        index, written = root.schema.indexes[name], None
+        assert isinstance(index, SearchIndex)
+        while written is None:
+            tree = entries.refreshed(root, index)
+            with suppress(DamagedSegmentError):
+                written = yield from _write_tree(tree, index, sink)
+        index.is_stored = tree.filling is None or index.failure is not None
+        listing.data(encoded(name))
+        listing.directories.append(written)
+    for index in _marked_indexes(root):
+        marks = Listing()
+        for rows in index.marks(_MARK_ROWS):
+            marks.leaves.append(put(sink, rows.tobytes()))
+            yield
+        index.is_stored = True
+        listing.data(encoded(index.info.name))
+        listing.directories.append(marks.put(sink))
+    return listing.put(sink) if listing.directories else None
+
+
+def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
+    """An index that is being filled is written so that it leaves the heap. It is never opened."""
+    listing = Listing()
+    listing.data(b"" if tree.filling else index.terms_version)
+    for segment, live, _, sums in tree.all_parts():
+        if not (tree.filling and segment.is_damaged):
+            listing.directories.append((yield from _write_segment(segment, sink)))
+            listing.data(packed_marks(live))
+            listing.numbers(*sums)
+    return listing.put(sink)
+
+
+def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
+    listing = Listing()
+    for page in segment.pages():
+        held, block = page.held, page.block
+        try:
+            is_kept = block is not None and block.keep(sink)
+        except CorruptionError as error:
+            raise segment.damaged(error) from error
+        if block is None or not is_kept:
+            assert held is not None, "a page keeps its bytes until its block has a place"
+            name = put(sink, held.data)
+            block = page.block = page.block or Block(name)
+            yield
+        listing.leaves.append(block.name)
+    listing.numbers(segment.size, segment.first, segment.last, segment.size_bytes)
+    for term_count, fences, _ in segment.dictionaries:
+        listing.numbers(term_count, len(fences))
+        for fence in fences:
+            listing.data(fence)
+    yield
+    return listing.put(sink)
+
+
+# opening
+
+
+class StoredSearches:
+    """The stored indexes of a root that is being opened. Their directory is the next of ``top``."""
+
+    def __init__(self, top: Directory, *, are_listed: bool) -> None:
+        self._top = top
+        self._names: dict[bytes, bytes] = {}
+        if are_listed:
+            with suppress(CorruptionError):
+                listed = top.next_directory()
+                self._names = {listed.data(): name for name in listed.directories}
+
+    def open(self, root: Root, info: IndexInfo) -> SearchIndex | None:
+        """Give ``root`` the entries of a search index, and return that; None if there are none."""
+        name = self._names.get(encoded(info.name))
+        if name is None or not isinstance(index := new_index(info), SearchIndex):
+            return None
+        try:
+            directory = self._top.directory(name)
+            if directory.data() != index.terms_version:
+                return None
+            fields = len(info.properties)
+            parts = [_open_part(directory, each, fields) for each in directory.directories]
+        except CorruptionError:
+            return None
+        root.searches = {**root.searches, info.name: SearchEntries(Tree(tuple(parts)))}
+        index.is_stored = True
+        return index
+
+    def marks(self, info: IndexInfo) -> IntArray | None:
+        """Rows of an owner and a mark, for at least all vectors that the root has in an index."""
+        with suppress(CorruptionError, KeyError, ValueError):
+            directory = self._top.directory(self._names[encoded(info.name)])
+            blocks = [directory.block(name).read() for name in directory.leaves]
+            return np.concatenate([np.frombuffer(data, np.int64).reshape(-1, 2) for data in blocks])
+        return None
+
+
+def _open_part(index: Directory, name: bytes, fields: int) -> Part:
+    segment = index.shared.part(("segment", name), partial(_open_segment, index, name, fields))
+    live = open_marks(index, segment.size)
+    size = segment.size if live is None else int(np.count_nonzero(live))
+    return Part(segment, live, size, index.numbers(2 * fields))
+
+
+def _open_segment(index: Directory, name: bytes, fields: int) -> Segment:
+    directory = index.directory(name)
+    size, first, last, size_bytes = directory.numbers(4)
+    if not size:
+        raise directory.malformed()
+    head, dictionaries = _next_page(directory), []
+    for _ in range(fields):
+        term_count, page_count = directory.numbers(2)
+        fences = [directory.data() for _ in range(page_count)]
+        dictionaries.append(Dictionary(term_count, fences, [_next_page(directory) for _ in fences]))
+    return Segment(size, first, last, size_bytes, head, dictionaries)
+
+
+def _next_page(directory: Directory) -> Page:
+    # A block of its own, because equal bytes may be parsed differently elsewhere.
+    block = Block(directory.next_name())
+    if not block.locate(directory.source):
+        raise directory.malformed()
+    return Page(None, block)
+
+
+# upkeep
+
+
+def adopt_searches(root: Root, source: Source) -> None:
+    """Let the segments that have been written read from their blocks, for all who share them."""
+    for segment in _segments(root):
+        _adopt_segment(segment, source)
+
+
+def _adopt_segment(segment: Segment, source: Source) -> None:
+    for page in segment.pages():
+        if page.block is not None and page.block.locate(source):
+            page.held = None
+
+
+def purge_searches(root: Root, store: Store) -> Steps[None]:
+    """Rewrite those segments of a root, which has just been opened, that have dead documents."""
+    for name in root.searches:
+        while True:
+            parts = root.searches[name].refreshed(root, root.schema.indexes[name]).parts
+            stale = next((part for part in parts if part.live is not None), None)
+            if stale is None:
+                break
+            with suppress(DamagedSegmentError):  # the next refresh replaces the segment
+                clean = rewritten([stale])
+                yield from _write_segment(clean.segment, store)
+                _adopt_segment(clean.segment, store)
+                tree = Tree(tuple([clean if part is stale else part for part in parts]))
+                root.searches = {**root.searches, name: SearchEntries(tree)}
+
+
+def mark_damaged_segments(root: Root, names: Set[bytes]) -> None:
+    """Have the next refresh replace the segments that have one of these blocks."""
+    for segment in _segments(root):
+        if any(page.block and page.block.name in names for page in segment.pages()):
+            segment.is_damaged = True
