@@ -53,7 +53,7 @@ _BEGINNINGS = frozenset(
 _ANYONE = s.NodePattern(None, (), None)
 
 
-def simplified(operation: Operation) -> Any:
+def simplified(operation: Operation, *, unrolls: bool) -> Any:
     """A clause with the plain form of each expression and pattern."""
     clause, before, after = operation
     if not may_simplify(clause):
@@ -66,7 +66,7 @@ def simplified(operation: Operation) -> Any:
         found: Any = None
         if isinstance(node, s.FunctionCall):
             found = counted(node, types)
-        elif isinstance(node, s.PathPattern):
+        elif isinstance(node, s.PathPattern) and unrolls:
             found = _unrolled(node)
         elif isinstance(node, (s.CountSubquery, s.ExistsSubquery)):
             found = _as_pattern(node, types)

@@ -25,7 +25,7 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
-__all__ = ["apart_from_rows", "may_join", "together"]
+__all__ = ["apart_from_rows", "may_join", "must_stay_apart", "together"]
 
 # For so many rows, one search for all paths costs less than one for a part of them for each row.
 _MANY_ROWS = 10
@@ -92,15 +92,21 @@ def _joins(group: list[Clause], clause: Clause) -> bool:
     # A subquery may have variables of its own that are named like those of a later clause.
     if not before or has_pattern(tuple((match.patterns, match.where) for match in before)):
         return False
-    paths = tuple(path for match in (*before, clause) for path in match.patterns)
-    if any(map(_searches, paths)):  # a condition that may fail must see only its clause's rows
-        types = pattern_types(paths)
-        if not all(is_total_match(m.patterns, m.where, types) for m in (*before, clause)):
-            return False
+    if must_stay_apart([*before, clause]):
+        return False
     names = free_variables(tuple(match.patterns for match in before))
     again = free_variables(clause.patterns) & names
     relationships = {step.variable for match in before for step in _steps(match.patterns)}
     return bool(again) and not again & relationships
+
+
+def must_stay_apart(matches: Sequence[Match]) -> bool:
+    """Whether consecutive clauses have a repeated step, and a condition that may fail."""
+    paths = tuple(path for match in matches for path in match.patterns)
+    if len(matches) < 2 or not any(map(_searches, paths)):
+        return False
+    types = pattern_types(paths)
+    return not all(is_total_match(match.patterns, match.where, types) for match in matches)
 
 
 def may_join(match: Match) -> bool:

@@ -49,6 +49,8 @@ def test_an_unread_value_still_fails(graph, text):
         "WITH a MATCH (a)-->(b:B {id: 0}) WITH b WHERE 1 / b.k > 0",
         "CALL (a) { MATCH (a)-->(b:B {id: 0}) WHERE 1 / b.k > 0 RETURN b }",
         "MATCH (a)-[*1..2]->(b:B {id: 0}) WHERE 1 / b.k > 0",
+        "MATCH (a)-[*2]->(b:B {id: 0}) WHERE 1 / b.k > 0",
+        "MATCH (a)-[*2]->(c) MATCH (c)-->(b:B {id: 0}) WHERE 1 / b.k > 0",
     ],
 )
 def test_an_earlier_condition_still_guards_a_later_one(graph, rest):
