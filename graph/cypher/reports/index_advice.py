@@ -13,6 +13,7 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import keys_read
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, tokenize
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.context import IndexUse
@@ -20,7 +21,7 @@ from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.statements.prepared import Shape
-from rayft.graph.cypher.syntax import Query
+from rayft.graph.cypher.syntax import Query, Variable
 from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.reading.interface import GraphReads
@@ -69,7 +70,8 @@ def advised_indexes(shape: Shape, root: GraphReads) -> tuple[AdvisedIndex, ...]:
         return ()
     if max(root.node_count, root.relationship_count) < _ENTITIES_MIN:
         return ()
-    if not any(isinstance(node, _SCANS) for node in walk(shape.executable(root).plan)):
+    steps = walk(shape.executable(root).plan)
+    if not any(isinstance(node, _SCANS) for node in steps) or not any(map(_may_gain, steps)):
         return ()
     actual, tokens = statistics_of(root), tokenize(shape.text)
     names = [
@@ -92,6 +94,16 @@ def advised_indexes(shape: Shape, root: GraphReads) -> tuple[AdvisedIndex, ...]:
     plan = rewrite_plan(planned.plan, planned.fields, statistics)
     used = dict.fromkeys(filter(None, map(_index_of, walk(plan))))
     return tuple(index for index in used if not index.exists(root))
+
+
+def _may_gain(step: p.Plan) -> bool:
+    """Whether a step reads a property by which an index might select or order rows."""
+    if isinstance(step, p.Aggregation):
+        # An order serves only the extremes of all rows, and groups that each have one node.
+        is_extreme = not step.keys and all(a.function in ("min", "max") for a in step.aggregates)
+        if not is_extreme and not any(isinstance(key, Variable) for _, key in step.keys):
+            return False
+    return keys_read(step) != ()
 
 
 def _imagined(

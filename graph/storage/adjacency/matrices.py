@@ -156,9 +156,11 @@ def _ones(count: int) -> npt.NDArray[np.float64]:
     return ones[:count]
 
 
-def matrix_of(table: RelationshipTable, direction: str, types: Selection) -> AdjacencyMatrix:
-    """The matrix of all relationships of some types. With "both", a loop counts once."""
-    sources, targets = _ends(table, types)
+def matrix_of(
+    table: RelationshipTable, direction: str, types: Selection, total: int
+) -> AdjacencyMatrix:
+    """The matrix of the ``total`` relationships of some types. With "both", a loop counts once."""
+    sources, targets = _ends(table, types, total)
     if direction == "in":
         return matrix_between(targets, sources)
     if direction == "both":
@@ -167,8 +169,8 @@ def matrix_of(table: RelationshipTable, direction: str, types: Selection) -> Adj
     return matrix_between(sources, targets)
 
 
-def _ends(table: RelationshipTable, types: Selection) -> tuple[IntArray, IntArray]:
-    """The sources and targets of all relationships of some types."""
+def _ends(table: RelationshipTable, types: Selection, total: int) -> tuple[IntArray, IntArray]:
+    """The sources and targets of the ``total`` relationships of some types."""
     sources, targets = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
     for number in table.order():
         chunk = table.chunks[number]
@@ -182,4 +184,6 @@ def _ends(table: RelationshipTable, types: Selection) -> tuple[IntArray, IntArra
             arrays = chunk.arrays
             sources.append(arrays[1][rows])
             targets.append(arrays[2][rows])
+            if not (total := total - int(count)):
+                break
     return np.concatenate(sources), np.concatenate(targets)

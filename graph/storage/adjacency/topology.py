@@ -286,7 +286,8 @@ class Topology:
         ``share`` is the part of its entries that the reader would otherwise find by expansions.
         With None it would scan the table, which takes about as long as making the matrix.
         """
-        key, count = (direction, types), self.count(table, types) * len(self.sides(direction))
+        total = self.count(table, types)
+        key, count = (direction, types), total * len(self.sides(direction))
         copy = self._matrices.get(key)
         if copy is None:
             copy = MatrixCopy()
@@ -298,7 +299,7 @@ class Topology:
             copy.debt += price if share is None else round(share * count)
             if count and copy.debt >= price and copy.fits(count):
                 matrix = copy.made(
-                    lambda: copy.patched(direction) or matrix_of(table, direction, types)
+                    lambda: copy.patched(direction) or matrix_of(table, direction, types, total)
                 )
         return matrix
 

@@ -321,7 +321,7 @@ def test_a_patched_matrix_equals_a_new_one(seed, monkeypatch):
             )
         for direction, types in keys:
             root = graph.root
-            new = make(root.table, direction, types and (root.type_id("R"),))
+            new = make(root.table, direction, types and (root.type_id("R"),), root.table.count)
             found = root.adjacency_matrix(None, direction, types)
             assert all(map(np.array_equal, found[:6], new[:6]))
     assert len(made) == len(keys)
