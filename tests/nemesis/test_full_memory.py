@@ -1,4 +1,4 @@
-"""Three servers are filled with what mapped files cannot take: a full-text index."""
+"""Three servers are filled with what mapped files cannot take: a vector index."""
 
 from __future__ import annotations
 
@@ -15,10 +15,16 @@ from tests.nemesis.bad_neighbours import Cap, Neighbours, Sizes, highest_term
 CAP_MIB = 280
 WORDS = 40
 # Of so many nodes a write is large, or small. No word occurs twice.
-LARGE_ROWS, SMALL_ROWS = 500, 3
+LARGE_ROWS, SMALL_ROWS = 500, 2
 LOAD = """
 UNWIND range($first, $first + $rows - 1) AS i
-CREATE (:Text {i: i, text: apoc.text.join([w IN range(1, $words) | 'w' + i + 'x' + w], ' ')})
+CREATE (t:Text {i: i, text: apoc.text.join([w IN range(1, $words) | 'w' + i + 'x' + w], ' ')})
+SET t.vector = [w IN range(1, 384) | rand()]
+"""
+# No checkpoint takes a vector index out of the memory.
+VECTORS = """
+CREATE VECTOR INDEX near FOR (t:Text) ON t.vector OPTIONS {indexConfig:
+{`vector.similarity_function`: 'euclidean', `vector.hnsw.ef_construction`: 8}}
 """
 SEARCH = "CALL db.index.fulltext.queryNodes('words', 'w7x3') YIELD node RETURN node.i"
 # A refusal is for good if it outlasts a checkpoint.
@@ -64,6 +70,7 @@ def test_full_servers_refuse_writes_say_so_and_do_all_else() -> None:
         with cluster.driver() as driver:
             neighbours, term = Neighbours(cluster, driver, cap, Sizes()), highest_term(cluster)
             neighbours.run("CREATE FULLTEXT INDEX words FOR (t:Text) ON EACH [t.text]")
+            neighbours.run(VECTORS)
 
             fill(neighbours, LARGE_ROWS)
             storage = {item: value for _, item, value in neighbours.run("SHOW STORAGE INFO")}
@@ -81,7 +88,7 @@ def test_full_servers_refuse_writes_say_so_and_do_all_else() -> None:
                 assert cluster.read(server, "MATCH (t:Text) RETURN count(t)") == [[nodes]]
             neighbours.run("MATCH (t:Text) WHERE t.i < 100 DELETE t")
             assert neighbours.run(SEARCH) == []
-            neighbours.run("DROP INDEX words")
+            neighbours.run("DROP INDEX near")
 
             eventually(lambda: first_line_of_status(neighbours)[0] == 0, "all is well", 120)
             assert writable(cluster)[0] == 200

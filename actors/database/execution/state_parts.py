@@ -26,6 +26,7 @@ from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.databases.stalls import Cause, Stalls
 from rayft.actors.database.past.past import Past
 from rayft.graph.cypher.syntax.literals import cypher_name
+from rayft.graph.errors import CorruptionError
 from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
@@ -174,6 +175,16 @@ def _why_failing(state: DatabaseState, trigger: Trigger) -> str:
     return ""
 
 
+def _stuck_indexes(state: DatabaseState) -> Iterator[str]:
+    schema = state.root.schema
+    for index in (*schema.shared, *filter(None, map(schema.indexes.get, state.root.searches))):
+        name = index.info.name
+        if index.lacks_memory:
+            yield f"the index `{name}` waits for memory to be filled (raise --memory_limit)"
+        elif index.failure is not None and not isinstance(index.failure, CorruptionError):
+            yield f"the index `{name}` could not be filled (drop it and create it again)"
+
+
 def _stuck_expiry(state: DatabaseState) -> Iterator[str]:
     if state.stalls.mark(Cause.NOT_EXPIRED) and ttl.is_running(state.root.schema):
         yield "time to live cannot delete some expired data (the leader's log has the error)"
@@ -199,7 +210,7 @@ PARTS: Final = (
         size_bytes=lambda state: graph_bytes(state.root),
         is_pending_data=False,
         holders=_none,
-        stuck=_none,
+        stuck=_stuck_indexes,
     ),
     # Names are no values, and nobody can delete them. They have a ``memoryLimit`` to themselves.
     StatePart(

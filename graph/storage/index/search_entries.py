@@ -16,7 +16,7 @@ Threads: roots that share a ``SearchEntries`` have the same keys, so any may ref
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any, ClassVar, Final, NamedTuple, Protocol
 
@@ -280,24 +280,32 @@ def _refreshed(tree: Tree, ids: IntArray, root: Contents, index: SearchIndex) ->
 
 
 def _balanced(parts: Iterable[Part]) -> Parts:
-    """Merge neighbours of a like size, and rewrite the segments that are mostly dead."""
-    return tuple(
-        rewritten(group) if group[1:] or 2 * group[0].size < group[0].segment.size else group[0]
-        for group in _groups(part for part in parts if part.size)
-    )
+    """Merge neighbours of a like size, and rewrite the segments that are mostly dead.
+
+    Scattered deletions make all segments due at once, so the older ones may be left to later calls.
+    """
+    found, spent = list[Part](), 0
+    for group in reversed(_groups(part for part in parts if part.size)):
+        is_due = len(group) > 1 or 2 * group[0].size < group[0].segment.size
+        if is_due and spent < _SEGMENT_BYTES_MAX:
+            spent += sum([part.segment.size_bytes for part in group])
+            found.append(rewritten(group))
+        else:
+            found += reversed(group)
+    return tuple(reversed(found))
 
 
-def _groups(parts: Iterable[Part]) -> Iterator[list[Part]]:
+def _groups(parts: Iterable[Part]) -> list[list[Part]]:
     stack: list[tuple[int, list[Part]]] = []
     for part in parts:
-        size, group = part.size_bytes, [part]
+        size, group = max(part.size_bytes, part.segment.size_bytes // 2), [part]
         while stack and stack[-1][0] <= min(
             max(_MERGE_RATIO * size, _SEGMENT_BYTES_MIN), _SEGMENT_BYTES_MAX - size
         ):
             earlier_size, earlier = stack.pop()
             size, group = earlier_size + size, earlier + group
         stack.append((size, group))
-    return (group for _, group in stack)
+    return [group for _, group in stack]
 
 
 def rewritten(parts: Sequence[Part]) -> Part:

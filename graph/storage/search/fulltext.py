@@ -47,7 +47,7 @@ _BATCH_ROWS_MAX: Final = 4_096
 # Texts that are read at a time to look for a phrase.
 _PHRASE_ROWS: Final = 256
 # A term that so many documents have is worth being avoided.
-_COMMON: Final = 4_096
+_COMMON: Final = 16_384
 # Scores are rounded to 32 bits before they are compared.
 _MARGIN: Final = 1 + 1e-6
 

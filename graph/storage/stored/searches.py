@@ -72,7 +72,8 @@ def has_unstored_searches(root: Root) -> bool:
     indexes = [*map(root.schema.indexes.__getitem__, root.searches), *_marked_indexes(root)]
     new = [index for index in indexes if not index.is_stored and index.size > FILL_ROWS_MAX]
     held = (segment.size_bytes for segment in _segments(root) if segment.head.held)
-    return bool(new) and (any(one.filled.is_set() for one in new) or sum(held) > _HELD_BYTES_MAX)
+    held_max = 0 if any(index.lacks_memory for index in new) else _HELD_BYTES_MAX
+    return bool(new) and (any(index.filled.is_set() for index in new) or sum(held) > held_max)
 
 
 # writing

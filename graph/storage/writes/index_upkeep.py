@@ -73,7 +73,7 @@ _SWEEPS = count()
 
 @dataclass
 class Building:
-    """``progress`` changes whenever the process has built more of any index."""
+    """``progress`` changes whenever the process has built more of any index, or has to pause."""
 
     progress: int = 0
 
@@ -185,8 +185,12 @@ def _fill(
                 index = reference()
                 if index is None or not threading.main_thread().is_alive():
                     return
-                index.lacks_memory = not SPARE_MEMORY.may_fill_index()
+                has_paused, index.lacks_memory = (
+                    index.lacks_memory,
+                    not SPARE_MEMORY.may_fill_index(),
+                )
                 if index.lacks_memory:
+                    BUILDING.progress += not has_paused
                     index.filled.wait(_NO_MEMORY_SECONDS)  # a pause: only this thread sets it
                 else:
                     _enter(root, index, ids, filling)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 from random import Random
+from threading import Event, current_thread
 from typing import Any
 
 import pytest
@@ -16,6 +17,7 @@ from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.purging import purge_root
 from rayft.graph.storage.stored.roots import VERSION, adopt, open_root, searches_of, version_of
+from rayft.graph.storage.writes import index_upkeep
 from tests.block_store import BlockStore, Held
 
 INDEXES = {
@@ -179,6 +181,39 @@ def test_an_erasure_rewrites_only_the_segments_with_deleted_values() -> None:
     assert not any(b"secret3" in store.blocks[name].data for name in after)
     assert len(set(after) - set(before)) < len(after) / 5
     assert answers(open_root(end.value.value, store)) == answers(graph.root)
+
+
+def test_scattered_deletions_do_not_rewrite_all_segments_at_once() -> None:
+    graph = planted(20)
+    before = {part.segment for part in graph.root.searches["texts"].recent_parts()}
+    graph.run("MATCH (n) WHERE id(n) % 4 > 0 DELETE n")
+    after = {part.segment for part in graph.root.searches["texts"].recent_parts()}
+    assert 0 < len(before - after) < len(before) / 2
+
+
+def test_a_root_that_is_stored_amid_a_filling_misses_nothing(monkeypatch: Any) -> None:
+    graph, store, rng = planted(5), BlockStore(), Random(3)
+    has_begun, may_end, finish = Event(), Event(), search_entries.Filling.finish
+
+    def held(*given: Any) -> Any:
+        if current_thread().name == "index":
+            has_begun.set()
+            assert may_end.wait(60)
+        return finish(*given)
+
+    monkeypatch.setattr(search_entries.Filling, "finish", held)
+    monkeypatch.setattr(search_entries, "_WAITING_BYTES_MAX", 900)
+    monkeypatch.setattr(index_upkeep, "FILL_ROWS_MAX", 5)
+    graph.run("DROP INDEX words")
+    graph.run(INDEXES["words"])
+    assert has_begun.wait(60)
+    for text in WRITES:
+        write(graph, rng, text, 8)
+    top = store.write(graph.root)
+    adopt(graph.root, store)
+    assert not any(part.segment.head.held for part in graph.root.searches["words"].recent_parts())
+    may_end.set()
+    assert answers(graph.root) == answers(open_root(top, store)) == answers(graph.root, afresh=True)
 
 
 def test_segments_of_other_analyzers_are_not_used(monkeypatch: Any) -> None:

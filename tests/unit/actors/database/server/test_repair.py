@@ -28,6 +28,7 @@ from rayft.actors.database.storage.checkpoint_transfer import Outgoing
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.snapshots import mark_of
 from rayft.graph.storage.base.blocks import Directory, blocks_of
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import searches
@@ -341,6 +342,19 @@ def test_an_index_that_a_thread_has_filled_is_stored_without_a_write(monkeypatch
     monkeypatch.delattr(index_upkeep, "_fill")
     server.start()
     assert values(cluster.write(NEEDLES, database="one")) == [50]
+
+
+def test_status_names_an_index_that_waits_for_memory(monkeypatch) -> None:
+    cluster = Cluster(1)
+    machine = cluster.leader().machine
+    monkeypatch.setattr(index_upkeep, "FILL_ROWS_MAX", 5)
+    with monkeypatch.context() as patched:
+        patched.setattr(SPARE_MEMORY, "may_fill_index", lambda: False)
+        cluster.write(WORDS, database="one")
+        assert b"no memory to fill" in cluster.write(NEEDLES, database="one").body
+        assert "in one, the index `words` waits for memory" in machine.stuck()[0]
+    assert machine.replica.databases.named("one").head.schema.indexes["words"].filled.wait(60)
+    assert machine.stuck() == []
 
 
 def test_a_branch_builds_the_index_that_its_damaged_parent_cannot_lend() -> None:
