@@ -31,7 +31,7 @@ from rayft.graph.algorithms import (
     ranking,
 )
 from rayft.graph.algorithms.options import Option
-from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, Graph
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, Graph, PagedGraph
 from rayft.graph.cypher.runtime.budget import Budget
 
 __all__ = ["ALGORITHMS", "Algorithm", "Job", "Runner", "result_bytes", "run_charged", "run_here"]
@@ -86,6 +86,16 @@ class Algorithm:
     nodes: tuple[str, ...] = ()
     properties: str | None = None
     memory: Callable[[Graph, Mapping[str, Any]], int] = _USUAL_MEMORY
+    # Whether it takes a ``PagedGraph`` for so many nodes and relationships.
+    is_paged: Callable[[Budget, int, int], bool] = lambda budget, nodes, relationships: False
+
+
+def _always(budget: Budget, nodes: int, relationships: int) -> bool:
+    return True
+
+
+def _without_room_for_matrix(budget: Budget, nodes: int, relationships: int) -> bool:
+    return 64 * nodes + 40 * relationships > budget.spare_bytes()
 
 
 def run_here(job: Job, budget: Budget) -> Columns:
@@ -109,7 +119,8 @@ def run_here(job: Job, budget: Budget) -> Columns:
 def run_charged(runner: Runner, job: Job, budget: Budget) -> Columns:
     """Have a job run. What it worked with is then free again, and its result stays charged."""
     used = budget.used_bytes
-    columns = runner(job, budget)
+    # Only this process can read the pages, and its other threads run between them.
+    columns = (run_here if isinstance(job.graph, PagedGraph) else runner)(job, budget)
     budget.release(budget.used_bytes - used)
     budget.charge(result_bytes(columns))
     return columns
@@ -231,6 +242,7 @@ _RANKING = (
         lambda job: min(job.options["iterations"], 50),
         "Importance of nodes by the importance of those that point to them",
         ("sources",),
+        is_paged=_without_room_for_matrix,
     ),
     Algorithm(
         "degree",
@@ -239,6 +251,7 @@ _RANKING = (
         (*_SELECT, _WEIGHT, _direction(OUT)),
         _fixed(1),
         "Number of relationships, or sum of their weights",
+        is_paged=_always,
     ),
     Algorithm(
         "closeness",
@@ -282,6 +295,7 @@ _STRUCTURE = (
         _SELECT,
         _fixed(_ONE_SEARCH),
         "Weakly connected components",
+        is_paged=_always,
     ),
     Algorithm(
         "scc",

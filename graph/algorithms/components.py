@@ -1,8 +1,8 @@
 """Connected components, k-cores and topological order.
 
-Components come from SciPy (a search in C; strong ones by Pearce's variant of Tarjan's algorithm).
-They are numbered by their node with the smallest id, so the same graph always gives the same
-numbers.
+Weak components take one pass over the relationships, with a union-find on arrays. Strong ones come
+from SciPy (Pearce's variant of Tarjan's algorithm). Both are numbered by their node with the
+smallest id, so the same graph always gives the same numbers.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from rayft.graph.algorithms.projection import (
     BOTH,
     IN,
     OUT,
+    PAGE_ROWS,
     Columns,
     Graph,
     Options,
@@ -37,15 +38,40 @@ _CHECKED_EVERY = 4_096
 
 def weak(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """Find the weakly connected components, which ignore the direction of relationships."""
-    return _components(graph, "weak", budget)
+    budget.charge(24 * graph.count)
+    parents = np.arange(graph.count, dtype=np.int32)  # none is greater than its child
+    for page in graph.pages():
+        near, far = _roots(parents, page.sources), _roots(parents, page.targets)
+        while len(apart := np.flatnonzero(near != far)):
+            budget.check()
+            near, far = near.take(apart), far.take(apart)
+            near, far = np.minimum(near, far), np.maximum(near, far)
+            np.minimum.at(parents, far, near)
+            far, near = _roots(parents, far), _roots(parents, near)
+    nodes = np.arange(graph.count, dtype=np.int32)
+    for start in range(0, graph.count, PAGE_ROWS):
+        budget.check()
+        _roots(parents, nodes[start : start + PAGE_ROWS])
+    numbers = np.cumsum(parents == nodes, dtype=np.int32) - 1
+    return {"node": graph.ids, "component": numbers[parents].astype(np.int64)}
+
+
+def _roots(parents: PositionArray, nodes: PositionArray) -> PositionArray:
+    """Make the roots of some nodes their parents, and return them.
+
+    All nodes jump at once, so a chain among them halves with each step.
+    """
+    moving, above = nodes, parents.take(nodes)
+    while len(moving):
+        higher = parents.take(above)
+        rows = np.flatnonzero(higher != above)
+        moving, above = moving.take(rows), higher.take(rows)
+        parents[moving] = above
+    return parents.take(nodes)
 
 
 def strong(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """Find the strongly connected components, whose nodes all reach one another."""
-    return _components(graph, "strong", budget)
-
-
-def _components(graph: Graph, connection: str, budget: Budget) -> Columns:
     from scipy.sparse import csgraph
 
     if not graph.count:
@@ -53,7 +79,7 @@ def _components(graph: Graph, connection: str, budget: Budget) -> Columns:
     budget.charge(40 * len(graph.sources) + 24 * graph.count)
     # Parallel relationships must go: with them SciPy's search for strong ones may never end.
     matrix = graph.simple(OUT)
-    labels = csgraph.connected_components(matrix, connection=connection)[1]
+    labels = csgraph.connected_components(matrix, connection="strong")[1]
     return {"node": graph.ids, "component": numbered(labels)}
 
 

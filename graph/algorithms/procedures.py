@@ -235,7 +235,7 @@ def _result(
     """Project the graph and run the algorithm. The result stays charged to the budget."""
     if algorithm.name == "knn":  # it compares properties only
         options["types"] = ()
-    graph = _graph(call, options, "path" in wanted)
+    graph = _graph(algorithm, call, options, "path" in wanted)
     used = call.budget.used_bytes
     for option in algorithm.nodes:
         if options[option] is not None:
@@ -273,7 +273,7 @@ def _output(result: Columns, column: str, kind: str, start: int, stop: int) -> V
     return Vector.constant(None if column == "levels" else result["summary"][column], stop - start)
 
 
-def _graph(call: Call, options: dict[str, Any], relationships: bool) -> Graph:
+def _graph(algorithm: Algorithm, call: Call, options: dict[str, Any], relationships: bool) -> Graph:
     """The projection that the options ask for; the last one is kept for further rows."""
     labels, types, part = [options.pop(name) for name in ("labels", "types", "subgraph")]
     weight = options.pop("weight", None)
@@ -292,6 +292,7 @@ def _graph(call: Call, options: dict[str, Any], relationships: bool) -> Graph:
         weight=weight,
         relationships=relationships,
         part=part,
+        is_paged=partial(algorithm.is_paged, call.budget),
     )
     call.memo["graph"] = key, graph
     return graph

@@ -6,6 +6,8 @@ relationship. ``rows`` groups the relationships by one end: compressed sparse ro
 counting sort in linear time. Parallel relationships and self-loops are kept there; algorithms that
 are defined on simple graphs ask for ``simple``.
 
+Algorithms that only pass over the relationships also take a ``PagedGraph``, which holds none.
+
 Nothing is kept from one statement to the next. Reading 1,768,515 relationships costs less than any
 algorithm that follows, and a root lives only until the next write (figures in DESIGN.md). Rows of
 one CALL share a projection (``Call.memo``).
@@ -13,7 +15,7 @@ one CALL share a projection (``Call.memo``).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -22,6 +24,7 @@ import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
+from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import boxed
@@ -31,18 +34,20 @@ __all__ = [
     "BOTH",
     "IN",
     "OUT",
+    "PAGE_ROWS",
     "POSITIONS_MAX",
     "Columns",
     "FloatArray",
     "Graph",
     "Options",
+    "PagedGraph",
     "PositionArray",
     "Rows",
     "float_values",
     "node_ids",
     "positions_by_id",
     "project",
-    "read_relationships",
+    "relationship_pages",
 ]
 
 PositionArray = npt.NDArray[np.int32]
@@ -90,6 +95,13 @@ class Graph:
         arrays = (self.ids, self.sources, self.targets, self.relationships, self.weights)
         return sum([array.nbytes for array in arrays if array is not None])
 
+    def pages(self) -> Iterator[Graph]:
+        """The relationships in their order, some at a time, each time with all nodes."""
+        for start in range(0, len(self.sources), PAGE_ROWS):
+            page = slice(start, start + PAGE_ROWS)
+            weights = None if self.weights is None else self.weights[page]
+            yield Graph(self.ids, self.sources[page], self.targets[page], None, weights)
+
     def rows(self, direction: str) -> Rows:
         """Relationships by the node that they leave (OUT), enter (IN), or touch (BOTH).
 
@@ -122,6 +134,29 @@ class Graph:
         return matrix
 
 
+class PagedGraph(Graph):
+    """A graph without arrays of relationships: each pass reads its ``pages`` anew.
+
+    ``read`` holds ``held_bytes``, and looks at the statement's deadline.
+    """
+
+    _read: Callable[[], Iterator[Graph]]
+    _held_bytes: int
+
+    def __init__(
+        self, ids: IntArray, read: Callable[[], Iterator[Graph]], held_bytes: int = 0
+    ) -> None:
+        for name, value in ("ids", ids), ("_read", read), ("_held_bytes", held_bytes):
+            object.__setattr__(self, name, value)  # the base is frozen
+
+    @property
+    def size_bytes(self) -> int:
+        return self.ids.nbytes + self._held_bytes
+
+    def pages(self) -> Iterator[Graph]:
+        return self._read()
+
+
 def _grouped(
     near: PositionArray, far: PositionArray, edges: PositionArray | None, count: int
 ) -> Rows:
@@ -150,12 +185,14 @@ def project(
     weight: str | None = None,
     relationships: bool = False,
     part: tuple[tuple[int, ...], tuple[int, ...]] | None = None,
+    is_paged: Callable[[int, int], bool] = lambda nodes, relationships: False,
 ) -> Graph:
     """The nodes with one of ``labels`` and the relationships of ``types`` between them.
 
     ``None`` means all; ``part`` has the ids of the only nodes and relationships that count. A
     relationship without the property ``weight`` weighs 1. The memory is charged to ``budget``; the
-    caller releases ``size_bytes`` when it drops the graph.
+    caller releases ``size_bytes`` when it drops the graph. ``is_paged`` says by the numbers of
+    nodes and relationships whether it is to be a ``PagedGraph``.
 
     Raises:
         CypherTypeError: a weight is no number.
@@ -173,9 +210,24 @@ def project(
     if weight is not None:
         readers["weights"] = lambda page: _weights(root.relationship_property(page, weight), weight)
     positions = positions_by_id(root, ids, budget)
-    sources, targets, found = read_relationships(root, budget, positions, types, readers, only)
+
+    def pages() -> Iterator[Graph]:
+        for near, far, found in relationship_pages(root, budget, positions, types, readers, only):
+            yield Graph(ids, near, far, found.get("ids"), found.get("weights"))
+
+    counts = counts_of(root)
+    count = counts.relationship_count if types is None else sum(map(counts.type_count, types))
+    if is_paged(len(ids), count):
+        return PagedGraph(ids, pages, 4 * root.next_node_id)
+    held = []
+    for page in pages():
+        budget.charge(page.size_bytes - ids.nbytes)
+        held.append((page.sources, page.targets, page.relationships, page.weights))
     budget.release(4 * root.next_node_id)
-    return Graph(ids, sources, targets, found.get("ids"), found.get("weights"))
+    columns: list[Any] = [
+        None if c[0] is None else np.concatenate(c) for c in zip(*held, strict=True)
+    ]
+    return Graph(ids, *columns)
 
 
 def node_ids(root: GraphReads, labels: Sequence[str] | None, budget: Budget) -> IntArray:
@@ -206,7 +258,7 @@ def positions_by_id(root: GraphReads, ids: IntArray, budget: Budget) -> Position
     return positions
 
 
-def read_relationships(
+def relationship_pages(
     root: GraphReads,
     budget: Budget,
     positions: PositionArray,
@@ -214,14 +266,14 @@ def read_relationships(
     readers: Mapping[str, Callable[[IntArray], Any]],
     only: IntArray | None = None,
     on_left_out: Callable[[int], None] | None = None,
-) -> tuple[PositionArray, PositionArray, dict[str, Any]]:
+) -> Iterator[tuple[PositionArray, PositionArray, dict[str, Any]]]:
     """The sources and targets of the relationships whose nodes have positions, and more columns.
 
     Each of ``readers`` makes a column of a page of ids. ``only`` has the only ids that count.
-    ``on_left_out`` gets the first id of a page that is left out.
+    ``on_left_out`` gets the first id of a page that is left out. The first page is empty.
     """
-    sources, targets = [np.empty(0, dtype=np.int32)], [np.empty(0, dtype=np.int32)]
-    columns = {name: [read(np.empty(0, dtype=np.int64))] for name, read in readers.items()}
+    ids: IntArray = np.empty(0, dtype=np.int64)
+    yield positions[ids], positions[ids], {name: read(ids) for name, read in readers.items()}
     for type_name in (None,) if types is None else sorted(set(types)):
         start: int | None = 0
         while start is not None:
@@ -237,13 +289,7 @@ def read_relationships(
                 if on_left_out is not None:
                     on_left_out(ids[~kept].item(0))
                 near, far, ids = near[kept], far[kept], ids[kept]
-            budget.charge((8 + 8 * len(readers)) * len(ids))
-            sources.append(near)
-            targets.append(far)
-            for name, read in readers.items():
-                columns[name].append(read(ids))
-    joined = {name: np.concatenate(pages) for name, pages in columns.items()}
-    return np.concatenate(sources), np.concatenate(targets), joined
+            yield near, far, {name: read(ids) for name, read in readers.items()}
 
 
 def float_values(values: Vector, default: float, error: Callable[[Any], Exception]) -> FloatArray:

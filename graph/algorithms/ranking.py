@@ -1,7 +1,8 @@
 """How important nodes are: PageRank, degree, closeness and betweenness.
 
-PageRank is power iteration with a sparse matrix. Closeness and betweenness need a search from every
-node; searches run side by side, so that one pass over the relationships serves many of them:
+PageRank is power iteration, with a sparse matrix or with a pass over the pages of a ``PagedGraph``.
+Closeness and betweenness need a search from every node; searches run side by side, so that one pass
+over the relationships serves many of them:
 
 * closeness: 64 searches at a time, a bit for each in one word for each node (Then et al., *The More
   the Merrier*, VLDB 2015);
@@ -13,7 +14,7 @@ Both look at all relationships for a level only while the searches are at many n
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from functools import cached_property
 from typing import Any
 
@@ -28,6 +29,7 @@ from rayft.graph.algorithms.projection import (
     FloatArray,
     Graph,
     Options,
+    PagedGraph,
     Rows,
 )
 from rayft.graph.cypher.runtime.budget import Budget
@@ -58,11 +60,7 @@ def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[
         return _ranked(graph, np.empty(0), 0, True)
     if options.get("unscaled"):
         return _unscaled_pagerank(graph, options, budget)
-    if graph.weights is not None and bool((graph.weights < 0).any()):
-        raise CypherArgumentError("PageRank takes no negative weights.")
-    incoming = graph.matrix(IN)
-    budget.charge(16 * len(graph.sources) + 48 * count)
-    out = np.bincount(graph.sources, weights=graph.weights, minlength=count)
+    out, passed_on = _transitions(graph, budget, refuses_negative=True)
     ends = out == 0
     shares = np.divide(1.0, out, out=np.zeros(count), where=~ends)
     start = np.full(count, 1 / count)
@@ -76,7 +74,7 @@ def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[
         budget.check()
         budget.progress = iterations / options["iterations"]
         iterations += 1
-        spread = incoming @ (scores * shares)
+        spread = passed_on(scores * shares)
         following = damping * (spread + scores[ends].sum() * start) + (1 - damping) * start
         converged = float(np.abs(following - scores).sum()) < options["tolerance"]
         scores = following
@@ -91,10 +89,7 @@ def _unscaled_pagerank(graph: Graph, options: Options, budget: Budget) -> Column
     relationships passes on nothing, and negative weights count as 0.
     """
     count, damping = graph.count, options["damping"]
-    budget.charge(24 * len(graph.sources) + 48 * count)
-    incoming = graph.matrix(IN)
-    np.maximum(incoming.data, 0, out=incoming.data)
-    out = incoming.sum(axis=0)
+    out, passed_on = _transitions(graph, budget, refuses_negative=False)
     shares = np.divide(damping, out, out=np.zeros(count), where=out > 0)
     scores = np.full(count, 1 - damping)
     if options["sources"] is not None:
@@ -105,12 +100,47 @@ def _unscaled_pagerank(graph: Graph, options: Options, budget: Budget) -> Column
     for iteration in range(1, options["iterations"]):
         budget.check()
         budget.progress = iteration / options["iterations"]
-        gains = incoming @ (gains * shares)
+        gains = passed_on(gains * shares)
         scores += gains
         gains[gains <= options["tolerance"]] = 0
         if not gains.any():
             return _ranked(graph, scores, iteration, True)
     return _ranked(graph, scores, options["iterations"], False)
+
+
+def _transitions(
+    graph: Graph, budget: Budget, *, refuses_negative: bool
+) -> tuple[FloatArray, Callable[[FloatArray], FloatArray]]:
+    """The weight that leaves each node, and a function that sends values along relationships."""
+    budget.charge(48 * graph.count)
+    out = np.zeros(graph.count)
+    # Pages are kept if they fit in half of the memory that is left. Each pass is then quicker.
+    kept: list[Graph] = []
+    size, room = 0, budget.spare_bytes() // 2
+    for page in graph.pages():
+        if refuses_negative and page.weights is not None and (page.weights < 0).any():
+            raise CypherArgumentError("PageRank takes no negative weights.")
+        np.add.at(out, page.sources, 1.0 if page.weights is None else page.weights.clip(0))
+        size += page.size_bytes - page.ids.nbytes
+        kept.append(page) if size <= room else kept.clear()
+    if not isinstance(graph, PagedGraph):
+        budget.charge(16 * len(graph.sources))
+        incoming = graph.matrix(IN)
+        np.maximum(incoming.data, 0, out=incoming.data)
+        return out, incoming.dot
+    budget.charge(size if kept else 0)
+
+    def passed_on(values: FloatArray) -> FloatArray:
+        sums = np.zeros(graph.count)
+        for page in kept or graph.pages():
+            budget.check()
+            sent = values.take(page.sources)
+            np.add.at(
+                sums, page.targets, sent if page.weights is None else sent * page.weights.clip(0)
+            )
+        return sums
+
+    return out, passed_on
 
 
 def _ranked(graph: Graph, scores: FloatArray, iterations: int, converged: bool) -> Columns:
@@ -122,9 +152,13 @@ def degree(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
     """Relationships of each node, or the sum of their weights; BOTH counts a self-loop twice."""
     budget.charge(16 * graph.count)
     scores = np.zeros(graph.count)
-    for direction, ends in ((OUT, graph.sources), (IN, graph.targets)):
-        if options["direction"] in (direction, BOTH):
-            scores += np.bincount(ends, weights=graph.weights, minlength=graph.count)
+    entering = np.zeros(graph.count) if options["direction"] == BOTH else scores
+    for page in graph.pages():
+        for direction, sums, ends in (OUT, scores, page.sources), (IN, entering, page.targets):
+            if options["direction"] in (direction, BOTH):
+                np.add.at(sums, ends, 1.0 if page.weights is None else page.weights)
+    if entering is not scores:
+        scores += entering
     return {"node": graph.ids, "score": scores}
 
 

@@ -6,7 +6,7 @@ those of the table; an adapter declares only what GDS has besides, or otherwise.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any
@@ -16,7 +16,7 @@ import numpy as np
 from rayft.graph.algorithms.catalogue import ALGORITHMS
 from rayft.graph.algorithms.metrics import METRICS
 from rayft.graph.algorithms.options import Option
-from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, Graph
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, Graph, PagedGraph
 from rayft.graph.gds import statistics
 from rayft.graph.gds.configuration import choice, option, refusal
 from rayft.graph.gds.invocation import WEIGHT, Invocation
@@ -239,17 +239,19 @@ def _groups(
 )
 def _components(run: Invocation) -> Result:
     graph, seeds, threshold = run.graph(), run.seeds(), run.configuration["threshold"]
-    sources, targets = graph.sources, graph.targets
-    if threshold:
-        if graph.weights is None:
-            raise refusal(f"`threshold` needs a `{WEIGHT}`.")
-        sources, targets = sources[graph.weights > threshold], targets[graph.weights > threshold]
-    if seeds is not None:  # nodes with one seed are known to be connected
-        order = np.argsort(seeds, kind="stable").astype(np.int32)
-        same = (seeds[order[1:]] == seeds[order[:-1]]) & (seeds[order[1:]] >= 0)
-        sources = np.concatenate((sources, order[1:][same]))
-        targets = np.concatenate((targets, order[:-1][same]))
-    found = run.compute("component", Graph(graph.ids, sources, targets))["component"]
+    if threshold and run.configuration[WEIGHT] is None:
+        raise refusal(f"`threshold` needs a `{WEIGHT}`.")
+
+    def pages() -> Iterator[Graph]:
+        for page in graph.pages():
+            kept = page.weights > threshold if threshold else slice(None)
+            yield Graph(graph.ids, page.sources[kept], page.targets[kept])
+        if seeds is not None:  # nodes with one seed are known to be connected
+            order = np.argsort(seeds, kind="stable").astype(np.int32)
+            same = (seeds[order[1:]] == seeds[order[:-1]]) & (seeds[order[1:]] >= 0)
+            yield from Graph(graph.ids, order[1:][same], order[:-1][same]).pages()
+
+    found = run.compute("component", PagedGraph(graph.ids, pages))["component"]
     if seeds is not None and len(seeds):  # a component keeps its least seed, or gets a new number
         numbers = np.arange(found.max() + 1) + max(seeds.max(), -1) + 1
         np.minimum.at(numbers, found[seeds >= 0], seeds[seeds >= 0])

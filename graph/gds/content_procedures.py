@@ -205,7 +205,7 @@ def _to_undirected(call: Call, name: Any, given: Any) -> Rows:
         if set(ways.values()) - {"DEFAULT", "NONE"}:
             found = aggregated(found, ways, call.budget)
         computed = job.lap_ms()
-        parts = type_part(target, found, projection.node_count, MUTATED, call.budget)
+        parts = type_part(target, [found], projection.node_count, MUTATED, call.budget)
         catalog_access.alter(call.execution, projection.stored, parts)
     yield dict.fromkeys(_TIMES, 0) | {
         "computeMillis": computed,

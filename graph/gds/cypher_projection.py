@@ -178,7 +178,10 @@ class RowCollector:
             self._budget.check()
             found = _between(ids, links, strict)
             found.undirected = "*" in undirected or name in undirected
-            draft.add_type(name, found)
+            # The sort of the relationships counts them meanwhile.
+            self._budget.release(size := len(found.sources) * (16 + 8 * len(links.values)))
+            draft.add_type(name, [found])
+            self._budget.charge(size)
         return draft
 
 

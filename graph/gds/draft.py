@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -15,13 +15,14 @@ from rayft.graph.errors import GraphError
 from rayft.graph.gds import catalog_access
 from rayft.graph.gds.configuration import refusal, shown
 from rayft.graph.gds.packed_projection import (
+    TYPE,
     Relationships,
     label_part,
     nodes_part,
     property_part,
     type_part,
 )
-from rayft.graph.gds.parts import Array
+from rayft.graph.gds.parts import Array, Part
 from rayft.graph.values.semantics import type_name
 from rayft.graph.values.vector import Vector
 
@@ -56,9 +57,9 @@ class Draft:
         values = builder.build(present)
         self._parts |= property_part(name, labels, values, _FROM_DATABASE, self._budget)
 
-    def add_type(self, name: str, relationships: Relationships) -> None:
-        self.relationship_count += relationships.count
-        self._parts |= type_part(name, relationships, len(self.ids), _FROM_DATABASE, self._budget)
+    def add_type(self, name: str, pages: Iterable[Relationships]) -> None:
+        self._parts |= type_part(name, pages, len(self.ids), _FROM_DATABASE, self._budget)
+        self.relationship_count += Part(self._parts[TYPE + name]).header["count"]
 
     def store(self, name: str, configuration: Mapping[str, Any], *, stored_nodes: bool) -> None:
         """Enter the projection into the catalog. ``stored_nodes``: its ids are the database's."""

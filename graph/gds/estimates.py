@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.algorithms.catalogue import Job
+from rayft.graph.algorithms.catalogue import ALGORITHMS, Job
 from rayft.graph.algorithms.projection import POSITIONS_MAX, Graph
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.gds.adapters import GdsAlgorithm, similarity_properties
@@ -102,6 +102,8 @@ def estimate_run(
     }
     weights = blank(count) if configuration.get(WEIGHT) else None
     shape = Graph(blank(node_count), blank(count), blank(count), None, weights)
+    if ALGORITHMS[algorithm.entry].is_paged(call.budget, *counts):
+        shape, count = Graph(shape.ids, blank(0), blank(0)), 0
     sizes["unpacked graph"] = 8 * node_count + (8 if weights is None else 16) * count
     sizes["algorithm"] = int(Job(algorithm.entry, shape, options, frozenset()).memory_bytes)
     yield _row(call, algorithm.name, counts, sizes, sum(sizes.values()))

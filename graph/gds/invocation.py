@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -11,7 +12,7 @@ import numpy as np
 from rayft.graph.algorithms.catalogue import ALGORITHMS, Job, Runner, run_charged
 from rayft.graph.algorithms.node_values import is_present, of_column
 from rayft.graph.algorithms.options import read_options
-from rayft.graph.algorithms.projection import BOTH, OUT, Columns, Graph
+from rayft.graph.algorithms.projection import BOTH, OUT, Columns, Graph, PagedGraph
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.gds.configuration import Configuration, refusal
 from rayft.graph.gds.packed_projection import Selection
@@ -27,6 +28,18 @@ def job_options(entry: str, passed: Mapping[str, Any]) -> dict[str, Any]:
     """The options of an entry of ``ALGORITHMS``: its defaults, and those passed and not null."""
     defaults = read_options(entry, ALGORITHMS[entry].options, {})
     return defaults | {key: value for key, value in passed.items() if value is not None}
+
+
+def _checked(weight: str | None, positive: bool, graph: Graph) -> Graph:
+    if graph.weights is None:
+        return graph
+    weights = np.where(graph.weights > 0, graph.weights, 0.0) if positive else graph.weights
+    if not np.isfinite(weights).all():
+        raise refusal(
+            f"The weight `{weight}` of some relationships is missing or not finite. "
+            "Project the property with a `defaultValue`."
+        )
+    return replace(graph, weights=weights)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,15 +66,13 @@ class Invocation:
             return graph
         budget = self.call.budget
         used = budget.used_bytes - (0 if kept is None else kept[2].size_bytes)
-        graph = self.selection.graph(weight, both_ways=both_ways)
-        if graph.weights is not None:
-            if positive:
-                graph = replace(graph, weights=np.where(graph.weights > 0, graph.weights, 0.0))
-            if graph.weights is not None and not np.isfinite(graph.weights).all():
-                raise refusal(
-                    f"The weight `{weight}` of some relationships is missing or not finite. "
-                    "Project the property with a `defaultValue`."
-                )
+        selection, checked = self.selection, partial(_checked, weight, positive)
+        count = selection.projection.relationship_count(selection.types)
+        if ALGORITHMS[self.entry].is_paged(budget, selection.count, count):
+            pages = partial(selection.pages, weight, both_ways=both_ways)
+            graph = PagedGraph(selection.ids, lambda: map(checked, pages()))
+        else:
+            graph = checked(selection.graph(weight, both_ways=both_ways))
         budget.release(budget.used_bytes - used)
         budget.charge(graph.size_bytes)
         self.call.memo["graph"] = self.selection, weight, graph

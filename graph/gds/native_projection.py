@@ -15,7 +15,7 @@ import numpy as np
 
 from rayft.graph.algorithms.node_values import ValuesBuilder
 from rayft.graph.algorithms.options import Option
-from rayft.graph.algorithms.projection import node_ids, positions_by_id, read_relationships
+from rayft.graph.algorithms.projection import node_ids, positions_by_id, relationship_pages
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.syntax.gds_names import PROJECT
@@ -193,21 +193,31 @@ def _read_nodes(execution: Execution, labels: Entries) -> Draft:
 
 def _read_type(
     root: GraphReads, budget: Budget, positions: Array, entry: Configuration, strict: bool
-) -> Relationships:
+) -> Iterator[Relationships]:
     ways = _aggregations(entry)
     readers = {
         name: partial(_read_values, root, entry["properties"][name], way)
         for name, way in ways.items()
     }
     types = None if entry["type"] == "*" else [entry["type"]]
-    sources, targets, values = read_relationships(
+    undirected = entry["orientation"] == "UNDIRECTED"
+    merges, held = {entry["aggregation"], *ways.values()} - {"DEFAULT", "NONE"}, []
+    for near, far, values in relationship_pages(
         root, budget, positions, types, readers, on_left_out=_refuse_left_out if strict else None
-    )
-    if entry["orientation"] == "REVERSE":
-        sources, targets = targets, sources
-    found = Relationships(sources, targets, values, entry["orientation"] == "UNDIRECTED")
-    merges = {entry["aggregation"], *ways.values()} - {"DEFAULT", "NONE"}
-    return aggregated(found, ways, budget) if merges else found
+    ):
+        sources, targets = (far, near) if entry["orientation"] == "REVERSE" else (near, far)
+        if merges:
+            budget.charge((8 + 8 * len(values)) * len(near))
+            held.append((sources, targets, *values.values()))
+        else:
+            yield Relationships(sources, targets, values, undirected)
+    if merges:
+        sources, targets, *columns = map(np.concatenate, zip(*held, strict=True))
+        held.clear()
+        found = Relationships(sources, targets, dict(zip(ways, columns, strict=True)), undirected)
+        found = aggregated(found, ways, budget)
+        budget.release((8 + 8 * len(ways)) * len(sources))  # the caller charges for the rest
+        yield found
 
 
 def _refuse_left_out(number: int) -> None:

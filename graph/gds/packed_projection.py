@@ -14,20 +14,25 @@ part                   what it holds
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import repeat
 from typing import Any
 
 import numpy as np
 
 from rayft.graph.algorithms import node_values
-from rayft.graph.algorithms.projection import POSITIONS_MAX, Graph
+from rayft.graph.algorithms.projection import PAGE_ROWS, POSITIONS_MAX, Graph
+from rayft.graph.cypher.operators.base import slices
+from rayft.graph.cypher.operators.spilling.sorter import Sorter
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import LimitError
 from rayft.graph.gds.configuration import refusal
-from rayft.graph.gds.parts import Array, Part, pack
+from rayft.graph.gds.parts import Array, GrowingArray, Part, pack
 from rayft.graph.storage.projections import StoredProjection
+from rayft.graph.values.nested.list_tables import segments
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = [
     "ALL",
@@ -113,32 +118,33 @@ def property_part(
 
 
 def type_part(
-    name: str, relationships: Relationships, node_count: int, state: str, budget: Budget
+    name: str, pages: Iterable[Relationships], node_count: int, state: str, budget: Budget
 ) -> dict[str, bytes]:
-    """The part of a relationship type."""
-    count = len(relationships.sources)
-    if count > POSITIONS_MAX // 2:
-        raise LimitError(f"A projected type has at most {POSITIONS_MAX // 2:,} relationships.")
-    with budget.reserving(count * (24 + 8 * len(relationships.properties))):
-        # Sorting numbers that end in their index is stable, and far quicker than argsort.
-        keys = relationships.sources.astype(np.int64) << 32
-        keys |= np.arange(count)
-        keys.sort()
-        keys &= 0xFFFFFFFF
-        ordered = relationships.take(keys)
-    arrays = {
-        "degrees": np.bincount(ordered.sources, minlength=node_count).astype(np.int32),
-        "targets": ordered.targets.astype(np.int32, copy=False),
-        **{PROPERTY + key: values for key, values in ordered.properties.items()},
-    }
+    """The part of a relationship type, of which there is at least one page."""
+    sorter, count = Sorter(budget, (("sources", False),)), 0
+    for page in pages:
+        count += page.count
+        ends = {"sources": page.sources, "targets": page.targets}
+        columns = {key: Vector(Kind.INT, values) for key, values in ends.items()}
+        columns |= {PROPERTY + key: Vector(Kind.FLOAT, v) for key, v in page.properties.items()}
+        for chunk in slices(Chunk(columns, len(page.sources)), PAGE_ROWS):
+            sorter.add(chunk)
+        if sorter.count > POSITIONS_MAX // 2:
+            raise LimitError(f"A projected type has at most {POSITIONS_MAX // 2:,} relationships.")
+    degrees, arrays = np.zeros(node_count, np.int32), {"targets": GrowingArray("<i4", budget)}
+    arrays |= {PROPERTY + k: GrowingArray(v.dtype.str, budget) for k, v in page.properties.items()}
+    for chunk in sorter.drain(repeat(PAGE_ROWS)):
+        np.add.at(degrees, chunk.columns["sources"].data, np.int32(1))
+        for key, array in arrays.items():
+            array.extend(chunk.columns[key].data)
     header = {
-        "count": ordered.count,
-        "undirected": ordered.undirected,
-        "aggregated": ordered.aggregated,
-        "properties": list(ordered.properties),
+        "count": count,
+        "undirected": page.undirected,
+        "aggregated": page.aggregated,
+        "properties": list(page.properties),
         "state": state,
     }
-    return {TYPE + name: pack(header, arrays, budget)}
+    return {TYPE + name: pack(header, {"degrees": degrees, **arrays}, budget)}
 
 
 class Projection:
@@ -204,6 +210,21 @@ class Projection:
             part.header["aggregated"],
         )
 
+    def pages(self, name: str, weight: str | None) -> Iterator[Graph]:
+        """Like ``relationships``, but only a page of them is unpacked at a time."""
+        part, budget = self.types[name], self.budget
+        weights: Iterator[Array | None] = repeat(None)
+        if weight is not None:
+            known = part.header["properties"]
+            self.chosen(f"property of `{name}`", known, (weight,), wildcard=False)
+            weights = part.pages(PROPERTY + weight, PAGE_ROWS)
+        degrees, targets = part.array("degrees", budget), part.pages("targets", PAGE_ROWS)
+        for rows, _, counts in segments(degrees, repeat(PAGE_ROWS)):
+            budget.check()
+            sources = np.arange(rows.start, rows.stop, dtype=np.int32).repeat(counts)
+            yield Graph(self.ids, sources, next(targets), None, next(weights))
+        budget.release(degrees.nbytes)
+
     def chosen(
         self, what: str, known: Any, names: Sequence[str], *, wildcard: bool = True
     ) -> tuple[str, ...]:
@@ -242,6 +263,24 @@ class Selection:
     def nodes_alone(self) -> Graph:
         """The selected nodes without any relationship."""
         return Graph(self.ids, np.empty(0, np.int32), np.empty(0, np.int32))
+
+    def pages(self, weight: str | None, *, both_ways: bool) -> Iterator[Graph]:
+        """The relationships of ``graph`` in the same order, a page at a time."""
+        places = None if self._whole else np.cumsum(self.members, dtype=np.int32) - 1
+        for name in self.types:
+            header = self.projection.types[name].header
+            is_doubled = header["undirected"] and (both_ways or not self.undirected)
+            for is_back in (False, True) if is_doubled else (False,):
+                for page in self.projection.pages(name, weight):
+                    near, far = (
+                        (page.targets, page.sources) if is_back else (page.sources, page.targets)
+                    )
+                    kept = (near != far) | (not (is_back and header["aggregated"]))
+                    if places is not None:
+                        kept &= self.members[near] & self.members[far]
+                        near, far = places[near], places[far]
+                    weights = None if page.weights is None else page.weights[kept]
+                    yield Graph(self.ids, near[kept], far[kept], None, weights)
 
     def graph(self, weight: str | None, *, both_ways: bool) -> Graph:
         """The arrays that algorithms take.

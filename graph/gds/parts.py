@@ -14,7 +14,8 @@ from __future__ import annotations
 import json
 import math
 import struct
-from collections.abc import Mapping
+from collections import deque
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import numpy as np
@@ -23,26 +24,71 @@ import zstandard
 
 from rayft.graph.cypher.runtime.budget import Budget
 
-__all__ = ["Array", "Part", "pack"]
+__all__ = ["Array", "GrowingArray", "Part", "pack"]
 
 Array = npt.NDArray[Any]
 
 _LENGTH = struct.Struct("<I")
 _LEVEL = 1
+# Fewer numbers compress badly.
+_PIECE_ROWS_MIN = 16_384
 
 
-def pack(header: Mapping[str, Any], arrays: Mapping[str, Array], budget: Budget) -> bytes:
+class GrowingArray:
+    """An array of one dimension that comes in pieces, and is held only compressed."""
+
+    def __init__(self, dtype: str, budget: Budget) -> None:
+        self.dtype, self.shape, self._budget = np.dtype(dtype), (0,), budget
+        self._waiting: Array = np.empty(0, dtype)
+        self._planes: list[deque[bytes]] = [deque() for _ in range(self.dtype.itemsize)]
+
+    def extend(self, piece: Array) -> None:
+        self.shape = (self.shape[0] + len(piece),)
+        self._waiting = np.concatenate((self._waiting, piece))
+        if len(self._waiting) >= _PIECE_ROWS_MIN:
+            self._compress()
+
+    def _compress(self) -> None:
+        piece, self._waiting = self._waiting, self._waiting[:0]
+        for held, plane in zip(self._planes, _planes(piece, self.dtype), strict=True):
+            held.append(zstandard.compress(plane.data, _LEVEL))
+            self._budget.charge(len(held[-1]))
+
+    def stored(self) -> Iterator[bytes]:
+        """Yield the bytes of one frame with all planes. The array is given up meanwhile."""
+        if len(self._waiting):
+            self._compress()
+        size = self.shape[0] * self.dtype.itemsize
+        frame = zstandard.ZstdCompressor(level=_LEVEL).compressobj(size)
+        for held in self._planes:
+            while held:
+                self._budget.check()
+                self._budget.release(len(held[0]))
+                yield frame.compress(zstandard.decompress(held.popleft()))
+        yield frame.flush()
+
+
+def _planes(array: Array, dtype: np.dtype[Any]) -> Array:
+    plain = np.ascontiguousarray(array, dtype=dtype).reshape(-1)
+    return np.ascontiguousarray(plain.view(np.uint8).reshape(-1, dtype.itemsize).T)
+
+
+def pack(
+    header: Mapping[str, Any], arrays: Mapping[str, Array | GrowingArray], budget: Budget
+) -> bytes:
     """Encode a part, and charge its size. ``header`` holds values that JSON can express."""
     stored, listed = [], []
     for name, array in arrays.items():
         budget.check()
-        plain = np.ascontiguousarray(array, dtype=array.dtype.newbyteorder("<")).reshape(-1)
-        with budget.reserving(2 * plain.nbytes):
-            planes = np.ascontiguousarray(plain.view(np.uint8).reshape(-1, plain.itemsize).T)
-            data = zstandard.ZstdCompressor(level=_LEVEL).compress(planes.reshape(-1).data)
-        budget.charge(len(data))
-        stored.append(data)
-        listed.append([name, plain.dtype.str, array.shape, len(data)])
+        dtype = array.dtype.newbyteorder("<")
+        if isinstance(array, GrowingArray):
+            pieces = list(array.stored())
+        else:
+            with budget.reserving(2 * array.nbytes):
+                pieces = [zstandard.compress(_planes(array, dtype).reshape(-1).data, _LEVEL)]
+        budget.charge(size := sum(map(len, pieces)))
+        stored += pieces
+        listed.append([name, dtype.str, array.shape, size])
     text = json.dumps([header, listed]).encode()
     return b"".join([_LENGTH.pack(len(text)), text, *stored])
 
@@ -68,6 +114,18 @@ class Part:
     def shape(self, name: str) -> tuple[int, ...]:
         """The shape of an array, without unpacking it."""
         return tuple(self._arrays[name][1])
+
+    def pages(self, name: str, rows: int) -> Iterator[Array]:
+        """Unpack an array of one dimension, ``rows`` numbers at a time. Each plane has a reader."""
+        dtype, (count,), stored = self._arrays[name]
+        readers = [
+            zstandard.ZstdDecompressor().stream_reader(stored) for _ in range(dtype.itemsize)
+        ]
+        for plane, reader in enumerate(readers):
+            reader.seek(plane * count)
+        for start in range(0, count, rows):
+            planes = [np.frombuffer(r.read(min(rows, count - start)), np.uint8) for r in readers]
+            yield np.stack(planes, axis=1).view(dtype).reshape(-1)
 
     def array(self, name: str, budget: Budget) -> Array:
         """Unpack an array, and charge its size."""

@@ -102,7 +102,7 @@ class Result:
         sources, targets = (np.searchsorted(projection.ids, each) for each in ends)
         return len(sources), type_part(
             configuration["mutateRelationshipType"],
-            Relationships(sources, targets, properties),
+            [Relationships(sources, targets, properties)],
             projection.node_count,
             MUTATED,
             projection.budget,

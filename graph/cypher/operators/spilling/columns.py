@@ -8,7 +8,6 @@ large values that many rows share, and the few values that have no bytes, such a
 
 from __future__ import annotations
 
-from collections.abc import Hashable
 from contextlib import suppress
 from itertools import islice
 from operator import length_hint
@@ -62,14 +61,14 @@ class ColumnCodec:
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
         self._pinned: list[Any] = []
-        self._numbers: dict[Hashable, int] = {}
+        self._numbers: dict[object, int] = {}
         self.pinned_bytes = 0
 
     def close(self) -> None:
         self._budget.release(self.pinned_bytes)
         self._pinned, self._numbers, self.pinned_bytes = [], {}, 0
 
-    def _pin(self, key: Hashable, value: Any, size_bytes: int = 0) -> int:
+    def _pin(self, key: object, value: Any, size_bytes: int = 0) -> int:
         if key not in self._numbers:
             self._budget.keep(size_bytes)
             self.pinned_bytes += size_bytes
