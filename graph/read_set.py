@@ -1,6 +1,6 @@
 """The read set of a statement: the part of the graph on which its outcome can depend.
 
-It is found from the text alone, and so also covers entities that are not there yet (phantoms). If
+It is found from the text, and so also covers entities that are not there yet (phantoms). If
 no write *disturbs* it while the statement runs, the statement would have done the same at its end
 as at its beginning. What the statement writes counts as read, so writes that do not disturb it
 change other cells than it does.
@@ -9,6 +9,7 @@ A statement comes by entities through its patterns:
 
 * A pattern with a relationship sees the relationships of its types, and the nodes that have one.
 * Another pattern sees the nodes with its label, or all nodes if it has none.
+* A batch of ``CALL { } IN TRANSACTIONS`` also sees the nodes and relationships in its rows.
 
 Of those it reads the labels, and the properties that it names. The answer may be too large, never
 too small: a procedure, a user's function and any syntax that is not listed here read everything.
@@ -19,6 +20,7 @@ write disturbs them, or a statement that writes through them alone.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any
 
@@ -34,7 +36,7 @@ from rayft.graph.in_transactions import PieceShape
 from rayft.graph.library.procedures.load_csv import LOAD_CSV
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.store import Root
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import Chunk, IntArray, Kind
 
 __all__ = ["ReadSet", "read_set_of"]
 
@@ -106,6 +108,9 @@ _TRANSPARENT = frozenset(
 )
 # The procedures that do not look at the graph.
 _WITHOUT_READS = (LOAD_CSV, "apoc.util.sleep")
+_SCALARS = frozenset({type(None), bool, int, float, str})
+# The entities in so many cells of a batch's rows are listed, which holds up other writes.
+_LISTED_CELLS_MAX = 200_000
 _NAMED_KEY = (s.Property, s.SetProperty, s.RemoveProperty)
 _ANY_KEY = (s.AddToMap, s.Index, s.SetProperties, s.SetDynamicProperty, s.RemoveDynamicProperty)
 
@@ -122,6 +127,8 @@ class ReadSet:
     types: Names = field(default_factory=set)  # and all these relationships, with their ends
     keys: Names = field(default_factory=set)  # the properties that it reads or writes
     given: bool = False  # it begins with rows, which may hold any entity that exists
+    nodes: set[int] = field(default_factory=set)  # or with rows that hold only these
+    relationships: set[int] = field(default_factory=set)  # and these, whose ends it sees, too
     deletes: bool = False  # so it depends on all relationships of the nodes that it sees
     mentioned: Names = field(default_factory=set)  # the labels and types in all its patterns
 
@@ -145,7 +152,7 @@ class ReadSet:
             return True
         if self.everything:
             return bool(write_set.steps or write_set.projections)
-        if not (self.labels or self.types or self.given):
+        if not (self.labels or self.types or self.given or self.nodes or self.relationships):
             return False
         return any(self._is_disturbed_by(step, start) for step in write_set.operations)
 
@@ -172,6 +179,13 @@ class ReadSet:
         ids = ids[start.nodes_alive(ids)]
         if not len(ids) or self.given or _ANY in self.labels:
             return bool(len(ids))
+        if _has_one_of(self.nodes, ids):
+            return True
+        if self.relationships and (
+            start.degree(ids, "both", None).sum() > _LISTED_CELLS_MAX
+            or _has_one_of(self.relationships, start.expand(ids, "both")[1])
+        ):
+            return True
         if any(start.has_label(ids, label).any() for label in filter(None, self.labels)):
             return True
         types = None if _ANY in self.types else tuple(filter(None, self.types))
@@ -179,7 +193,7 @@ class ReadSet:
 
     def _sees_relationships(self, ids: IntArray, start: Root) -> bool:
         ids = ids[start.relationships_alive(ids)]
-        if not len(ids) or self.given:
+        if not len(ids) or self.given or _has_one_of(self.relationships, ids):
             return bool(len(ids))
         numbers = np.flatnonzero(np.bincount(start.relationship_types(ids))).tolist()
         if any(_has(self.types, start.type_name(number)) for number in numbers):
@@ -194,14 +208,23 @@ def _has(names: Names, name: str) -> bool:
     return name in names or _ANY in names
 
 
-def read_set_of(prepared: Prepared) -> ReadSet:
-    """The read set of a statement that writes, or of one batch of such a statement."""
+def _has_one_of(listed: set[int], ids: IntArray) -> bool:
+    return bool(listed) and not listed.isdisjoint(ids.tolist())
+
+
+def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None) -> ReadSet:
+    """The read set of a statement that writes, or of one batch of such a statement.
+
+    That of a batch is smaller if its ``parameters`` are known: APOC passes entities in those.
+    """
     shape, statement = prepared.shape, prepared.shape.statement
     if not isinstance(statement, s.Query) or shape.analysed.only_gds_writes:
         return ReadSet()
     found = ReadSet(given=isinstance(shape, PieceShape), mentioned={_ANY})
     if found.given or not all(_returns_no_entity(part) for part in statement.parts):
         found.keys.add(_ANY)
+    if found.given and parameters is not None and set(map(type, parameters.values())) <= _SCALARS:
+        found.given = not _note_rows(prepared.argument, found)
     trees = (statement, shape.piece.clauses) if isinstance(shape, PieceShape) else (statement,)
     created: set[int] = set()  # the patterns of CREATE, which look for nothing
     for node in all_nodes(trees):
@@ -213,6 +236,17 @@ def read_set_of(prepared: Prepared) -> ReadSet:
         elif type(node) not in _TRANSPARENT:
             _note(node, found)
     return found
+
+
+def _note_rows(rows: Chunk, found: ReadSet) -> bool:
+    """List the entities in a batch's rows, and return whether those are surely all."""
+    if rows.length * len(rows.columns) > _LISTED_CELLS_MAX:
+        return False
+    for vector in rows.columns.values():
+        if vector.kind in (Kind.NODE, Kind.RELATIONSHIP):
+            listed = found.nodes if vector.kind is Kind.NODE else found.relationships
+            listed.update(vector.data[~vector.null_mask()].tolist())
+    return all(vector.kind is not Kind.OBJECT for vector in rows.columns.values())
 
 
 def _returns_no_entity(query: s.SingleQuery) -> bool:

@@ -353,7 +353,9 @@ def _own_read_set(context: RequestContext) -> ReadSet:
     if context.transaction is not None and moves_to_head(context.transaction):
         return ReadSet(everything=True, mentioned={""})  # so it resembles the others of its kind
     prepared = context.prepared
-    return ReadSet() if prepared is None or context.trigger else read_set_of(prepared)
+    if prepared is None or context.trigger:
+        return ReadSet()
+    return read_set_of(prepared, context.parameters)
 
 
 def _is_to_stop(write: LongWrite, attempt: Attempt) -> bool:

@@ -131,6 +131,32 @@ def test_only_writes_that_disturb_a_long_one_wait_and_the_outcome_is_serial(long
     assert held == HELD[long]
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("rows", "body", "waiting", "passing"),
+    [
+        ("MATCH (x:P)", "DETACH DELETE x", ["set other", "link to P", "weigh L"], ["count E"]),
+        ("MATCH (x:Gone)", "SET x.n = x.n * 2", ["count E", "delete E"], ["count"]),
+        ("MATCH (x:Gone) WITH [x] AS x", "FOREACH (e IN x | SET e.n = 5)", ["count E"], []),
+        ("MATCH ()-[x:M]->()", "SET x.w = endNode(x).n", ["count E", "weigh M"], ["weigh L"]),
+    ],
+)
+def test_a_long_batch_holds_up_only_writes_to_what_it_sees(
+    rows: str, body: str, waiting: list[str], passing: list[str]
+) -> None:
+    for name in (*waiting, *passing):
+        bench = Bench("MATCH (e:E) SET e:Gone")
+        first = bench.write(f"{rows} CALL (x) {{ {body} }} IN TRANSACTIONS{LONG}")
+        assert bench.status(bench.write("MATCH (e:E) REMOVE e:Gone")) is Status.DONE
+        while not bench.long_writes.writes:
+            bench.leader.for_readers.pop(0)()
+            bench.machines.settle()
+        second = bench.write(SMALL[name])
+        assert (bench.status(second) is None) == (name in waiting), name
+        bench.finish()
+        assert (bench.status(first), bench.status(second)) == (Status.DONE, Status.DONE)
+
+
 def test_a_write_that_outlasts_its_trial_makes_room_and_is_done_once() -> None:
     bench = Bench()
     ticks = itertools.count()
