@@ -90,6 +90,8 @@ PATCH_CELLS_MAX = 32
 _SCATTERED_MAX = 2_048
 # So many ids are read one by one in the time that a gather takes for one chunk.
 _READS_PER_PIECE = 8
+# A page table copies the chunks that lie in the heap. One costs as much as so many gathers from it.
+_PIECES_PER_COPY = 16
 
 Arrays = tuple[npt.NDArray[Any], ...]
 Layout = tuple[tuple[Any, Any], ...]
@@ -500,6 +502,8 @@ class Chunked:
             edits, origin = chunk.layers()[0], chunk.origin
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
             chunk.origin = origin
+            if self.is_stored and self._debt > -_PIECES_PER_COPY * len(self.chunks):
+                self._debt -= _PIECES_PER_COPY
             _enter(edits, chunk.views)
         else:
             chunk.digest = chunk.codes = chunk.counts = None
@@ -657,9 +661,16 @@ class Chunked:
             if chunk is None:
                 for target, (_, fill) in zip(out, self.layout, strict=True):
                     target[rows] = fill
-            else:
-                for target, source in zip(out, chunk.arrays, strict=True):
-                    target[rows] = source[offsets]
+                continue
+            edits, arrays = chunk.layers()
+            if edits and (
+                type(offsets) is slice
+                or len(offsets) > _NEAR_MIN
+                or not edits.keys().isdisjoint(offsets.tolist())
+            ):
+                arrays = chunk.arrays  # which copies them
+            for target, source in zip(out, arrays, strict=True):
+                target[rows] = source[offsets]
         return out
 
     def _flatten(self) -> None:
