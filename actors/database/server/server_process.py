@@ -54,11 +54,12 @@ from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.reader_launcher import ActorLauncher
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.server.warm_up import warm_up
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
-from rayft.actors.platform.process_memory import RealMemory
+from rayft.actors.platform.process_memory import RealMemory, machine_bytes
 from rayft.actors.raft.messages import PeerDown, TransferLeadership
 from rayft.actors.raft.ready import Role
 from rayft.graph import procedure_library  # noqa: F401  # now: an upgrade may replace its files
@@ -172,6 +173,12 @@ class ServerProcess:
         )
         pool = self._assembly.executor.memory
         SPARE_MEMORY.has_room, SPARE_MEMORY.may_fill_index = pool.can_spare, pool.may_fill_index
+        if (machine := self._assembly.machine).has_graph:
+            stored, default = (
+                self._assembly.snapshots.blocks.base,
+                machine.replica.databases.default,
+            )
+            warm_up(stored, default, machine_bytes(), usable_cores(), time.monotonic)
 
     def _begin(self) -> None:
         self._query_threads.start()

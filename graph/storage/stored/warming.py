@@ -1,0 +1,28 @@
+"""Reads ahead what statements on an opened root would read at their first use of each block."""
+
+from __future__ import annotations
+
+from rayft.graph.storage.base.blocks import Steps
+from rayft.graph.storage.reading.state import RootState
+from rayft.graph.storage.stored.cells import arrays_of
+
+__all__ = ["warm"]
+
+
+def warm(root: RootState) -> Steps[None]:
+    """Make the views of a root's blocks, the most used kinds first. Raises ``CorruptionError``."""
+    for side in root.topology.sides():
+        for group in side.groups.copy().values():
+            for run in group.runs:
+                if run.extent is not None:  # or else it would be converted into the heap
+                    run.read()
+            yield
+    for entries in root.ranges.values():
+        for index_run, _ in entries.parts:
+            for number in range(len(index_run.segment_lasts())):
+                index_run.segment(number, None)
+                yield
+    for array in sorted(arrays_of(root), key=lambda array: array is root.table):
+        for chunk in array.chunks.copy().values():
+            chunk.load()
+            yield
