@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any, TypeVar
 
 import numpy as np
@@ -10,6 +9,7 @@ import numpy as np
 from rayft.graph.branches.diff import diff, pages
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.part_map import PartMap
 from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES
 from rayft.graph.storage.cells.tables import CellTable
@@ -91,12 +91,14 @@ def _held_segments(root: Root) -> set[Segment]:
     return {part.segment for part in parts if part.segment.head.held}
 
 
-def _own_parts(old: Mapping[int, T], new: dict[int, T]) -> tuple[int, list[tuple[T | None, T]]]:
+def _own_parts(
+    old: dict[int, T] | PartMap[T], new: dict[int, T] | PartMap[T]
+) -> tuple[int, list[tuple[T | None, T]]]:
     """The bytes of a dictionary of parts, and each part that ``old`` lacks, after its older one."""
     if isinstance(new, Unopened):
         return new.size_bytes, []
     # Another thread may write to either.
-    before = {} if isinstance(old, Unopened) else dict(old)
+    before = {} if isinstance(old, Unopened) else old.copy()
     pairs = [(before.get(n), part) for n, part in new.copy().items() if before.get(n) is not part]
     return _SLOT_BYTES * len(new), pairs
 

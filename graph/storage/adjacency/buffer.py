@@ -11,7 +11,7 @@ and a reader, a checkpoint and the next write do that work once between them.
 from __future__ import annotations
 
 from collections.abc import Iterator, MutableMapping
-from typing import NamedTuple
+from typing import NamedTuple, final
 
 from rayft.graph.storage.adjacency.groups import Group
 
@@ -28,6 +28,7 @@ class _Batch(NamedTuple):
     groups: dict[int, Group]  # those that were asked for while this was the last batch
 
 
+@final
 class BufferedGroups(MutableMapping[int, Group]):
     """Stands for an adjacency's dictionary of groups. Any thread may read while none writes.
 

@@ -32,6 +32,7 @@ from rayft.graph.storage.adjacency.runs import (
     concatenated,
     taken,
 )
+from rayft.graph.storage.base.part_map import PartMap, forked_parts
 from rayft.graph.storage.cells.chunked import (
     CHUNK_BITS,
     CHUNK_MASK,
@@ -79,7 +80,7 @@ class Adjacency:
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
         # Or what stands for the dictionary: also that of ``stored/parts.py``.
-        self.groups: dict[int, Group] | BufferedGroups = {}
+        self.groups: dict[int, Group] | PartMap[Group] | BufferedGroups = {}
         # Each with whether it is exact, so that its marks do not concern this adjacency.
         self._copies: dict[Selection, tuple[FlatCopy, bool]] = {}
         self._debts: dict[Selection, int] = {}  # shared with all forks
@@ -87,7 +88,7 @@ class Adjacency:
     def copy(self, epoch: Epoch) -> Adjacency:
         twin = Adjacency.__new__(Adjacency)
         twin.epoch, groups = epoch, self.groups
-        twin.groups = groups.fork() if type(groups) is BufferedGroups else groups.copy()
+        twin.groups = groups.fork() if type(groups) is BufferedGroups else forked_parts(groups)
         twin._copies, twin._debts = self._copies.copy(), self._debts
         return twin
 
@@ -418,7 +419,7 @@ class Adjacency:
         groups, size_bytes = self.unbuffered()
         return size_bytes + sum([8_192 * len(one.runs) + 12 * one.size for one in groups.values()])
 
-    def unbuffered(self) -> tuple[dict[int, Group], int]:
+    def unbuffered(self) -> tuple[dict[int, Group] | PartMap[Group], int]:
         """The groups without what is buffered for them, and the bytes of that."""
         groups = self.groups
         return (

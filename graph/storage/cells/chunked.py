@@ -48,6 +48,7 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Block, Extent
+from rayft.graph.storage.base.part_map import PartMap, forked_parts
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.page_table import CellPages
 from rayft.graph.values.vector import IntArray
@@ -459,7 +460,8 @@ class Chunked:
     def __init__(self, epoch: Epoch, layout: Layout) -> None:
         self.epoch = epoch
         self.layout = layout
-        self.chunks: dict[int, CellChunk] = {}  # or what stands for it: ``stored/parts.py``
+        # Or what stands for the dictionary: also that of ``stored/parts.py``.
+        self.chunks: dict[int, CellChunk] | PartMap[CellChunk] = {}
         self._flat: _Flat | None = None
         self._debt = 0
         self.is_stored = False
@@ -467,7 +469,7 @@ class Chunked:
 
     def _share(self, other: Chunked) -> None:
         """Become a shallow copy of ``other``; this array's epoch is not the other's."""
-        self.chunks = other.chunks.copy()
+        self.chunks = forked_parts(other.chunks)
         flat = other._flat
         self._flat = None if flat is None else flat.copy()
         self._debt = other._debt

@@ -16,6 +16,7 @@ from typing import NamedTuple
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.part_map import PartMap, forked_parts
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_MASK, Epoch, pieces
 from rayft.graph.storage.cells.sparse_chunks import (
@@ -71,7 +72,8 @@ class SparseCells(TaggedCells):
     def __init__(self, epoch: Epoch) -> None:
         super().__init__()
         self.epoch = epoch
-        self.chunks: dict[int, SparseChunk] = {}  # or what stands for it: ``stored/parts.py``
+        # Or what stands for the dictionary: also that of ``stored/parts.py``.
+        self.chunks: dict[int, SparseChunk] | PartMap[SparseChunk] = {}
         self.totals: dict[int, array[int]] = {}
         self._own_pages: set[int] = set()
         self._lists: dict[int, tuple[CellList, frozenset[int]]] = {}  # each with its stale chunks
@@ -79,7 +81,7 @@ class SparseCells(TaggedCells):
     def copy(self, epoch: Epoch) -> SparseCells:
         twin = SparseCells.__new__(SparseCells)
         twin._share_heap(self)
-        twin.epoch, twin.chunks, twin.totals = epoch, self.chunks.copy(), self.totals.copy()
+        twin.epoch, twin.chunks, twin.totals = epoch, forked_parts(self.chunks), self.totals.copy()
         twin._own_pages, twin._lists = set(), self._lists.copy()
         return twin
 

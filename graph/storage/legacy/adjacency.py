@@ -44,6 +44,7 @@ from rayft.graph.storage.base.blocks import (
     put,
 )
 from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.base.part_map import PartMap
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.stored.groups import malformed_patch, nodes_of
@@ -167,7 +168,7 @@ def open_sides(topology: Topology, type_count: int, side_count: int, top: Direct
 def adopt_sides(topology: Topology, source: Source) -> None:
     """Exchange the groups that have been written in version 2 for ones that read their blocks."""
     for side in topology.sides():
-        if not isinstance(side.groups, dict):  # unopened, or buffered until a later checkpoint
+        if not isinstance(side.groups, dict | PartMap):  # unopened, or still buffered
             continue
         for number, group in list(side.groups.items()):
             stored: _Stored | None = group.legacy

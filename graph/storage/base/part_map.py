@@ -1,0 +1,95 @@
+"""The chunks or groups of a large piece by their numbers, in pages that its forks share.
+
+The first write to a piece in each epoch copies its dictionary of parts. That would make a small
+write cost more the larger the graph is. So a large dictionary becomes a ``PartMap`` when it is
+forked, of which a write copies only the list of pages and one page.
+"""
+
+from __future__ import annotations
+
+from collections.abc import ItemsView, Iterator, MutableMapping, ValuesView
+from itertools import chain
+from typing import Any, TypeVar
+
+__all__ = ["PartMap", "forked_parts"]
+
+T = TypeVar("T")
+
+# A smaller dictionary stays a plain one, which is faster to read.
+_COPIED_MAX = 512
+_PAGE_BITS = 5
+_NO_PAGE: dict[int, Any] = {}
+
+
+def forked_parts(parts: dict[int, T] | PartMap[T]) -> dict[int, T] | PartMap[T]:
+    """A copy of ``parts`` to write to. Either may be changed afterwards."""
+    if type(parts) is PartMap:
+        return parts.fork()
+    plain = parts.copy()
+    if len(plain) <= _COPIED_MAX:
+        return plain
+    pages: dict[int, dict[int, T]] = {}
+    for number, part in plain.items():
+        pages.setdefault(number >> _PAGE_BITS, {})[number] = part
+    return PartMap(pages, len(plain))
+
+
+class PartMap(MutableMapping[int, T]):
+    """Stands for a dictionary of parts. Any thread may replace a part by an equal one."""
+
+    __slots__ = ("_count", "_own", "_pages")
+
+    def __init__(self, pages: dict[int, dict[int, T]], count: int) -> None:
+        self._pages, self._count = pages, count
+        self._own: set[int] = set()  # the pages that no fork has
+
+    def fork(self) -> PartMap[T]:
+        self._own = set()
+        return PartMap(self._pages.copy(), self._count)
+
+    def copy(self) -> dict[int, T]:
+        plain: dict[int, T] = {}
+        for page in list(self._pages.values()):
+            plain.update(page)
+        return plain
+
+    def get(self, number: int, default: T | None = None) -> T | None:  # type: ignore[override]
+        return self._pages.get(number >> _PAGE_BITS, _NO_PAGE).get(number, default)
+
+    def __getitem__(self, number: int) -> T:
+        return self._pages[number >> _PAGE_BITS][number]
+
+    def __contains__(self, number: Any) -> bool:
+        return number in self._pages.get(number >> _PAGE_BITS, _NO_PAGE)
+
+    def _own_page(self, number: int) -> dict[int, T]:
+        place = number >> _PAGE_BITS
+        if place not in self._own:
+            self._pages[place] = self._pages.get(place, _NO_PAGE).copy()
+            self._own.add(place)
+        return self._pages[place]
+
+    def __setitem__(self, number: int, part: T) -> None:
+        page = self._own_page(number)
+        self._count += number not in page
+        page[number] = part
+
+    def __delitem__(self, number: int) -> None:
+        page = self._own_page(number)
+        del page[number]
+        self._count -= 1
+        if not page:
+            del self._pages[number >> _PAGE_BITS]
+            self._own.discard(number >> _PAGE_BITS)
+
+    def __iter__(self) -> Iterator[int]:
+        return chain.from_iterable(list(self._pages.values()))
+
+    def values(self) -> ValuesView[T]:
+        return self.copy().values()
+
+    def items(self) -> ItemsView[int, T]:
+        return self.copy().items()
+
+    def __len__(self) -> int:
+        return self._count
