@@ -303,6 +303,5 @@ class CheckpointWriter(MendingSink):
                     target = self._lasting if is_large and not row.as_directory else self._file
                     _, file, offset, _ = target.add(row.name, self._base.read_at(place))
                     table.set(row._replace(file=file, offset=offset))
-                if not is_large:  # somebody waits, and copying hardly holds the interpreter
-                    self._rest()
+                self._rest()
         return moved

@@ -35,10 +35,12 @@ class Parity:
         self._size = 0
 
     def add(self, data: bytes) -> None:
-        start = self._size % STRIPE_BYTES
-        whole = bytes(start) + data + bytes(-(start + len(data)) % STRIPE_BYTES)
-        stripes = np.frombuffer(whole, np.uint8).reshape(-1, STRIPE_BYTES)
-        self._stripe ^= np.bitwise_xor.reduce(stripes)
+        start, added = self._size % STRIPE_BYTES, np.frombuffer(data, np.uint8)
+        first = min(STRIPE_BYTES - start, len(data))
+        last = len(data) - (len(data) - first) % STRIPE_BYTES
+        self._stripe[start : start + first] ^= added[:first]
+        self._stripe ^= np.bitwise_xor.reduce(added[first:last].reshape(-1, STRIPE_BYTES))
+        self._stripe[: len(data) - last] ^= added[last:]
         self._size += len(data)
 
     def encode(self) -> bytes:

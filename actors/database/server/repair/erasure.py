@@ -163,8 +163,9 @@ class Erasure:
         """Replace the graphs of the first of these databases by new ones; return of how many."""
         graphs, format = StoredGraphs(purged.base), self._replica.format
         side = SideReplica(graphs, purged.index, format, set(numbers))
+        used = {database.record.number for database in self._replica.databases.open}
         with self._rebuilder.keeping(purged.index):
-            found = yield from self._runner.in_thread(partial(_purge, purged, side, numbers))
+            found = yield from self._runner.in_thread(partial(_purge, purged, side, numbers, used))
             numbers = list(found)
             taken = yield from self._rebuilder.take_over(side, numbers)
         while not self._thread.remove_saved_indexes(taken):
@@ -203,10 +204,13 @@ def _remaining(holders: list[Holder], database: Database) -> list[_Holder]:
     return [[holder.kind, holder.name, holder.remedy] for holder in holders]
 
 
-def _purge(purged: PurgedGraphs, side: SideReplica, numbers: list[int]) -> dict[int, list[Holder]]:
+def _purge(
+    purged: PurgedGraphs, side: SideReplica, numbers: list[int], used: set[int]
+) -> dict[int, list[Holder]]:
     """Give the first of these databases purged graphs, and return the holders of each.
 
     A past is purged if it has one period, as after ERASE PAST. Several share their blocks.
+    The ``used`` databases are opened, for which the state machine's thread would hold up writes.
     """
     holders, tops = dict[int, list[Holder]](), dict[int, bytes]()
     with closing(purged.series):
@@ -231,6 +235,8 @@ def _purge(purged: PurgedGraphs, side: SideReplica, numbers: list[int]) -> dict[
             past.exchange_root(past.periods[0], graph)
         elif (database := side.databases.get(number)) and not database.is_suspended:
             database.replace_graph(graph)
+            if number in used:
+                _ = database.head
     return holders
 
 
