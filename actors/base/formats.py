@@ -72,6 +72,7 @@ __all__ = [
     "READS_IN_PARTS",
     "REPAIR",
     "STANDBY_REPORTS",
+    "STORED_SEARCHES",
     "TIME_TO_LIVE",
     "TRIGGERS",
     "appendable",
@@ -132,6 +133,8 @@ READER_TRANSACTIONS = 6
 LABEL_SETS = 7
 # From here on a cluster may have further groups (``groups/DESIGN.md``).
 GROUPS = 7
+# From here on checkpoints have text, point and full-text indexes, and the marks of vectors.
+STORED_SEARCHES = 7
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -15,8 +15,8 @@ from typing import Any
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NoDiskRoom
-from rayft.actors.database.storage.block_directory import BlockDirectory
-from rayft.actors.database.storage.block_files import SYNC_BYTES, BlockWriter, MappedBlock, Place
+from rayft.actors.database.storage.block_directory import BlockDirectory, Draft
+from rayft.actors.database.storage.block_files import SYNC_BYTES, MappedBlock, Place
 from rayft.actors.database.storage.block_table import Row
 from rayft.actors.database.storage.checkpoint import (
     Checkpoint,
@@ -30,10 +30,12 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
 from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
 from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks, UploadedGraph
+from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import Directory, MendingSink, Steps
+from rayft.graph.storage.base.blocks import Directory, MendingSink, Steps, blocks_of
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import write_root
+from rayft.graph.storage.stored.roots import searches_of, write_root
+from rayft.graph.storage.stored.searches import mark_damaged_segments
 
 __all__ = ["CheckpointWriter", "Written"]
 
@@ -59,26 +61,25 @@ class Written:
 
 
 class CheckpointWriter(MendingSink):
-    """Writes the checkpoint that follows ``base``. It is the graphs' ``Sink``.
+    """Writes the checkpoint of a ``draft``. It is the graphs' ``Sink``.
 
     ``rest`` is called after each piece of work, and may sleep.
     """
 
     def __init__(
         self,
-        base: Checkpoint,
-        file: BlockWriter,
+        draft: Draft,
         blocks: BlockDirectory,
         rest: Callable[[], None],
         root_version: int,
     ) -> None:
         self._root_version = root_version
-        self._base = base
-        self._file = file
+        self._base = base = draft.base
+        self._file, self._lasting, self._prepared = draft.file, draft.lasting, draft.prepared
         self._blocks = blocks
         self._rest = rest
         self._table = base.table.copy()
-        self._added: dict[bytes, Place] = {}
+        self._added = dict(draft.prepared.places) if draft.prepared else {}
         self._copied: set[bytes] = set()  # directories of other checkpoints
         self._looked_at = -SYNC_BYTES  # the size of the file when the disk last had room
         self.taken_over: list[StoredGraph] = []  # that were given, and have the same top here
@@ -102,6 +103,8 @@ class CheckpointWriter(MendingSink):
         return self._file.add(name, data)
 
     def find(self, name: bytes) -> MappedBlock | None:
+        if self._prepared and (found := self._prepared.find(name)):
+            return found
         place = self._added.get(name)
         return self._base.find(name) if place is None else MappedBlock(self._file, place)
 
@@ -116,7 +119,11 @@ class CheckpointWriter(MendingSink):
         catalog, tops = base.catalog, dict[int, bytes | None]()
         if self._blocks.damage.missing:  # a damaged page of the catalog is written anew from memory
             catalog, tops = CheckpointCatalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
-        for number, root in self._changes(roots).items():
+        changes = self._changes(roots)
+        for number, top in tops.items():
+            if top and number not in changes:
+                tops[number] = self._with_sound_indexes(StoredGraph(base, top, number, None)) or top
+        for number, root in changes.items():
             try:
                 tops[number] = None if root is None else self._top_of(root)
             except DamageError as error:
@@ -129,11 +136,13 @@ class CheckpointWriter(MendingSink):
         mended = self._write_copies()
         new_bytes = self._file.size
         moved = mended + self._merge()
-        moved_bytes = self._file.size - new_bytes
+        moved_bytes = self._file.size - new_bytes + self._lasting.size
         settled = table.settled.place
         is_damaged = settled is not None and settled[0] in self.mended
         table.finish(self._add, must_settle=is_damaged or settled in moved)
-        files = {**base.files, **self._file.finish()}
+        self._lasting.finish()
+        files = {**base.files, **self._file.finish(), **self._lasting.files}
+        files.update(self._prepared.files if self._prepared else {})
         checkpoint = Checkpoint(Manifest.of(catalog.top, table, files), files, base.shared)
         if table.settled is not base.table.settled:
             table.settled = checkpoint.map_settled()  # in place of the copy in memory
@@ -158,9 +167,20 @@ class CheckpointWriter(MendingSink):
             return root.top
         if not isinstance(root, StoredGraph):
             return self._write_graph(opened(root))
+        if self._blocks.damage.missing and (top := self._with_sound_indexes(root)):
+            return top
         self._copy_tree(root.top, root.checkpoint)
         self.taken_over.append(root)
         return root.top
+
+    def _with_sound_indexes(self, graph: StoredGraph) -> bytes | None:
+        """Write a stored graph again if a search index has a damaged block, and return its top."""
+        missing, source = self._blocks.damage.missing, graph.checkpoint
+        with suppress(CorruptionError):  # the graph itself is damaged, and needs a repair
+            searches = searches_of(Directory(source, graph.top))
+            if searches and any(name in missing for name in blocks_of(searches, source)):
+                return self._write_graph(graph.open(unfilled_index))
+        return None
 
     def _copy_tree(self, top: bytes, source: Checkpoint | UploadedBlocks) -> None:
         """Copy the blocks that the base lacks from another checkpoint, without opening a graph."""
@@ -176,6 +196,8 @@ class CheckpointWriter(MendingSink):
         self._copied.add(top)
 
     def _write_graph(self, root: Root) -> bytes:
+        if missing := self._blocks.damage.missing:
+            mark_damaged_segments(root, set(missing))
         return self._finish(write_root(root, self, self._root_version))
 
     def _finish(self, steps: Steps[bytes]) -> bytes:
@@ -268,10 +290,11 @@ class CheckpointWriter(MendingSink):
 
         used = {number: size for number, size in table.used.items() if number in files}
         sizes = {number: file.size for number, file in files.items()}
-        room = self._blocks.room_bytes()
+        room, is_large = self._blocks.room_bytes(), False
         if self._blocks.frees_space:
             emptied = files_to_empty(used, self._blocks.to_empty, room)
             moved = [place for file in emptied for place in places_in(file)]
+            is_large = sum([used[file] for file in emptied]) >= self._lasting.file_bytes // 2
         else:
             room -= limits.DISK_FREE_BYTES_MIN // 2
             moved = blocks_to_move(used, sizes, places_in, self._file.size, room)
@@ -279,7 +302,9 @@ class CheckpointWriter(MendingSink):
             files[place[1]].is_left = True
             if place != settled:
                 with suppress(CorruptionError):  # it is reported, and stays where it is
-                    name, file, offset, _ = self._file.add(place[0], self._base.read_at(place))
-                    table.set(self._row(name)._replace(file=file, offset=offset))
+                    row = self._row(place[0])  # a directory dies with any write below it
+                    target = self._lasting if is_large and not row.as_directory else self._file
+                    _, file, offset, _ = target.add(row.name, self._base.read_at(place))
+                    table.set(row._replace(file=file, offset=offset))
                 self._rest()
         return moved

@@ -48,6 +48,7 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Block, Extent
+from rayft.graph.storage.base.part_map import PartMap, forked_parts
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.page_table import CellPages
 from rayft.graph.values.vector import IntArray
@@ -90,6 +91,8 @@ PATCH_CELLS_MAX = 32
 _SCATTERED_MAX = 2_048
 # So many ids are read one by one in the time that a gather takes for one chunk.
 _READS_PER_PIECE = 8
+# A page table copies the chunks that lie in the heap. One costs as much as so many gathers from it.
+_PIECES_PER_COPY = 16
 
 Arrays = tuple[npt.NDArray[Any], ...]
 Layout = tuple[tuple[Any, Any], ...]
@@ -457,7 +460,8 @@ class Chunked:
     def __init__(self, epoch: Epoch, layout: Layout) -> None:
         self.epoch = epoch
         self.layout = layout
-        self.chunks: dict[int, CellChunk] = {}  # or what stands for it: ``stored/parts.py``
+        # Or what stands for the dictionary: also that of ``stored/parts.py``.
+        self.chunks: dict[int, CellChunk] | PartMap[CellChunk] = {}
         self._flat: _Flat | None = None
         self._debt = 0
         self.is_stored = False
@@ -465,7 +469,7 @@ class Chunked:
 
     def _share(self, other: Chunked) -> None:
         """Become a shallow copy of ``other``; this array's epoch is not the other's."""
-        self.chunks = other.chunks.copy()
+        self.chunks = forked_parts(other.chunks)
         flat = other._flat
         self._flat = None if flat is None else flat.copy()
         self._debt = other._debt
@@ -500,6 +504,8 @@ class Chunked:
             edits, origin = chunk.layers()[0], chunk.origin
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
             chunk.origin = origin
+            if self.is_stored and self._debt > -_PIECES_PER_COPY * len(self.chunks):
+                self._debt -= _PIECES_PER_COPY
             _enter(edits, chunk.views)
         else:
             chunk.digest = chunk.codes = chunk.counts = None
@@ -657,9 +663,16 @@ class Chunked:
             if chunk is None:
                 for target, (_, fill) in zip(out, self.layout, strict=True):
                     target[rows] = fill
-            else:
-                for target, source in zip(out, chunk.arrays, strict=True):
-                    target[rows] = source[offsets]
+                continue
+            edits, arrays = chunk.layers()
+            if edits and (
+                type(offsets) is slice
+                or len(offsets) > _NEAR_MIN
+                or not edits.keys().isdisjoint(offsets.tolist())
+            ):
+                arrays = chunk.arrays  # which copies them
+            for target, source in zip(out, arrays, strict=True):
+                target[rows] = source[offsets]
         return out
 
     def _flatten(self) -> None:
