@@ -31,7 +31,7 @@ def shared_bytes(root: Root) -> int:
 def measured_bytes(root: Root) -> int:
     """Estimate a root's nodes, relationships, properties and indexes, by a pass over its cells."""
     size = counted_bytes(root) + sum(cells.used_heap_bytes() for cells in _heap_owners(root))
-    refresh_searches(root, all_of_them=True)
+    refresh_searches(root)
     size += root.search_bytes()
     indexes = (index for index in root.schema.shared if index.size)
     return size + sum(min(index.memory_bytes, _index_bytes(root, index)) for index in indexes)

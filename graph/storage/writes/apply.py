@@ -47,7 +47,6 @@ from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_o
 from rayft.graph.storage.writes.index_upkeep import (
     entries_before,
     index_created,
-    refresh_searches,
     sweep_indexes,
     update_entries,
 )
@@ -79,8 +78,6 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
             if partial and shrinks:
                 root.dangling = dangling(root, write_set)
             sweep_indexes(root, shrinks)
-        if root.searches:
-            refresh_searches(root)
     except BaseException:
         del root.alive, root.table, root.topology, root.ranges
         del root.labels_members, root.node_columns, root.relationship_columns

@@ -271,7 +271,10 @@ def remove_entries(root: IndexReads, indexes: Sequence[Index], owner: int) -> No
         if index.ordered:
             _replace_entry(root, index, owner, root.entry_key(index, owner), None)
         elif index.segmented:
-            _note_changes(root, index, owner)
+            entries = root.searches[index.info.name]
+            if entries.is_due():  # not afterwards, when it would find the entity still there
+                entries.refreshed(root, index)
+            root.searches = {**root.searches, index.info.name: entries.with_changes(owner)}
 
 
 def replace_entries(
@@ -384,7 +387,7 @@ def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:
 
 
 def _note_changes(root: IndexReads, index: Index, ids: int | IntArray) -> None:
-    """Note entities that have changed, or are about to be deleted, with the size of their keys."""
+    """Note entities whose change the root has in full, and refresh the index if that is due."""
     assert isinstance(index, SearchIndex)
     entries = root.searches[index.info.name]
     if not isinstance(ids, np.ndarray):
@@ -394,14 +397,16 @@ def _note_changes(root: IndexReads, index: Index, ids: int | IntArray) -> None:
     else:
         keys = () if entries.is_due(len(ids)) else root.entry_keys(index, ids)
         size = index.key_bytes(keys)
-    root.searches = {**root.searches, index.info.name: entries.with_changes(ids, size)}
+    entries = entries.with_changes(ids, size)
+    root.searches = {**root.searches, index.info.name: entries}
+    if entries.is_due():
+        entries.refreshed(root, index)
 
 
-def refresh_searches(root: IndexReads, *, all_of_them: bool = False) -> None:
-    """Refresh the search indexes for which many changes wait, or all."""
+def refresh_searches(root: IndexReads) -> None:
+    """Refresh all search indexes."""
     for name, entries in root.searches.items():
-        if all_of_them or entries.is_due():
-            entries.refreshed(root, root.schema.indexes[name])
+        entries.refreshed(root, root.schema.indexes[name])
 
 
 def sweep_indexes(root: IndexReads, shrinks: bool) -> None:

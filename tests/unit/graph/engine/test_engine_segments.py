@@ -96,7 +96,8 @@ def index_blocks(top: bytes, store: BlockStore) -> list[bytes]:
 
 
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.extended)])
-def test_hits_and_scores_do_not_depend_on_the_history(seed: int) -> None:
+def test_hits_and_scores_do_not_depend_on_the_history(seed: int, monkeypatch: Any) -> None:
+    monkeypatch.setattr(search_entries, "_PENDING_MAX", (10, 1)[seed])
     graph, rng, store, states = planted(3), Random(seed), BlockStore(), []
     for step in range(120):
         written = graph.fork() if rng.random() < 0.1 else graph

@@ -102,6 +102,7 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch.setattr(index_upkeep, "GARBAGE_SPARE", 3)
         self.patch.setattr(sorted_entries, "_RECENT_MAX", 3)
         self.patch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
+        self.patch.setattr(search_entries, "_PENDING_MAX", 2)
         self.patch.setattr(segments, "_PAGE_BYTES", 32)
         self.patch.setattr(search_entries, "_SEGMENT_BYTES_MIN", 0)
         self.patch.setattr(chunks, "PATCH_CELLS_MAX", 2)
