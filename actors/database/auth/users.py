@@ -34,6 +34,7 @@ from rayft.actors.database.auth.roles import (
     decode_privileges,
     encode_privileges,
 )
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 
 __all__ = [
     "CLUSTER",
@@ -274,6 +275,18 @@ class Users:
     def has_administrator(self) -> bool:
         likely = (user for user in self if "admin" in user.roles)
         return any(map(self.is_administrator, likely)) or any(map(self.is_administrator, self))
+
+    @cached_property
+    def has_label_rules(self) -> bool:
+        """Whether Memgraph's rules on labels or types are in use. Any grant may narrow those."""
+        lists = *(role.privileges for role in self.roles.values()), *(u.privileges for u in self)
+        held = (each for privileges in lists for each in privileges)
+        return any(each.action is PrivilegeAction.MEMGRAPH and each.element for each in held)
+
+    def may_restrict(self, role: str) -> bool:
+        """Whether a user may lose a right by getting this role."""
+        held = self.roles.get(role, Role()).privileges
+        return self.has_label_rules or any(each.denied for each in held)
 
     @cached_property
     def roles_bytes(self) -> int:

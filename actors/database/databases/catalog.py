@@ -49,6 +49,8 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
     # Both are set when the change is applied, from the first CREATE GROUP on.
     version: int = 0
     cluster_id: str = ""
+    # By each id that a recovery has ended: the number from which databases may be forgotten.
+    recovered: dict[str, int] = {}
     moves: tuple[Move, ...] = ()
     failed_moves: tuple[Move, ...] = ()  # the last few
     last_move: int = 0  # the highest id so far

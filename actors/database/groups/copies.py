@@ -73,6 +73,9 @@ def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str
     """
     catalog, records = after.directory.catalog, _records(before.directory, after.directory)
     users, functions = _users(before.users, after.users), _functions(before, after)
+    if cluster_id and (former := before.directory.catalog.cluster_id) not in ("", cluster_id):
+        recovered = catalog.recovered | {former: before.directory.next_number}
+        catalog = structs.replace(catalog, recovered=recovered)
     if records.stored or records.dropped:  # homes may follow, which concerns the same groups
         numbers = (*records.dropped, *(record.number for record in records.stored))
         earlier = filter(None, map(before.directory.numbered, numbers))
@@ -93,27 +96,28 @@ def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str
 def _revokes(change: UserChange, before: Users, after: Users) -> bool:
     """Whether a change may forbid somebody something that was allowed."""
 
+    def is_narrower(new: Iterable[Privilege], old: Iterable[Privilege]) -> bool:
+        now, then = set(new), set(old)
+        if now != then and (before.has_label_rules or after.has_label_rules):
+            return True
+        return any(one.denied for one in now - then) or any(not one.denied for one in then - now)
+
     def of_role(name: str) -> bool:
         old = before.roles.get(name, Role())
-        return name not in after.roles or _is_narrower(after.roles[name].privileges, old.privileges)
-
-    def held(user: User, users: Users) -> list[Privilege]:
-        roles = filter(None, map(users.roles.get, user.roles))
-        return [*user.privileges, *(each for role in roles for each in role.privileges)]
+        return name not in after.roles or is_narrower(after.roles[name].privileges, old.privileges)
 
     def of_user(new: User) -> bool:
         if (old := before.named(new.name)) is None:
             return False
-        is_altered = replace(new, roles=old.roles, privileges=old.privileges) != old
-        return is_altered or _is_narrower(held(new, after), held(old, before))
+        return (
+            replace(new, roles=old.roles, privileges=old.privileges) != old
+            or not {*old.roles} <= {*new.roles}
+            or any(map(after.may_restrict, {*new.roles} - {*old.roles}))
+            or is_narrower(new.privileges, old.privileges)
+        )
 
     roles = (*change.dropped_roles, *(role.name for role in change.roles))
     return bool(change.dropped) or any(map(of_role, roles)) or any(map(of_user, change.users))
-
-
-def _is_narrower(new: Iterable[Privilege], old: Iterable[Privilege]) -> bool:
-    now, then = set(new), set(old)
-    return any(each.denied for each in now - then) or any(not each.denied for each in then - now)
 
 
 def difference(known: SharedState | None, state: SharedState, group: int) -> Copy:
@@ -200,7 +204,8 @@ def fitted(copy: Copy, own: SharedState) -> Copy | None:
         whole = SharedState(copy.users_after(_NOTHING.users), listed, copy.functions)
         copy = difference(own, whole, copy.group)
     gone = list(filter(None, map(directory.numbered, copy.databases.dropped)))
-    if any(record.number >= copy.next_number and directory.holds(record) for record in gone):
+    known = copy.catalog.recovered.get(directory.catalog.cluster_id, copy.next_number)
+    if any(record.number >= known and directory.holds(record) for record in gone):
         raise diverged(copy.group)
     branches = [branch for record in gone for branch in directory.branches_of(record)]
     change = DirectoryChange(

@@ -93,10 +93,9 @@ def may_revoke(request: requests.Request, users: Users) -> bool:
         return False
     change = change_from(record)
     if isinstance(change, ChangePrivileges):
-        return change.verb != "GRANT" or change.of_memgraph
+        return change.verb != "GRANT" or change.of_memgraph or users.has_label_rules
     if isinstance(change, GrantRoles):
-        roles = filter(None, map(users.roles.get, change.roles))
-        return any(each.denied for role in roles for each in role.privileges)
+        return any(map(users.may_restrict, change.roles))
     return not isinstance(change, CreateUser | CreateRole | FirstAdministrator)
 
 

@@ -69,10 +69,10 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
     """
     awaited, seconds = set(awaited) - {FIRST_GROUP}, seconds or AWAITED_SECONDS
 
-    async def bring(group: int, version: int) -> None:
+    async def bring(group: int, catalog: Catalog) -> None:
         while True:
             with suppress(RayftError):
-                await _bring_up(caller, group, version)
+                await _bring_up(caller, group, catalog)
                 return
             await asyncio.sleep(_RETRY_SECONDS)
 
@@ -82,7 +82,7 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
         problems = dict.fromkeys(awaited, "The first group has lost its leader.")
     else:
         tries = {
-            n: _problem_of(bring(n, catalog.version), seconds if n in awaited else OTHER_SECONDS)
+            n: _problem_of(bring(n, catalog), seconds if n in awaited else OTHER_SECONDS)
             for n in (group.number for group in catalog.further)
             if n in awaited or caller.in_group(n).view.serving_leader
         }
@@ -107,15 +107,19 @@ async def _problem_of(work: Awaitable[object], seconds: float) -> str:
     return ""
 
 
-async def _bring_up(caller: Caller, group: int, version: int) -> GroupStatus:
-    """Return once a group has committed this version of the shared state, or a later one."""
+async def _bring_up(caller: Caller, group: int, wanted: Catalog) -> GroupStatus:
+    """Return once a group has committed the shared state of this catalog, or a later one."""
     first, target = caller.as_cluster(FIRST_GROUP), caller.as_cluster(group)
-    while (has := (status := await read_status(target)).catalog.version) < version:
-        copy = await first.read(requests.ReadCopy(target=group, since=has))
+    while (has := (status := await read_status(target)).catalog).version < wanted.version:
+        # After a recovery, which changes the id, versions are given out for a second time.
+        since = has.version if has.cluster_id == wanted.cluster_id else 0
+        copy = await first.read(requests.ReadCopy(target=group, since=since))
         if not (await target.write(requests.TakeCopy(copy=copy))).body:
-            break
+            return status
         await asyncio.sleep(_RETRY_SECONDS / 10)  # another gateway was faster
-    if has > version and has > (await read_catalog(caller)).version:
+    if has.version > wanted.version:
+        wanted = await read_catalog(caller)
+    if has.version > wanted.version or has.cluster_id != wanted.cluster_id:
         raise diverged(group)
     return status
 
@@ -137,14 +141,14 @@ async def keep_publishing(caller: Caller, has_groups: Callable[[], bool] = lambd
         if told.get(host) != news and await tell_host(caller, host, catalog):
             told[host] = news
 
-    async def correct(group: GroupRecord, version: int) -> None:
-        status = await _bring_up(caller, group.number, version)
+    async def correct(group: GroupRecord, catalog: Catalog) -> None:
+        status = await _bring_up(caller, group.number, catalog)
         if (correction := status.members.correction(group)) is not None:
             await change_groups(caller, correction)
 
-    async def keep_group(group: GroupRecord, version: int) -> None:
+    async def keep_group(group: GroupRecord, catalog: Catalog) -> None:
         if caller.in_group(group.number).view.serving_leader:
-            problem = await _problem_of(correct(group, version), AWAITED_SECONDS)
+            problem = await _problem_of(correct(group, catalog), AWAITED_SECONDS)
             if problem and problem != problems.get(group.number):
                 log.warning("a group lacks changes", group=group.number, reason=problem)
             problems[group.number] = problem
@@ -158,6 +162,4 @@ async def keep_publishing(caller: Caller, has_groups: Callable[[], bool] = lambd
                 hosts = [
                     keep_host(i.server_id, i.incarnation, catalog) for i in view.introductions()
                 ]
-                await asyncio.gather(
-                    *hosts, *(keep_group(g, catalog.version) for g in catalog.groups)
-                )
+                await asyncio.gather(*hosts, *(keep_group(g, catalog) for g in catalog.groups))

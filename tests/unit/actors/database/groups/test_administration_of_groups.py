@@ -61,6 +61,31 @@ def test_a_revocation_is_not_acknowledged_without_a_group(cluster, monkeypatch):
             cluster.run("CREATE ()", database, "bob")
 
 
+def test_grants_that_narrow_memgraphs_rules_are_revocations(cluster, monkeypatch):
+    for role in ("wide", "narrow"):
+        cluster.run(f"CREATE ROLE {role}")
+        cluster.run(f"GRANT DATABASE two TO {role}")
+    cluster.run("GRANT MATCH, CREATE TO wide")
+    cluster.run("GRANT READ, CREATE ON NODES CONTAINING LABELS * TO wide")
+    cluster.run("GRANT READ ON NODES CONTAINING LABELS :A TO narrow")
+    cluster.add_user("max", "wide")
+    cluster.run("CREATE (:A), (:B)", "two", "max")
+    cluster.set_majority(2, False)
+    grants = "GRANT ROLE narrow TO max", "GRANT READ ON NODES CONTAINING LABELS :B TO wide"
+    with monkeypatch.context() as patch:
+        patch.setattr(publishing, "AWAITED_SECONDS", 0.3)
+        for grant in grants * 2:
+            with pytest.raises(DatabaseError, match="may not hold in group"):
+                cluster.run(grant)
+    cluster.set_majority(2, True)
+    cluster.run(grants[0])
+    for label in "AB":
+        with pytest.raises(Forbidden):
+            cluster.run(f"CREATE (:{label})", "two", "max")
+    for role in ("wide", "narrow"):
+        cluster.run(f"DROP ROLE {role}")
+
+
 def test_a_revocation_ends_an_open_transaction_in_a_further_group(cluster):
     cluster.add_user("joe", "editor")
     with cluster.driver(2, auth=("joe", PASSWORD)) as driver, driver.session(database="one") as s:

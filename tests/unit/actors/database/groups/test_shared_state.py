@@ -146,6 +146,9 @@ def test_late_and_repeated_copies_leave_a_state_that_the_first_group_had(seed):
         (d.AlterDatabase("sales", read_only=True), [1]),
         (u.GrantRoles(("barred",), ("ada",)), [1, 2]),
         (u.RevokeRoles(("team",), ("ada",)), [1, 2]),
+        (u.RevokeRoles(("emptied",), ("ada",)), [1, 2]),  # a group may have its old privileges
+        (u.RenameUser("ada", "eve"), [1, 2]),
+        (r.RenameRole("team", "crew"), [1, 2]),
         (u.AlterUser("ada", password=HASH), [1, 2]),
         (u.AlterUser("ada", suspended=True), [1, 2]),
         (u.CreateUser("ada", HASH, replaces=True), [1, 2]),
@@ -161,7 +164,8 @@ def test_which_groups_a_change_waits_for(change, awaited):
     first.run(
         r.CreateRole("team"), r.CreateRole("barred"), access("GRANT"), access("DENY", "barred")
     )
-    first.run(u.CreateUser("ada", HASH, home="sales"), u.GrantRoles(("team",), ("ada",)), change)
+    first.run(r.CreateRole("emptied"), u.CreateUser("ada", HASH, home="sales"))
+    first.run(u.GrantRoles(("team", "emptied"), ("ada",)), change)
     assert list(awaiting_since(first.directory.catalog, first.applied_index)) == [0, *awaited]
 
 
@@ -189,6 +193,28 @@ def test_a_group_keeps_a_database_that_the_first_group_has_lost(history):
     further.follow_up(Group(CREATE, d.CreateDatabase("sales", group=1)))
     with pytest.raises(GraphError, match="the first group has lost"):
         further.follow_up(Group(*history))
+
+
+@pytest.mark.parametrize(
+    "later",
+    [
+        [d.CreateBranch("try", "neo4j")],
+        [d.CreateDatabase("other", group=1), d.DropDatabase("other")],
+    ],
+)
+def test_after_a_recovery_a_group_tells_a_lost_database_from_a_dropped_one(later):
+    history = CREATE, d.CreateDatabase("old", group=1)
+    recovered, even, ahead = Group(*history), Group(), Group()
+    even.follow_up(recovered)
+    ahead.follow_up(Group(*history, d.CreateDatabase("sales", group=1)))
+    recovered.cluster_id = "cd" * 16
+    recovered.run(*later, d.DropDatabase("old"))
+    with pytest.raises(GraphError, match="the first group has lost"):
+        ahead.follow_up(recovered)
+    for change in (d.CreateDatabase("new", group=1), d.DropDatabase("new")):
+        recovered.run(change)
+        even.follow_up(recovered)
+        assert contents(even.shared) == contents(recovered.shared)
 
 
 def test_a_group_that_has_lost_its_log_does_not_begin_again():
