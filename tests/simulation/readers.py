@@ -74,7 +74,12 @@ class SimulatedLauncher:
         posting, host = self._board and self._board.posting(), self._process.host
         if not posting or posting.lease_until <= host.clock.seconds():
             return
-        if posting.commit_index < committed_index:
+        # Followers may have synced an entry before their leader. Nobody has acted on that commit.
+        log = self._process.assembly.core.log
+        is_unknown = (
+            log.commit_index == committed_index and log.persisted_index <= posting.commit_index
+        )
+        if posting.commit_index < committed_index and not is_unknown:
             what = f"readers of server {host.id} would read at {posting.commit_index}"
             raise SimulationFailure("correctness", "Stale lease", what)
 
