@@ -124,7 +124,8 @@ class _Run:
         await self._until(f"{case} strikes", lambda: ambush.has_struck)
         self.patch.undo()
         await self._outage(asked)
-        if ambush.group is not self._cluster.groups[source] and not asked.done():
+        is_down = ambush.group is self._cluster.groups[source] and case.fault == "power lost"
+        if not (is_down or asked.done()):
             await self._until("the source takes writes again", lambda: not self._is_frozen(source))
         ambush.heal()
         await asked
