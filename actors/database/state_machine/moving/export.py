@@ -20,10 +20,11 @@ from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.packed_blocks import PackedBlock, split_names
 from rayft.actors.database.storage.roots import Roots, StoredRoot, opened
+from rayft.actors.database.storage.uploaded_blocks import UploadedGraph
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.storage.base.blocks import Block, Listing, Steps, blocks_of
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import write_root
+from rayft.graph.storage.stored.roots import SEARCH_VERSION, write_root
 
 __all__ = ["Export"]
 
@@ -85,11 +86,11 @@ class Export:
         self._round = None
 
     def _write_root(self, root: Root | StoredRoot) -> Steps[bytes]:
-        if not isinstance(root, StoredGraph):
-            return (yield from write_root(opened(root, unfilled_index), self))
-        checkpoint = root.checkpoint
-        for name in blocks_of(root.top, checkpoint, self._walked):
-            Block(name, checkpoint.find(name)).keep(self)
+        if not isinstance(root, StoredGraph | UploadedGraph):
+            return (yield from write_root(opened(root, unfilled_index), self, SEARCH_VERSION))
+        source = root.checkpoint if isinstance(root, StoredGraph) else root.blocks
+        for name in blocks_of(root.top, source, self._walked):
+            Block(name, source.find(name)).keep(self)
             yield
         return root.top
 

@@ -20,6 +20,7 @@ from rayft.actors.database.gateway.cluster.moving import MoveDriver
 from rayft.actors.database.moves.protocol import Stage
 from rayft.actors.database.state_machine.moving import export, mover
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
+from rayft.graph.storage.stored import roots
 
 pytestmark = pytest.mark.extended
 
@@ -158,6 +159,21 @@ def test_a_cursor_of_the_change_stream_goes_on_and_waiting_triggers_run_once(clu
     cluster.until(lambda: not cluster.replica(2).databases.backlogged)
     changes = f"CALL db.cdc.query('{cursor}') YIELD event RETURN event.labels"
     assert cluster.run(changes, name) == [[["N"]], [["Seen"]]]
+
+
+def test_a_search_index_moves_and_is_not_built_again(cluster, monkeypatch):
+    name = cluster.create()
+    cluster.run("CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]", name)
+    cluster.run("CREATE (:N {i: 1, text: 'red fox'}), (:N {i: 2, text: 'grey owl'})", name)
+    build, built = roots.build_index, []
+    monkeypatch.setattr(
+        roots, "build_index", lambda *a, **k: built.append(a[1].name) or build(*a, **k)
+    )
+    cluster.move(name, 2)
+    cluster.move(name, 0)
+    search = "CALL db.index.fulltext.queryNodes('words', 'owl') YIELD node RETURN node.i"
+    assert cluster.run(search, name) == [[2]]
+    assert "words" not in built
 
 
 def test_the_past_keeps_its_bookmarks(cluster):
