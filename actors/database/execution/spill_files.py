@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import _thread
 import shutil
+import sys
 import tempfile
 import threading
 from collections.abc import Iterator
@@ -27,8 +28,9 @@ __all__ = ["SpillFiles"]
 # Files grow while so much stays free, and are closed below the second size.
 _WRITING_FREE_BYTES = 4 * limits.DISK_FREE_BYTES_MIN
 _KEEPING_FREE_BYTES = 2 * limits.DISK_FREE_BYTES_MIN
-# Of one process, whose log and connections need descriptors, too.
-_FILES_MAX = 256
+# Of one process, whose log and connections need descriptors, too: at most so many files, and one
+# part in so many of its limit on open files, which is only 256 on macOS.
+_FILES_MAX, _DESCRIPTOR_PARTS = 256, 4
 # The system takes a quarter of a second to free a gigabyte. A thread waits for that.
 _LARGE_BYTES = 32 << 20
 _IS_FULL = f"the last {_WRITING_FREE_BYTES >> 20} MiB of the disk are kept for the database's log"
@@ -56,8 +58,9 @@ class SpillFiles:
             return False
 
     def create(self) -> _File:
-        if len(self._open_files()) >= _FILES_MAX:
-            raise _refusal(f"running queries have {_FILES_MAX} of them already")
+        if len(self._open_files()) >= (most := _files_max()):
+            remedy = "Run fewer large queries at once" + ", raise `ulimit -n`" * (most < _FILES_MAX)
+            raise _refusal(f"running queries have {most} of them already", remedy)
         try:
             file = _File(self, tempfile.TemporaryFile(dir=self._directory))  # noqa: SIM115
         except OSError as error:
@@ -116,13 +119,24 @@ class _File:
     __del__ = close
 
 
+def _files_max() -> int:
+    if sys.platform == "win32":
+        return _FILES_MAX
+    import resource
+
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    if limit == resource.RLIM_INFINITY:
+        return _FILES_MAX
+    return min(_FILES_MAX, limit // _DESCRIPTOR_PARTS)
+
+
 def _close(file: IO[bytes]) -> None:
     with suppress(OSError):  # nobody will read what could not be flushed
         file.close()
 
 
-def _refusal(reason: str) -> LimitError:
+def _refusal(reason: str, remedy: str = "Make room on the disk") -> LimitError:
     return LimitError(
         f"The query needs more than its memory budget, and cannot use temporary files: {reason}. "
-        "Nothing of it was done. Make room on the disk, or raise --query_memory_limit."
+        f"Nothing of it was done. {remedy}, or raise --query_memory_limit."
     )

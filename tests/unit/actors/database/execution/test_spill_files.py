@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import resource
 from threading import Event
 
 import pytest
@@ -49,6 +50,16 @@ def test_a_file_that_cannot_be_made_fails_its_statement(tmp_path, monkeypatch):
     files = SpillFiles(tmp_path)
     with pytest.raises(LimitError, match="2 of them"):
         [files.create() for _ in range(3)]
+
+
+def test_files_leave_most_descriptors_to_the_log_and_to_clients(tmp_path, monkeypatch):
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (40, resource.RLIM_INFINITY))
+    files = SpillFiles(tmp_path)
+    held = [files.create() for _ in range(10)]
+    with pytest.raises(LimitError, match=r"10 of them.*ulimit -n"):
+        files.create()
+    held[0].close()
+    files.create()
 
 
 @pytest.mark.extended
