@@ -32,7 +32,7 @@ _SHARED_REFERENCES_MIN = 256
 class ListTable:
     """Lists by number. ``sizes`` has the number of elements of each."""
 
-    __slots__ = ("sizes", "vector_count")
+    __slots__ = ("__weakref__", "sizes", "vector_count")
 
     sizes: IntArray
     vector_count: int

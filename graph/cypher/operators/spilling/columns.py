@@ -13,6 +13,7 @@ from itertools import islice
 from operator import length_hint
 from sys import getsizeof
 from typing import Any
+from weakref import WeakKeyDictionary
 
 import numpy as np
 import numpy.typing as npt
@@ -22,8 +23,9 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE
 from rayft.graph.cypher.runtime.part_codec import pack_value, unpack_value
 from rayft.graph.errors import GraphError
+from rayft.graph.values.arrays import distinct_objects
 from rayft.graph.values.nested.lazy_lists import LazyLists
-from rayft.graph.values.nested.list_tables import FlatLists
+from rayft.graph.values.nested.list_tables import FlatLists, ListTable
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.nested.structs import StructVector
 from rayft.graph.values.references import PathRef, Work, objects
@@ -39,7 +41,7 @@ __all__ = ["ColumnCodec", "is_stored_text"]
 _VECTOR_BYTES, _STRING_BYTES, _ELEMENT_BYTES = 200, 64, 32
 # Objects are weighed by a sample of rows, and of the members of each list or map.
 _SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
-# A table of lists is pinned if each list stands in so many rows.
+# A table of lists is pinned if each list stands in so many chunks, or, if it is long, so many rows.
 _SHARING_ROWS = 8
 # Shared values may take one part in so many of the memory that is left.
 _PINNED_PARTS = 4
@@ -56,12 +58,13 @@ def is_stored_text(vector: Vector) -> bool:
 class ColumnCodec:
     """Weighs, encodes and decodes the chunks of one holder of rows. It charges what it pins."""
 
-    __slots__ = ("_budget", "_numbers", "_pinned", "pinned_bytes")
+    __slots__ = ("_budget", "_numbers", "_pinned", "_weighed", "pinned_bytes")
 
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
         self._pinned: list[Any] = []
         self._numbers: dict[object, int] = {}
+        self._weighed: WeakKeyDictionary[ListTable, int] | None = None  # how many of its lists
         self.pinned_bytes = 0
 
     def close(self) -> None:
@@ -110,7 +113,10 @@ class ColumnCodec:
         if vector.kind is Kind.STRING:
             return size + _STRING_BYTES * rows + int(lengths[~is_large].sum())
         small = vector.take(~is_large)
-        return size + 8 * rows + len(small) * self.mean_bytes(small)
+        if (each := self.mean_bytes(small)) > _VECTOR_BYTES:  # rows may share them
+            small = Vector(small.kind, distinct_objects(small.data)[0])
+            each = self.mean_bytes(small)
+        return size + 8 * rows + len(small) * each
 
     def large_bytes(self, vector: Vector) -> int:
         """The weight of a column if its values are large, and else 0."""
@@ -131,10 +137,14 @@ class ColumnCodec:
         firsts = _sample(table.elements if isinstance(table, FlatLists) else _sample(vector).at(0))
         each = self.vector_bytes(firsts) // max(len(firsts), 1)
         each = max(each, _ELEMENT_BYTES) if isinstance(table, FlatLists) else each
-        if len(vector) >= _SHARING_ROWS * len(table.sizes) and table.sizes.max() > LARGE_VALUE:
-            size = each * int(table.sizes.sum())
-            return 0 if self._share(table, size) else size
-        return each * int(vector.distinct()[0].sizes.sum())
+        lists, many = vector.distinct()[0], _SHARING_ROWS * len(table.sizes)
+        weighed = self._weighed = self._weighed or WeakKeyDictionary()
+        weighed[table] = weighed.get(table, 0) + len(lists)
+        if weighed[table] >= many or (len(vector) >= many and table.sizes.max() > LARGE_VALUE):
+            weighed[table] = 0
+            if self._share(table, each * int(table.sizes.sum())):
+                return 0
+        return each * int(lists.sizes.sum())
 
     def _values_bytes(self, values: list[Any]) -> int:
         seen: set[int] = set()
@@ -198,8 +208,9 @@ class ColumnCodec:
         if vector.kind is Kind.STRING and is_own:
             with suppress(UnicodeError):  # half of a surrogate pair
                 return ["strings", msgpack.encode(values)]
-        check = self._budget.check
-        return ["objects", vector.kind, [self._packed_value(v, Work(check)) for v in values]]
+        distinct, places = distinct_objects(vector.data)
+        packed = [self._packed_value(v, Work(self._budget.check)) for v in distinct.tolist()]
+        return ["objects", vector.kind, packed, _bytes(places.astype(np.int32))]
 
     def _vector(self, packed: list[Any]) -> Vector:
         match packed:
@@ -221,7 +232,7 @@ class ColumnCodec:
                 return ListVector(_array(numbers), table, _array(present))
             case "strings", data:
                 return objects(msgpack.decode(data), Kind.STRING)
-        return objects(self._value(packed[2]), Kind(packed[1]))
+        return objects(self._value(packed[2]), Kind(packed[1])).take(_array(packed[3]))
 
     def _packed_value(self, value: Any, work: Work) -> Any:
         cls = type(value)

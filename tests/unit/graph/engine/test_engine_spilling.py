@@ -222,6 +222,21 @@ def test_a_list_that_rows_share_is_not_written_for_each(shared):
     assert files.count
 
 
+@pytest.mark.parametrize(
+    "rows",
+    [
+        "UNWIND range(0, 11999) AS i WITH i % 30 AS k, collect(i) AS c "
+        "UNWIND c AS i WITH c ORDER BY i UNWIND [0] AS j",
+        "UNWIND $maps AS c UNWIND range(1, 400) AS j",
+    ],
+)
+def test_short_lists_that_rows_share_do_not_weigh_for_each(rows):
+    text = f"{rows} WITH c, j ORDER BY -j SKIP 11999 RETURN j, c"
+    given = {"maps": [{f"key{k}": list(range(400))} for k in range(30)]}
+    found = limited(Graph(), Files(), 6 * MIB, MIB).result(text, given).rows()
+    assert found == limited(Graph(), None, 6 * MIB).result(text, given).rows()
+
+
 def test_large_values_from_a_file_count_where_they_are_held():
     graph = limited(Graph(), Files(), chunk_rows=64)
     with pytest.raises(LimitError, match="Return or collect less"):
