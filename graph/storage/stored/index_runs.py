@@ -367,8 +367,8 @@ def purged_entries(entries: SortedEntries, store: Store) -> Steps[SortedEntries]
 def _purged(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:
     """Segments have a fixed size, so all from the first removed entry on are written again."""
     step, width = 1 << run.bits, run.width
-    leading = next(live.spans(0, run.size))
-    whole = 0 if leading.start else leading.stop // step
+    whole = int(live.between(0, run.size).argmin()) // step
+    first = run.first if whole else run.entry(next(live.spans(0, run.size)).start)
     blocks, lasts = run.blocks[:whole], run.lasts[:whole]
     owners, entries, count = list[memoryview](), list[memoryview](), whole * step
     for span in live.spans(count, run.size):  # none crosses the end of a segment
@@ -385,4 +385,4 @@ def _purged(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:
                 lasts.append(entries[-1][-width:].tobytes().rstrip(b"\0"))
                 owners, entries = [], []
                 yield
-    return StoredRun(live.count, width, run.bits, run.entry(leading.start), lasts, blocks)
+    return StoredRun(live.count, width, run.bits, first, lasts, blocks)

@@ -11,6 +11,7 @@ from test_storage_blocks import answers, people, random_write
 
 from rayft.graph.storage.cells import tables
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import IndexSpec
 from rayft.graph.storage.store import Root
@@ -104,6 +105,26 @@ def test_a_purged_root_answers_and_changes_like_its_twin(
             twin.apply(write_set)
         root = open_root(purged(store.write(root), store), store)
         assert answers(root, step) == answers(twin, step) and digest(root) == digest(twin)
+
+
+@pytest.mark.parametrize("node", [8_192, 12_287, 12_288])
+def test_the_segments_before_the_first_removed_entry_are_not_read(
+    node: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(index_runs, "_NARROW_BITS", 0)
+    store, root, ids = BlockStore(), Root.empty(), np.arange(12_289)
+    creation, indexing, deletion = WriteSet(), WriteSet(), WriteSet()
+    creation.create_nodes(ids, ("P",), {"number": Vector.from_values(ids.tolist())})
+    indexing.create_index(IndexSpec("P", ("number",), name="number"))
+    deletion.delete_nodes(np.array([node]))
+    for write_set in (creation, indexing, deletion):
+        root.apply(write_set)
+    top = store.write(root)
+    ((run, _),) = open_root(top, store).ranges["number"].parts
+    clean = open_root(purged(top, store), store)
+    assert run.bits == 12
+    assert not any(store.blocks[block.name].verified for block in run.blocks[:2])
+    assert [*clean.ranges["number"].items(b"", END)] == [*root.ranges["number"].items(b"", END)]
 
 
 def test_purging_knows_each_piece_of_a_root() -> None:
