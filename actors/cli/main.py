@@ -318,7 +318,8 @@ def _patience_with_head(plan: LaunchPlan) -> float:
         return inf
     if os.environ.get(STARTED_ANEW) == End.CUT_OFF.name:
         return 0.0  # the former life has waited, seconds ago
-    others_run = STARTED_ANEW in os.environ or (server.joins and not is_member)
+    is_listed = server.member.server_id in plan.coordination.joining  # it starts with the others
+    others_run = STARTED_ANEW in os.environ or (server.joins and not (is_member or is_listed))
     return HEAD_SECONDS_AGAIN if others_run else HEAD_SECONDS
 
 

@@ -782,7 +782,12 @@ class Supervisor:
         return any({*group.servers} - found(group.number) - own for group in self._catalog.further)
 
     def _all_places(self) -> dict[int, str]:
-        return {host: at for host, at in self._catalog.addresses.items() if at} | self._places
+        """The members of all groups, and the listed hosts that no group may have yet."""
+        coordination = self._plan.coordination
+        listed = (one for one in coordination.members if one.server_id in coordination.joining)
+        places = {one.server_id: write_host_port(one.host, one.rpc_port) for one in listed}
+        places |= {host: at for host, at in self._catalog.addresses.items() if at}
+        return places | self._places
 
     def _note_members(self, status: dict[str, Any]) -> None:
         self._members = max(1, len(status["members"]))
