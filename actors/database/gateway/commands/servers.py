@@ -109,11 +109,7 @@ async def _restart(context: Context, action: c.RestartServer) -> Table:
 async def _raft_info(context: Context, action: c.ShowRaftInfo) -> Table:
     caller = await context.caller.in_group_of(context.step.database)
     home = caller.view.home
-    if (
-        caller.group
-        and caller.view.readers
-        and home not in {*caller.view.readers, *caller.view.servers}
-    ):
+    if caller.group not in caller.router.locator.groups_of_host():
         return ["is_leader", "term_id"], [[False, caller.view.term]]  # its host is in other groups
     try:
         row = await caller.ask(home, requests.RaftInfo())
