@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Container
 
 from tests.cluster.running import ROOT, eventually
 from tests.hosts import Host, Rig
@@ -32,10 +33,11 @@ with neo4j.GraphDatabase.driver(url, **settings) as driver:
 
 
 class RayCluster:
-    """A database on a rig's hosts, which ``ray up`` starts."""
+    """A database on a rig's hosts, which ``ray up`` starts. Some may be ``joining`` hosts."""
 
-    def __init__(self, rig: Rig) -> None:
+    def __init__(self, rig: Rig, joining: Container[int] = ()) -> None:
         self.rig = rig
+        self._joining = joining
         self.client = rig.client
         self.directory = self.client.disk / "rayft" / "cluster"
         self.directory.mkdir()
@@ -46,11 +48,17 @@ class RayCluster:
             script.parent.mkdir()
             script.write_text(CRONTAB)
             script.chmod(0o755)
+        self.configure()
+
+    def configure(self) -> None:
         access = ["--ssh-user=root", "--ssh-private-key=/run/rig/key"]
-        self.run("memgraph_ha", "config", *access, "--installed")
+        self.run("memgraph_ha", "config", *access, "--installed", "--force")
 
     def write_members(self, addresses: dict[int, str]) -> None:
-        members = [[server, address, RPC_PORT] for server, address in addresses.items()]
+        members = [
+            [server, address, RPC_PORT, *["join"] * (server in self._joining)]
+            for server, address in addresses.items()
+        ]
         (self.directory / "coordination.json").write_text(json.dumps(members))
 
     def run(self, *words: str, status: int | None = 0) -> str:
@@ -66,11 +74,15 @@ class RayCluster:
         for host in self.rig.hosts:
             eventually(lambda h=host: not self.processes(h), f"{host.name} has stopped")  # type: ignore[misc]
 
+    def login(self) -> list[str]:
+        """The name and the password of the first administrator."""
+        administrator = self.rig[1].disk / "rayft" / "rayft" / "files" / "administrator"
+        return administrator.read_text().strip().split(":", 1)
+
     def ask(self, server: int, *queries: str) -> str:
         """What the official driver gets on the client's host, with server ``server`` to begin."""
         url = f"neo4j://{self.rig[server].address}:{BOLT_PORT}"
-        administrator = self.rig[1].disk / "rayft" / "rayft" / "files" / "administrator"
-        name, _, password = administrator.read_text().strip().partition(":")
+        name, password = self.login()
         return self.client.run(
             "python3", "-c", _ASK, url, name, password, *queries, seconds=ASK_SECONDS
         )

@@ -104,6 +104,33 @@ def test_a_host_that_is_missing_keeps_no_other_one_from_starting() -> None:
         assert cluster.ask(1, "MATCH (p:Person) RETURN p.name") == "[['Ada']]"
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(1200)
+def test_a_host_joins_and_replaces_a_dead_one_of_a_further_group() -> None:
+    with Rig(hosts=4) as rig:
+        cluster = RayCluster(rig, joining=(2, 3, 4))
+
+        def up(*hosts: int) -> None:
+            cluster.write_members({host: rig[host].address for host in hosts})
+            cluster.configure()
+            assert "all 3 hosts run" in cluster.up()
+
+        up(1, 2, 3)
+        rig[3].run("python3", "-c", "import rayft; rayft.connect().query('CREATE GROUP')")
+        assert cluster.ask(3, "SHOW GROUPS YIELD servers") == "[[[1]], [[1, 2, 3]]]"
+        cluster.ask(2, "CREATE DATABASE sales OPTIONS {group: 1}", "USE sales CREATE ()")
+        rig[2].cut_power()
+        up(1, 3, 4)
+        place = f"{rig[4].address}:{RPC_PORT}"
+        name, password = cluster.login()
+        flags = "--group=1", "--wait", f"--username={name}", f"--password={password}"
+        rig[1].run("rayft", "replace-server", "2", "4", place, *flags)
+        assert cluster.ask(4, "SHOW GROUPS YIELD servers") == "[[[1]], [[1, 3, 4]]]"
+        rig[3].cut_power()
+        said = cluster.ask(4, "USE sales CREATE ()", "USE sales MATCH (n) RETURN count(n)")
+        assert said.splitlines()[-1] == "[[2]]"
+
+
 def test_the_leaders_host_is_lost_and_is_back_by_itself_after_a_reboot() -> None:
     with Rig(hosts=3) as rig:
         cluster = RayCluster(rig)

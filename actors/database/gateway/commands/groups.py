@@ -68,6 +68,8 @@ async def _create(context: Context, action: c.CreateGroup) -> Table:
     with suppress(*FAILURES):  # then the leader does it later by itself
         transfer = requests.Administer(query=str(c.TransferTo(group.servers[0])))
         await caller.as_cluster(group.number).administer(transfer, changes=True)
+    with suppress(*FAILURES):  # a new database avoids a group whose leader the gateway lacks
+        await read_status(caller.as_cluster(group.number))
     return ["group", "servers"], [[group.number, sorted(group.servers)]]
 
 
