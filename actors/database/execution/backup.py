@@ -130,7 +130,12 @@ class Backups:
             parent = context.database.parent.record if context.database.parent else None
             # A copy of a branch stands alone.
             chosen = structs.replace(context.database.record, parent=None, parent_names=())
+            if parent is not None:
+                chosen = structs.replace(chosen, group=parent.group, move_count=parent.move_count)
             directory = Directory((chosen,), inherited=directory.inherited)
+        # A restore must recognize the cluster of one database, whichever group has held that.
+        if is_of_further_group := bool(only and databases.directory.group):
+            place = replace(place, cluster_id=databases.users_cluster_id)
         numbers = {record.number for record in directory if databases.directory.holds(record)}
         branches = tuple(
             b for b in databases.directory.branches if b.parent in numbers and not past
@@ -144,7 +149,8 @@ class Backups:
         found = map(databases.get, numbers)
         graphs = {one.record.number: past or one.committed() for one in found if one is not None}
         first = databases.directory.numbered(FIRST.number)
-        if first is not None and first.uuid:  # this id survives a restore into another cluster
+        if first is not None and first.uuid and not is_of_further_group:
+            # This id survives a restore into another cluster.
             place = replace(place, cluster_id=first.uuid.replace("-", ""))
 
         def graph_of(record: DatabaseRecord) -> Root:

@@ -183,9 +183,15 @@ class Contents:
         """The instants of the cluster's groups; empty if it had only one."""
         return self.manifest.groups if self.manifest else ()
 
+    @property
+    def chosen(self) -> DatabaseRecord | None:
+        """The database that was saved alone. The head's index is in the log of its group."""
+        is_alone = isinstance(self.head, DatabasesHead) and self.head.only
+        return next(iter(self.directory), None) if is_alone else None
+
     def log_of(self, group: int) -> tuple[str, int] | None:
         """The id of a group's log, and the backup's index in it; None if it lacks the group."""
-        if not group:
+        if not group and not (self.chosen and self.chosen.group):
             return (self.manifest or self.head).cluster_id, self.head.index
         return next(((g.cluster_id, g.index) for g in self.groups if g.number == group), None)
 

@@ -88,6 +88,7 @@ def cluster_rows(
             try:
                 parts = {n: Part(results.enter_context(begin(n, {"group": n}))) for n in numbers}
                 _check_first_is_newest(parts)
+                _check_none_left_out(parts)
                 joined = join(parts)
             except _Unsettled:
                 if attempt == ATTEMPTS_MAX:
@@ -108,6 +109,24 @@ def _check_first_is_newest(parts: Mapping[int, Part]) -> None:
     version = parts[FIRST_GROUP].directory.catalog.version
     if any(part.directory.catalog.version > version for part in parts.values()):
         raise _Unsettled("the server that answers for the first group is behind. Ask another one")
+
+
+def _check_none_left_out(parts: Mapping[int, Part]) -> None:
+    """Only a database that was dropped meanwhile, and has no successor, may be left out."""
+    first = parts[FIRST_GROUP].directory
+    for group, part in parts.items():
+        for record in part.saved if group else ():
+            listed = first.numbered(record.number)
+            if listed is not None and listed.created_ms == record.created_ms:
+                continue
+            if part.directory.catalog.cluster_id != first.catalog.cluster_id:
+                raise _Unsettled(
+                    f"group {group} has the database {record.name}, which the first group has lost "
+                    "in a recovery. Save each database with --database"
+                )
+            successor = first.named(record.name)
+            if successor is not None and _newest_copy(successor, parts) is None:
+                raise _Unsettled(f"the database {record.name} is being replaced")
 
 
 def join(parts: Mapping[int, Part], only: str = "") -> Iterator[bytes]:

@@ -69,17 +69,17 @@ def decide_retention(
         for maker, names in by_maker.items()
     ]
     start = _first_kept(own, backups, policy)
-    held: dict[Hashable, int] = {}  # the newest log index as of which a thing is kept
+    held: dict[Hashable, tuple[int, ...]] = {}  # the newest state in which a thing is kept
     expired, last_copies = [], []
     for place, name in reversed(list(enumerate(own))):
-        things, index = _things(backups[name]), backups[name].head.index
-        lacking = {thing: text for thing, text in things.items() if held.get(thing, -1) < index}
+        things, state = _things(backups[name]), _state_of(backups[name])
+        lacking = {thing: text for thing, text in things.items() if held.get(thing, ()) < state}
         if policy.forget_dropped and backups[name].manifest and backups[newest].manifest:
             lacking = {t: text for t, text in lacking.items() if t in held or isinstance(t, str)}
         if place < start and not lacking:
             expired.append(name)
             continue
-        held |= {thing: max(index, held.get(thing, 0)) for thing in things}
+        held |= {thing: max(state, held.get(thing, ())) for thing in things}
         if place < start:
             last_copies.append([name])
             reasons.append(
@@ -139,6 +139,11 @@ def _first_kept(own: Sequence[str], backups: Mapping[str, Contents], policy: Pol
         if not is_extra:
             counted.append(place)
     return counted[-policy.keep] if len(counted) >= policy.keep else 0
+
+
+def _state_of(backup: Contents) -> tuple[int, ...]:
+    """Orders the states of one series. A database that has moved goes on in another log."""
+    return backup.chosen.move_count if backup.chosen else 0, backup.head.index
 
 
 def _things(backup: Contents) -> dict[Hashable, str]:

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from bolt_groups import BoltGroups
+from msgspec import structs
 from neo4j.exceptions import ClientError
 from websockets.datastructures import Headers
 from websockets.http11 import Request
@@ -164,6 +165,71 @@ def test_a_database_moves_between_the_instants_of_two_groups(
     assert other.texts() == {**FIRST_TEXTS, name: [f"of {name}", "before"]}
     assert restore([str(tmp_path), "--until=latest", "--replace", other.flag]) == 0
     assert other.texts() == site.texts()
+
+
+@pytest.mark.extended
+def test_a_database_is_replaced_between_the_instants_of_two_groups(
+    site: Groups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
+    statements, read_part = ["CREATE OR REPLACE DATABASE two"], joining.Part
+
+    def read_and_replace(rows: Any) -> joining.Part:
+        part = read_part(rows)
+        if statements:
+            site.run(statements.pop())
+        return part
+
+    monkeypatch.setattr(joining, "Part", read_and_replace)
+    assert backup([f"{tmp_path}/all", site.flag]) == 0
+    assert "all 3 databases, with 2 nodes" in capsys.readouterr().out
+
+
+@pytest.mark.extended
+def test_a_database_that_a_recovery_has_forgotten_is_not_left_out(
+    site: Groups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
+    read_part = joining.Part
+
+    def read_recovered(rows: Any) -> joining.Part:
+        if not (part := read_part(rows)).state.number:
+            part.directory = part.directory.with_records(list(part.directory)[:-1])
+            part.directory.catalog = structs.replace(part.directory.catalog, cluster_id="new")
+        return part
+
+    monkeypatch.setattr(joining, "Part", read_recovered)
+    monkeypatch.setattr(joining, "ATTEMPTS_MAX", 1)
+    assert backup([f"{tmp_path}/all", site.flag]) == 1
+    assert "group 2 has the database two" in capsys.readouterr().err
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", ["one", "one@trial"])
+def test_backups_of_one_database_are_one_series_across_moves(
+    site: Groups, tmp_path: Path, name: str
+) -> None:
+    site.run("CREATE BRANCH trial FROM one")
+    for _ in range(20):  # the next group's log is shorter
+        site.write(name, "early")
+    for group in 1, 2, 0:
+        site.move("one", group)
+        site.write(name, f"in {group}")
+        assert backup([f"{tmp_path}/", "-d", name, "--keep=1", site.flag]) == 0
+        assert len(list(tmp_path.glob("*.backup"))) == 1
+    assert restore([str(tmp_path), "--as=copy", site.flag]) == 0
+    assert site.read("copy") == site.read(name)
+
+
+@pytest.mark.extended
+def test_a_denial_outlasts_the_drop_and_restore_of_its_database(
+    site: Groups, tmp_path: Path
+) -> None:
+    assert backup([f"{tmp_path}/one", "-d", "one", site.flag]) == 0
+    for text in (NEW_USER, "CREATE ROLE clerk", "GRANT ROLE reader, clerk TO bob"):
+        site.run(text)
+    site.run("DENY READ {text} ON GRAPH one TO clerk")
+    site.run("DROP DATABASE one")
+    assert restore([f"{tmp_path}/one", site.flag]) == 0
+    assert site.read("one", "bob") == [None]
 
 
 @pytest.mark.extended
