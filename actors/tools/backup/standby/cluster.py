@@ -107,6 +107,7 @@ class StandbyCluster:
         self._stopped: set[str] = set()  # at the source
         self._compare_at: dict[str, float] = {}  # for those, when their next turn is
         self._kept: set[str] = set()  # copies here of databases that the source lacks
+        self._leaderless: dict[str, str] = {}  # by name: which further group has no leader
         self._cluster = ""  # the source's id
         self._wanted = Directory(())
         self._directory_due = 0.0
@@ -187,8 +188,12 @@ class StandbyCluster:
     def _try(self, record: DatabaseRecord) -> Progress | None:
         """Take a step in one database; None if it is not followed at present."""
         name = record.name
-        reason, again_at = self._failed.get(name, ("", 0.0))
+        _, again_at = self._failed.get(name, ("", 0.0))
         if time.monotonic() < max(again_at, self._compare_at.get(name, 0.0)):
+            return None
+        if text := self._leaderless.get(name):  # a step would hold up the databases of all groups
+            self._lags[name] = Lag(name, reason=text)
+            self._note_failure(name, text, 0.0)
             return None
         try:
             progress = self._step(record)
@@ -202,12 +207,7 @@ class StandbyCluster:
             is_main = bool(self._only) or name == DEFAULT_DATABASE
             if is_main and (passes or not self._standby(name).followed()):
                 raise
-            if text != reason:
-                self._report(f"{name} is not followed: {text}")
-            self._failed[name] = (
-                text,
-                time.monotonic() + (POLL_SECONDS if passes else AGAIN_SECONDS),
-            )
+            self._note_failure(name, text, POLL_SECONDS if passes else AGAIN_SECONDS)
             return None
         self._failed.pop(name, None)
         self._lags.pop(name, None)
@@ -216,6 +216,11 @@ class StandbyCluster:
         if progress.transactions:
             self._lags[name] = Lag(name, progress.transactions, progress.seconds)
         return progress
+
+    def _note_failure(self, name: str, text: str, pause_seconds: float) -> None:
+        if text != self._failed.get(name, ("", 0.0))[0]:
+            self._report(f"{name} is not followed: {text}")
+        self._failed[name] = text, time.monotonic() + pause_seconds
 
     def _is_changed(self, record: DatabaseRecord) -> bool:
         """Whether the source has dropped, replaced or stopped a database since it was listed."""
@@ -279,6 +284,10 @@ class StandbyCluster:
         if cluster != self._cluster:
             self._meet(cluster, records[0].name if self._only else "")
         self._cluster, self._wanted = cluster, Directory(records)
+        self._leaderless = {
+            **_without_leader(self._source, theirs, "source"),
+            **_without_leader(self._target, ours, "standby"),
+        }
         unguarded = self._lags.get(SYSTEM_DATABASE)
         self._lags = {one.name: lag for one in records if (lag := self._lag_of(one, ours))}
         stopped = {record.name for record in records if not record.online}
@@ -292,7 +301,7 @@ class StandbyCluster:
         if not self._only:
             self._drop_missing(ours)
         for record in records:
-            if record.name in self._begun:
+            if record.name in self._begun and record.name not in self._leaderless:
                 self._copy_settings(record, ours)
         self._carry_denials(ours, unguarded)
         if theirs.inherited and not ours.inherited and DEFAULT_DATABASE in self._begun:
@@ -340,7 +349,7 @@ class StandbyCluster:
     def _drop_missing(self, ours: Directory) -> None:
         """Drop the copies of databases that the source has certainly dropped or renamed."""
         kept = set()
-        online = {record.name for record in ours if record.online}
+        online = {record.name for record in ours if record.online} - self._leaderless.keys()
         uncopied = {one.uuid for one in self._wanted if self._lags.get(one.name, Lag("")).reason}
         for name in online - {record.name for record in self._wanted}:
             if not Standby(self._source, self._address, self._target, name).followed():
@@ -393,6 +402,16 @@ class StandbyCluster:
 
     def _command(self, statement: str, **parameters: Any) -> None:
         run_statement(self._target, SYSTEM_DATABASE, statement, parameters)
+
+
+def _without_leader(driver: neo4j.Driver, directory: Directory, side: str) -> dict[str, str]:
+    """The names of the databases in further groups that have no leader, each with that reason."""
+    if not (further := [record for record in directory if record.group]):
+        return {}
+    rows = run_statement(driver, SYSTEM_DATABASE, "SHOW DATABASES", {})
+    away = {row["name"] for row in rows} - {row["name"] for row in rows if row["writer"]}
+    waiting = (record for record in further if record.name in away)
+    return {one.name: f"group {one.group} of the {side} has no leader" for one in waiting}
 
 
 def _gist(report: StandbyReport) -> tuple[object, ...]:

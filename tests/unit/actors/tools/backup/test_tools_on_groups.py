@@ -360,6 +360,25 @@ def test_a_standby_follows_across_moves_on_both_sides(
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize("side", ["source", pytest.param("standby", marks=pytest.mark.slow)])
+def test_a_standby_passes_over_a_group_without_a_leader(other: Groups, side: str) -> None:
+    with Groups(3) as site:
+        for name, group in ("one", site.add_group()), ("two", 0):
+            site.run(f"CREATE DATABASE {name} OPTIONS {{group: {group}}}")
+            other.run(f"CREATE DATABASE {name}")
+        source, target = (site, other) if side == "source" else (other, site)
+        command = StandbyCluster(source.driver_of(), source.address(), target.driver_of())
+        rounds = command.run(replace=False, report=print)
+        next(rounds)
+        for name, reasons in ("two", [f"group 1 of the {side} has no leader"]), ("one", []):
+            site.set_majority(1, not reasons)
+            source.write(name, "new")
+            command._directory_due = 0.0
+            assert [lag.reason for lag in next(rounds).lags if lag.name == "one"] == reasons
+            assert target.read(name) == ["new"]
+
+
+@pytest.mark.extended
 def test_erasure_covers_what_a_move_has_left(site: Groups) -> None:
     def holding() -> list[int]:
         disks = [site.do(group.servers[1].disk.files.copy) for group in site.groups]
