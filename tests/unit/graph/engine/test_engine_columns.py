@@ -11,7 +11,7 @@ from engine_support import Graph
 
 from rayft.graph.cypher.expressions import membership, texts
 from rayft.graph.cypher.functions import aggregates
-from rayft.graph.cypher.operators import aggregate, sort
+from rayft.graph.cypher.operators import aggregate, sort_keys
 from rayft.graph.cypher.runtime import evaluation, integer_codes
 from rayft.graph.engine import QueryLimits
 from rayft.graph.storage.cells import columns
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.usefixtures("operators_only", "lone_surrogates")
 
 @pytest.fixture(autouse=True)
 def _few_rows_are_a_column(monkeypatch):
-    for module in (texts, membership, aggregates, sort, evaluation):
+    for module in (texts, membership, aggregates, sort_keys, evaluation):
         monkeypatch.setattr(module, "CODED_ROWS_MIN", 32)
     monkeypatch.setattr(texts, "_FIRST_ROWS", 0)
     monkeypatch.setattr(aggregate, "_ENTITY_ROWS_MIN", 32)

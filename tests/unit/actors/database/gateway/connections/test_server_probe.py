@@ -30,11 +30,11 @@ def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) ->
 
     async def ask() -> list[str]:
         probe = server_probe.ServerProbe(
-            SimpleNamespace(view=SimpleNamespace(home=2, leaving=False))
+            SimpleNamespace(group=0, view=SimpleNamespace(home=2, leaving=False))
         )
         return await asyncio.gather(*(probe.why_not_caught_up() for _ in range(callers)))
 
-    monkeypatch.setattr(server_probe, "Caller", lambda _: SimpleNamespace(ask=answers))
+    monkeypatch.setattr(server_probe, "Caller", lambda _, database: SimpleNamespace(ask=answers))
     monkeypatch.setattr(server_probe, "administer", show_servers)
     monkeypatch.setattr(server_probe, "POLL_SECONDS", 0)
     return asyncio.run(ask())
@@ -90,7 +90,7 @@ def test_writable_asks_the_leader_for_its_room(
     async def ask(server: int, _: Any) -> list[Any]:
         return [[server, "refused_writes", refused]] if refused and server == 3 else []
 
-    monkeypatch.setattr(server_probe, "Caller", lambda _: SimpleNamespace(ask=ask))
-    probe = server_probe.ServerProbe(SimpleNamespace(view=SimpleNamespace(serving_leader=3)))
+    monkeypatch.setattr(server_probe, "Caller", lambda _, database: SimpleNamespace(ask=ask))
+    probe = server_probe.ServerProbe(SimpleNamespace(group=0, view=SimpleNamespace(serving_leader=3)))
     verdict = asyncio.run(probe.why_writes_are_refused())
     assert reason in verdict and bool(verdict) == bool(reason)
