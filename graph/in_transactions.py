@@ -349,9 +349,11 @@ class BatchedStatement:
 
         It says in Neo4j's words how many stay.
         """
-        return GraphError(
-            f"{error.message} (Transactions committed: {self.batches})", code=error.code
-        )
+        message = error.message
+        if self.batches:  # the error knows only the transaction that it has ended
+            message = message.replace("Nothing of it was done", "Earlier batches stay committed")
+            message = message.replace("committed; run it again", "committed")
+        return GraphError(f"{message} (Transactions committed: {self.batches})", code=error.code)
 
     def result(self) -> Result:
         """The statement's result, after the last step."""

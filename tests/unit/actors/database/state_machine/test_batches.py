@@ -196,6 +196,7 @@ def test_it_can_be_terminated_between_batches() -> None:
     reply = servers.reply(request)
     assert reply.status is Status.FAILED
     assert reply.body.endswith(b"(Transactions committed: 2)")
+    assert b"Nothing" not in reply.body
     assert servers.nodes() == 4
 
 

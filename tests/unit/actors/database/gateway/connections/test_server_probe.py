@@ -91,6 +91,8 @@ def test_writable_asks_the_leader_for_its_room(
         return [[server, "refused_writes", refused]] if refused and server == 3 else []
 
     monkeypatch.setattr(server_probe, "Caller", lambda _, database: SimpleNamespace(ask=ask))
-    probe = server_probe.ServerProbe(SimpleNamespace(group=0, view=SimpleNamespace(serving_leader=3)))
+    probe = server_probe.ServerProbe(
+        SimpleNamespace(group=0, view=SimpleNamespace(serving_leader=3))
+    )
     verdict = asyncio.run(probe.why_writes_are_refused())
     assert reason in verdict and bool(verdict) == bool(reason)
