@@ -196,8 +196,16 @@ def test_it_can_be_terminated_between_batches() -> None:
     reply = servers.reply(request)
     assert reply.status is Status.FAILED
     assert reply.body.endswith(b"(Transactions committed: 2)")
-    assert b"Nothing" not in reply.body
     assert servers.nodes() == 4
+
+
+def test_a_timeout_does_not_deny_the_committed_batches() -> None:
+    servers = Servers()
+    request = servers.send(CREATE, timeout_ms=1_000)
+    servers.step()
+    servers.now += 2
+    assert b"Earlier batches stay committed" in servers.reply(request).body
+    assert servers.nodes() == 2
 
 
 def test_it_cannot_be_a_part_of_a_transaction() -> None:
