@@ -34,7 +34,7 @@ _ANY_CHANGE = "CALL rayft.branch.diff() YIELD change RETURN change LIMIT 1"
 class Sampler:
     """Draws neighbourhoods and random walks on the servers, as ``Database.sampler`` returns it.
 
-    Threads may share it, and it can be passed to Ray's tasks and actors. The same arguments and
+    Threads may share it, and it can be passed to Ray's actors and tasks. The same arguments and
     ``seed`` give the same result on every server. A call whose server is lost is made again.
     ``database`` is a handle to the sampled state, for queries such as that for the training set.
     Do not write through it: that changes the samples, and closing a frozen sampler discards it.
