@@ -10,7 +10,6 @@ databases out.
 from __future__ import annotations
 
 import re
-import signal
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -36,6 +35,7 @@ from rayft.actors.cli.command_client import (
     served,
     server_option,
 )
+from rayft.actors.cli.stop_signals import run_until_stopped
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
@@ -387,20 +387,21 @@ def _into_folder(
     if every is None:
         schedule.once()
         return
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
+
+    def repeat() -> None:
         if archiver is not None:
             metrics.follow(archiver)
             location.names()  # so that a wrong location is noticed at once
             archiver.turn()
             archiver.start(_in_this_context())
         schedule.repeat(every)
-    except KeyboardInterrupt:
+
+    if run_until_stopped(repeat):
         if archiver is not None:
             with suppress(KeyboardInterrupt):  # asked twice: at once
                 archiver.stop()
         if schedule.failing:
-            raise Failed("stopped. The last backup had failed") from None
+            raise Failed("stopped. The last backup had failed")
         click.echo("stopped", err=True)
 
 

@@ -5,7 +5,6 @@ Exit status: 0 stopped, or taken over; 1 not done; 2 called wrongly.
 
 from __future__ import annotations
 
-import signal
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -16,7 +15,8 @@ import click
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Address, Failed, cluster_option, connected, new_driver
-from rayft.actors.cli.subcommand import interrupts_unmasked, run_subcommand
+from rayft.actors.cli.stop_signals import run_until_stopped
+from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.database.databases.standby_reports import Lag
 from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.remote_directory import listed
@@ -134,15 +134,15 @@ def _briefly(work: Callable[[], None]) -> None:
 
 
 def _keep_following(source: str, address: str, only: str, replace: bool, confirmed: str) -> None:
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     lag = _Lag()
     with new_driver(source) as followed, new_driver(address) as target:
         standby = StandbyCluster(followed, source, target, only)
-        try:
-            with interrupts_unmasked():
-                for progress in standby.run(replace=replace, report=lag.say, confirmed=confirmed):
-                    lag.show(progress)
-        except KeyboardInterrupt:
+
+        def follow() -> None:
+            for progress in standby.run(replace=replace, report=lag.say, confirmed=confirmed):
+                lag.show(progress)
+
+        if run_until_stopped(follow):
             _briefly(lambda: standby.note_trouble("the command was stopped"))
             lag.say("stopped")
 

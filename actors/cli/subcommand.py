@@ -11,7 +11,7 @@ import click
 
 from rayft.actors.launch.help_page import program_name
 
-__all__ = ["COMMAND_NAMES", "NOT_DONE_STATUS", "PROGRAM", "interrupts_unmasked", "run_subcommand"]
+__all__ = ["COMMAND_NAMES", "NOT_DONE_STATUS", "PROGRAM", "run_subcommand"]
 
 COMMAND_NAMES = ("memgraph_ha", "rayft")  # pyproject.toml installs the command under both
 # How one command starts another. With -P, no file of the working directory is taken for a module.
@@ -51,7 +51,7 @@ def run_subcommand(
 
 
 @contextmanager
-def interrupts_unmasked() -> Iterator[None]:
+def _interrupts_unmasked() -> Iterator[None]:
     """Raise an interrupt again if the driver has failed while it cleaned up after that."""
     try:
         yield
@@ -74,7 +74,7 @@ def _run(command: click.Command, name: str, arguments: Sequence[str], aborted: s
             command.make_context(
                 name, list(arguments), help_option_names=["-h", "--help"]
             ) as context,
-            interrupts_unmasked(),
+            _interrupts_unmasked(),
         ):
             command.invoke(context)
     except click.exceptions.Exit as end:
