@@ -10,7 +10,9 @@ as in a language. ``--only vectors`` and ``--only texts`` leave out the other ki
 * building: until the index is complete on each server, and again after the further nodes;
 * memory: by how much the process that has the index grows meanwhile (if it runs on this machine);
 * recall: how many of the ten nearest by exact search are among the ten that are found;
-* searches a second, by 1 connection and by 16, in read mode: ten nodes with scores.
+* searches a second, by 1 connection and by 16, in read mode: ten nodes with scores. The
+  databases take turns in short rounds, of which the median counts;
+* the processor time of a search, in all processes of a database that was started here.
 
 Without ``--peer Rayft=...`` fresh servers are started, three or ``--servers``; each has its own
 index, so on one machine that many indexes are built at a time.
@@ -25,13 +27,14 @@ import random
 import sys
 import time
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 import numpy as np
 import numpy.typing as npt
 from bolt_client import BoltError, Connection, Statement, run_event_loop
-from bolt_peers import running
-from load import machine_facts, measure
+from bolt_peers import parse, parser_for_peers, running, take_turns
+from load import machine_facts
 from local_cluster import ClusterError, LocalCluster, server_pid
 from mapped_files import SETTLE_SECONDS, anonymous_bytes
 
@@ -171,7 +174,7 @@ def requests(statement: Statement, values: Sequence[object]) -> Callable[[], byt
 async def figures(
     addresses: Sequence[str], process: int | None, data: Data, options: argparse.Namespace
 ) -> dict[str, str]:
-    """All of it on one database, by what it is called in the table."""
+    """Fill one database, and return its figures by what they are called in the table."""
     found: dict[str, str] = {}
     connection = await Connection.connect(addresses[0])
     kinds = KINDS[options.only]
@@ -193,49 +196,58 @@ async def figures(
         found["until they are complete again, s"] = f"{sum(seconds):.1f}"
         if VECTOR in kinds:
             found["recall at 10"] = f"{await recall(connection, data):.3f}"
-        rng = random.Random(2)
-        words = [" ".join(rng.choice(data.texts).split()[:2]) for _ in range(QUERIES)]
-        queries = {
-            VECTOR: (NEAR, [query.astype(float).tolist() for query in data.queries]),
-            TEXT: (FOUND, words),
-        }
-        for what in kinds:
-            for count in (1, 16):
-                one = await measure(addresses, count, requests(*queries[what]), options.seconds)
-                if one.failures:
-                    raise BoltError(f"{what}: {next(iter(one.failures))}")
-                found[f"{what} searches a second, {count} connections"] = f"{one.rate:,.0f}"
     finally:
         connection.close()
     return found
 
 
+async def add_searches(
+    results: dict[str, dict[str, str]],
+    databases: dict[str, Sequence[str]],
+    data: Data,
+    options: argparse.Namespace,
+) -> None:
+    """Search the filled databases in turns, and add the figures to their ``results``."""
+    rng = random.Random(2)
+    words = [" ".join(rng.choice(data.texts).split()[:2]) for _ in range(QUERIES)]
+    vectors = [query.astype(float).tolist() for query in data.queries]
+    makers = {VECTOR: requests(NEAR, vectors), TEXT: requests(FOUND, words)}
+    work = {what: makers[what] for what in KINDS[options.only]}
+    for name, measured in (await take_turns(databases, work, options)).items():
+        for (what, count), one in measured.items():
+            found, used = results[name], sum(one.processor_microseconds.values())
+            found[f"{what} searches a second, {count} connections"] = f"{one.rate:,.0f}"
+            title = f"processor time of a {what} search, {count} connections, ms"
+            found[title] = f"{used / 1e3:.2f}" if used else ""
+
+
 def main() -> int:
     """Run the benchmark; exit status 1 if a database cannot be measured."""
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
-    )
-    parser.add_argument("--peer", action="append", default=[], metavar="NAME=COMMAND|ADDRESS")
+    parser = parser_for_peers(__doc__, "1,16")
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.add_argument("--size", type=int, default=100_000, help="nodes")
-    parser.add_argument("--seconds", type=float, default=5.0, help="length of a round")
     parser.add_argument("--servers", type=int, default=3, help="of Rayft")
     parser.add_argument("--only", choices=("vectors", "texts"), help="one kind of index")
-    options = parser.parse_args()
-    peers = dict(peer.split("=", 1) for peer in options.peer)
+    options = parse(parser)
     print("\n".join(f"- {fact}" for fact in machine_facts()), flush=True)
     data = Data(options.size + MORE, KINDS[options.only])
     results: dict[str, dict[str, str]] = {}
+    databases: dict[str, Sequence[str]] = {}
+
+    def fill(name: str, addresses: Sequence[str], process: int | None) -> None:
+        databases[name] = addresses
+        results[name] = run_event_loop(figures(addresses, process, data, options))
+        print(name, results[name], flush=True)
+
     try:
-        if "Rayft" not in peers:
-            with LocalCluster(servers=options.servers) as cluster:
-                results["Rayft"] = run_event_loop(
-                    figures(cluster.addresses, server_pid(cluster.directory, 1), data, options)
-                )
-                print("Rayft", results["Rayft"], flush=True)
-        for name, peer in peers.items():
-            with running(peer) as address:
-                results[name] = run_event_loop(figures([address], listener(address), data, options))
-                print(name, results[name], flush=True)
+        with ExitStack() as started:
+            if "Rayft" not in options.peer:
+                cluster = started.enter_context(LocalCluster(servers=options.servers))
+                fill("Rayft", cluster.addresses, server_pid(cluster.directory, 1))
+            for name, peer in options.peer.items():
+                address = started.enter_context(running(peer))
+                fill(name, [address], listener(address))
+            run_event_loop(add_searches(results, databases, data, options))
     except (BoltError, ClusterError, OSError) as error:
         print(f"retrieval.py: {error}", file=sys.stderr)
         return 1

@@ -64,7 +64,9 @@ def test_the_benchmark_in_small(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     peer = f"--peer=Rayft=bolt://{cluster.address(1)}"
-    monkeypatch.setattr(sys, "argv", ["retrieval.py", peer, "--size=300", "--seconds=0.2"])
+    monkeypatch.setattr(
+        sys, "argv", ["retrieval.py", peer, "--size=300", "--seconds=0.2", "--rounds=1"]
+    )
     program = str(ROOT / "benchmarks" / "retrieval.py")
     main = runpy.run_path(program, run_name="retrieval")["main"]
     main.__globals__.update(MORE=100, QUERIES=5)
