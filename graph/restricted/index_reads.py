@@ -6,7 +6,7 @@ index never finds an entity by a hidden value, and never sorts by one.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain
@@ -67,8 +67,10 @@ class RestrictedIndexReads(RestrictedReads):
     def serving_index(self, info: IndexInfo) -> Index:
         return self._root.serving_index(info)
 
-    def fulltext(self, index: IndexInfo) -> FulltextReader:
-        return visible_texts(self._root.fulltext(index), cast(GraphReads, self), self._visible)
+    def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
+        before_long_step()
+        whole = self._root.fulltext(index, before_long_step)
+        return visible_texts(whole, cast(GraphReads, self), self._visible)
 
     def index_size(self, index: IndexInfo) -> int:
         owner = self._root.serving_index(index)

@@ -29,8 +29,9 @@ __all__ = ["embedded"]
 _OPERATOR_STEPS = 20
 # Procedures that applications call in small statements. A run that falls back calls them twice, so
 # they must have no effects, and none that reads the whole graph is among them.
-_SEARCHES = ("db.index.", "@search ")
-_SMALL_PROCEDURES = (*_SEARCHES, "apoc.util.validate", "apoc.path.")
+_SMALL_PROCEDURES = ("db.index.", "@search ", "apoc.util.validate", "apoc.path.")
+# These may wait for an HNSW graph. Full-text procedures call ``Budget.before_long_step`` instead.
+_WAITING = ("db.index.vector.", "@search ")
 
 
 @contextmanager
@@ -42,8 +43,7 @@ def embedded(g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
     calls = [node.name for node in walk(alone) if isinstance(node, p.ProcedureCall)]
     if writes(alone) or not all(name.startswith(_SMALL_PROCEDURES) for name in calls):
         raise NotGeneratedError(f"{type(plan).__name__} cannot be run twice")
-    # A search waits while its index is filled.
-    g.may_wait = g.may_wait or any(name.startswith(_SEARCHES) for name in calls)
+    g.may_wait = g.may_wait or any(name.startswith(_WAITING) for name in calls)
     g.has_operators = True
     held = g.assign("[]")
     with g.rows(plan.input, enclosing.to_the_end) as row:

@@ -71,6 +71,9 @@ class _CountingBudget(Budget):
     def check(self) -> None:
         self._run.take_time(_CHECK_STEPS)
 
+    def before_long_step(self) -> None:
+        raise FallbackError
+
     def _count(self, size_bytes: int) -> None:
         self._run.spend(max(size_bytes, 0) // _STEP_BYTES)
         super()._count(size_bytes)

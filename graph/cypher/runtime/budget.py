@@ -262,6 +262,9 @@ class Budget:
         if self._before_rows is not None:
             self._before_rows(count)
 
+    def before_long_step(self) -> None:
+        """Announce a wait, or work of unknown length. Generated code gives up its run here."""
+
     def _report(self) -> None:
         self._reported = self.used_bytes
         if self._memory is not None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 from rayft.graph.cypher.analysis.kinds import SUBGRAPH, shown
@@ -93,7 +94,7 @@ class Procedure:
     only_catalog: bool = False  # it ``writes`` nothing but projections, which readers may do
     of_gateways: bool = False  # it needs a client's connection, so the engine refuses it
 
-    @property
+    @cached_property
     def columns(self) -> tuple[str, ...]:
         return tuple(name for name, _ in self.outputs)
 

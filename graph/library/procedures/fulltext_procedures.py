@@ -39,8 +39,10 @@ def query_texts(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) 
     stop = None if limit is None else skip + limit
     at = 0
     try:
-        check = call.budget.check
-        for found in find_texts(call.root, index.info, query, check, analyzer, stop):
+        check, announce = call.budget.check, call.budget.before_long_step
+        for found in find_texts(
+            call.root, index.info, query, check, analyzer, stop, before_long_step=announce
+        ):
             first, last = max(skip - at, 0), None if stop is None else stop - at
             ids, scores = found.numbers[first:last], found.scores[first:last]
             columns = {entity: Vector(kind, ids), "score": Vector(Kind.FLOAT, scores)}

@@ -56,6 +56,8 @@ def searched_index(call: Call, procedure: str, name: Any, kind: str, entity: str
             f"The '{name}' index is an index on {index.info.entity.upper()}, so it cannot be "
             f"queried for {'nodes' if entity == NODE else 'relationships'}.",
         )
+    if not index.filled.is_set():
+        call.budget.before_long_step()
     index.wait(call.budget.check)
     return index
 

@@ -16,8 +16,9 @@ Threads: roots that share a ``SearchEntries`` have the same keys, so any may ref
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from itertools import compress
 from typing import Any, ClassVar, Final, NamedTuple, Protocol
 
 import numpy as np
@@ -29,7 +30,7 @@ from rayft.graph.storage.index.segments import (
     FREQUENCY_BITS,
     DamagedSegmentError,
     Segment,
-    built,
+    built_of_keys,
     merged,
 )
 from rayft.graph.storage.schema import IndexInfo
@@ -53,6 +54,10 @@ _PENDING_BYTES_MAX: Final = 32 * 1024
 _SEGMENT_BYTES_MAX = 4 * 2**20
 # A segment below this size is merged with any later one.
 _SEGMENT_BYTES_MIN = 4_096
+# So many of the newest segments wait for that, since any merge costs more than a small search.
+_UNMERGED_MAX: Final = 6
+# A merge up to this size takes a millisecond or two.
+_BRIEF_MERGE_BYTES_MAX: Final = 64 * 1024
 # A segment is merged with the later ones unless it is so many times as large as they are.
 _MERGE_RATIO: Final = 4
 # Keys are read in batches, and wait for a segment until they have about so many bytes.
@@ -92,6 +97,8 @@ class Part(NamedTuple):
     def places(self, ids: IntArray) -> IntArray:
         """The places of the live documents of some ascending ids."""
         segment = self.segment
+        if not len(ids) or ids.item(0) > segment.last or ids.item(-1) < segment.first:
+            return _NO_IDS
         start, stop = ids.searchsorted((segment.first, segment.last + 1))
         if start == stop:
             return _NO_IDS
@@ -139,7 +146,7 @@ class SearchIndex(Index):
 
     def segment(self, ids: IntArray, keys: Sequence[Any]) -> Segment:
         """Make a segment of ascending ids and their keys."""
-        return built(ids, [zip(keys)], bytes)
+        return built_of_keys(ids, keys)
 
     def holders(self, parts: Parts, key: Any) -> IntArray:
         """The ascending ids of the entities that have a key."""
@@ -160,30 +167,42 @@ class Contents(Protocol):
 
 
 class Filling:
-    """Makes the parts of entities that come in batches. Other threads may read ``parts``."""
+    """Makes the parts of distinct entities, given in batches. Other threads may read ``parts``."""
 
     def __init__(self) -> None:
         self.parts: Parts = ()
         self.is_complete = False
-        self._waiting: dict[int, Key | None] = {}
+        self._ids: list[IntArray] = []
+        self._keys: list[Key | None] = []
         self._waiting_bytes = 0
 
     def add(self, index: SearchIndex, keys: Sequence[Key | None], ids: IntArray) -> None:
-        size = _DOCUMENT_BYTES * (len(keys) - keys.count(None)) + index.key_bytes(keys)
+        if not all(keys):
+            has_key = [key is not None for key in keys]
+            keys, ids = [*compress(keys, has_key)], ids[has_key]
+        if not keys:
+            return
+        size = _DOCUMENT_BYTES * len(keys) + index.key_bytes(keys)
         if size > _WAITING_BYTES_MAX // 2 and (half := len(ids) // 2):
             self.add(index, keys[:half], ids[:half])
             self.add(index, keys[half:], ids[half:])
             return
-        self._waiting.update(zip(ids.tolist(), keys, strict=True))
+        self._ids.append(ids)
+        self._keys += keys
         self._waiting_bytes += size
-        if max(self._waiting_bytes, _DOCUMENT_BYTES * len(self._waiting)) >= _WAITING_BYTES_MAX:
+        if self._waiting_bytes >= _WAITING_BYTES_MAX:
             self._flush(index)
 
     def _flush(self, index: SearchIndex) -> None:
-        keys, self._waiting, self._waiting_bytes = self._waiting, {}, 0
-        if ids := sorted([owner for owner, key in keys.items() if key is not None]):
-            segment = index.segment(np.array(ids, np.int64), [*map(keys.get, ids)])
-            self.parts = (*self.parts, Part.of(segment))
+        if not self._keys:
+            return
+        given, keys = np.concatenate(self._ids), self._keys
+        self._ids, self._keys, self._waiting_bytes = [], [], 0
+        if (ids := distinct(given)) is not given:
+            ids, rows = np.unique(given, return_index=True)
+            keys = [*map(keys.__getitem__, rows.tolist())]
+        self.parts = (*self.parts, Part.of(index.segment(ids, keys)))
+        if len(self.parts) > 1:
             with suppress(DamagedSegmentError):  # a refresh replaces the segment
                 self.parts = _balanced(self.parts)
 
@@ -240,23 +259,35 @@ class SearchEntries:
         """About the size of the live entries, whether they are mapped or not."""
         return sum([part.size_bytes for part in self.recent_parts()], 2 * self._pending_bytes)
 
-    def refreshed(self, root: Contents, index: Index) -> Tree:
-        """The tree of ``root``, which has these entries. Raises ``CorruptionError``."""
+    def refreshed(
+        self, root: Contents, index: Index, before_long_step: Callable[[], None] = lambda: None
+    ) -> Tree:
+        """The tree of ``root``, which has these entries. Raises ``CorruptionError``.
+
+        ``before_long_step`` is called before a repair or a large merge, and may raise.
+        """
         assert isinstance(index, SearchIndex), "no other index has such entries"
         tree, changes = self._since_refresh()
         if changes or tree.filling or any(part.segment.is_damaged for part in tree.parts):
             ids, found = joined_ids(map(np.atleast_1d, changes)), None
             while found is None:
                 with suppress(DamagedSegmentError):  # the next round does without that segment
-                    found = _refreshed(tree, ids, root, index)
+                    found = _refreshed(tree, ids, root, index, before_long_step)
             self._state = tree = found
             self._pending = self._pending_bytes = 0
         return tree
 
 
-def _refreshed(tree: Tree, ids: IntArray, root: Contents, index: SearchIndex) -> Tree:
+def _refreshed(
+    tree: Tree,
+    ids: IntArray,
+    root: Contents,
+    index: SearchIndex,
+    before_long_step: Callable[[], None],
+) -> Tree:
     parts, filling, changed = tree
     if filling is not None and filling.is_complete:
+        before_long_step()
         dead = joined_ids(changed)
         filled = [part if part.segment.is_damaged else part.without(dead) for part in filling.parts]
         parts, filling, changed = (*filled, *parts), None, ()
@@ -267,6 +298,7 @@ def _refreshed(tree: Tree, ids: IntArray, root: Contents, index: SearchIndex) ->
         else:
             sound.append(part.without(ids))
     if damaged:
+        before_long_step()
         lost = joined_ids(root.members_between(index.info, one.first, one.last) for one in damaged)
         held = joined_ids(part.ids(found) for part in sound if len(found := part.places(lost)))
         ids = joined_ids([ids, lost[~among(lost, held)]])
@@ -276,10 +308,10 @@ def _refreshed(tree: Tree, ids: IntArray, root: Contents, index: SearchIndex) ->
         fresh.add(index, root.member_keys(index, some), some)
     if filling is not None and len(ids):
         changed = (*changed, ids) if len(changed) < _PENDING_MAX else (joined_ids([*changed, ids]),)
-    return Tree(_balanced([*sound, *fresh.finish(index)]), filling, changed)
+    return Tree(_balanced([*sound, *fresh.finish(index)], before_long_step), filling, changed)
 
 
-def _balanced(parts: Iterable[Part]) -> Parts:
+def _balanced(parts: Iterable[Part], before_long_step: Callable[[], None] = lambda: None) -> Parts:
     """Merge neighbours of a like size, and rewrite the segments that are mostly dead.
 
     Scattered deletions make all segments due at once, so the older ones may be left to later calls.
@@ -287,8 +319,12 @@ def _balanced(parts: Iterable[Part]) -> Parts:
     found, spent = list[Part](), 0
     for group in reversed(_groups(part for part in parts if part.size)):
         is_due = len(group) > 1 or 2 * group[0].size < group[0].segment.size
+        if not found and 1 < len(group) <= _UNMERGED_MAX:
+            is_due = sum([part.segment.size_bytes for part in group[1:]]) >= _SEGMENT_BYTES_MIN
         if is_due and spent < _SEGMENT_BYTES_MAX:
             spent += sum([part.segment.size_bytes for part in group])
+            if spent > _BRIEF_MERGE_BYTES_MAX:
+                before_long_step()
             found.append(rewritten(group))
         else:
             found += reversed(group)

@@ -20,7 +20,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, compress, count, islice, pairwise
+from itertools import chain, count, islice, pairwise
 from typing import Any, Final, NamedTuple, TypeVar
 from zlib import crc32
 
@@ -42,6 +42,7 @@ __all__ = [
     "Segment",
     "TermPage",
     "built",
+    "built_of_keys",
     "merged",
 ]
 
@@ -226,13 +227,23 @@ def built(
             numbers += map(number_of, chain.from_iterable(batch))
             sizes += map(len, batch)
         terms, ranks = _ranked([*map(encode, known)])
-        places = np.repeat(np.arange(len(ids)), sizes)
-        keys = np.sort(ranks[np.array(numbers, np.int64)] << _TERM_SHIFT | places << FREQUENCY_BITS)
+        places = np.arange(len(ids)).repeat(sizes)
+        keys = ranks[np.array(numbers, np.int64)] << _TERM_SHIFT | places << FREQUENCY_BITS
+        keys.sort()
         bounds = _bounds(keys)
         postings = keys[bounds[:-1]] | np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX)
-        dictionaries.append(_dictionary(terms, postings))
+        dictionaries.append(_dictionary(terms, _bounds(postings >> _TERM_SHIFT), postings))
         lengths.append(sizes)
     return _segment(ids, np.array(lengths, np.int32), dictionaries)
+
+
+def built_of_keys(ids: IntArray, keys: Sequence[bytes]) -> Segment:
+    """Make a segment of ascending ids that have one term each."""
+    places = np.fromiter(sorted(range(len(keys)), key=keys.__getitem__), np.int64, len(keys))
+    terms = np.fromiter(keys, object, len(keys)).take(places)
+    starts = _bounds(terms)
+    dictionary = _dictionary(terms[starts[:-1]].tolist(), starts, places << FREQUENCY_BITS | 1)
+    return _segment(ids, np.ones((1, len(ids)), np.int32), [dictionary])
 
 
 def merged(sources: Sequence[tuple[Segment, BoolArray | None]]) -> Segment:
@@ -265,7 +276,11 @@ def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) ->
         found = moved[packed >> FREQUENCY_BITS] << FREQUENCY_BITS | packed & FREQUENCY_MAX
         found |= np.repeat(ranks[numbers] << _TERM_SHIFT, page.starts[1:] - page.starts[:-1])
         keys.append(found[found >= 0])
-    return _dictionary(terms, np.sort(np.concatenate(keys), kind="stable"))
+    postings = np.sort(np.concatenate(keys), kind="stable")
+    starts = _bounds(postings >> _TERM_SHIFT)
+    if len(starts) <= len(terms):  # only dead documents had the others
+        terms = [*map(terms.__getitem__, (postings[starts[:-1]] >> _TERM_SHIFT).tolist())]
+    return _dictionary(terms, starts, postings)
 
 
 def _ranked(terms: list[bytes]) -> tuple[list[bytes], IntArray]:
@@ -276,29 +291,30 @@ def _ranked(terms: list[bytes]) -> tuple[list[bytes], IntArray]:
     return [*map(terms.__getitem__, order)], ranks
 
 
-def _bounds(values: IntArray) -> IntArray:
+def _bounds(values: npt.NDArray[Any]) -> IntArray:
     """Where each run of equal values begins, and where the last one ends."""
-    changes = np.ones(len(values) + 1, np.bool_)
+    changes = np.empty(len(values) + 1, np.bool_)
+    changes[0] = changes[-1] = True
     changes[1:-1] = values[1:] != values[:-1]
-    return np.flatnonzero(changes)
+    return changes.nonzero()[0]
 
 
-def _dictionary(terms: list[bytes], postings: IntArray) -> Dictionary:
-    """Cut sorted postings, which have the numbers of their terms, into pages."""
-    counts = np.bincount(postings >> _TERM_SHIFT, minlength=len(terms))
-    terms, counts = [*compress(terms, counts.tolist())], counts[counts > 0]
-    bounds = np.zeros((2, len(terms) + 1), np.int64)
-    bounds[0, 1:], bounds[1, 1:] = np.fromiter(map(len, terms), np.int64) + 1, counts
-    bounds = bounds.cumsum(axis=1)
-    offsets = bounds[0, :-1] + 4 * bounds[1, :-1] + 12 * np.arange(len(terms))
-    hashes = np.fromiter(map(crc32, terms), np.int64) & ~_NUMBER_MASK
+def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> Dictionary:
+    """Cut sorted terms into pages. ``starts`` has where their postings begin, and the end."""
+    numbers = np.arange(len(starts))
+    begins = np.fromiter(chain((0,), map(len, terms)), np.int64, len(starts)).cumsum() + numbers
+    cuts = [0, len(terms)] if terms else []
+    if begins.item(-1) + 4 * len(postings) + 12 * len(terms) > _PAGE_BYTES:
+        cuts = _bounds((begins + 4 * starts + 12 * numbers)[:-1] // _PAGE_BYTES).tolist()
     fences, pages = [], []
-    for start, stop in pairwise(_bounds(offsets // _PAGE_BYTES).tolist()):
-        own = bounds[:, start : stop + 1]
-        table = np.sort(hashes[start:stop] + np.arange(stop - start))
-        arrays = [stop - start], (own - own[:, :1]).ravel(), table, postings[own[1, 0] : own[1, -1]]
-        numbers = np.concatenate(arrays).astype(np.uint32).tobytes()
-        pages.append(Page(SEPARATOR.join([numbers, *terms[start:stop], b""])))
+    for start, stop in pairwise(cuts):
+        own, rows = terms[start:stop], slice(start, stop + 1)
+        table = np.fromiter(map(crc32, own), np.int64) & ~_NUMBER_MASK | numbers[: len(own)]
+        table.sort()
+        bounds = begins[rows] - begins[start], starts[rows] - starts[start]
+        arrays = [len(own)], *bounds, table, postings[starts[start] : starts[stop]]
+        head = np.concatenate(arrays).astype(np.uint32).tobytes()
+        pages.append(Page(SEPARATOR.join([head, *own, b""])))
         fences.append(_fence(terms[start - 1], terms[start]) if start else b"")
     return Dictionary(len(terms), fences, pages)
 

@@ -32,7 +32,11 @@ class TextIndex(SearchIndex):
         return encoded(values[0]) if isinstance(values[0], str) else None
 
     def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
-        return [encoded(one) if isinstance(one, str) else None for one in columns[0].to_list()]
+        values = columns[0].to_list()
+        try:
+            return [*map(str.encode, values)]
+        except (TypeError, UnicodeError):  # no string, or half of a surrogate pair
+            return [encoded(one) if isinstance(one, str) else None for one in values]
 
 
 def find_strings(

@@ -121,7 +121,9 @@ class Field:
             if len(kept):
                 ids, lengths = part.segment.documents()
                 places = (kept >> FREQUENCY_BITS).astype(np.int64)
-                found.append((ids[places], kept & FREQUENCY_MAX, lengths[self._place][places]))
+                found.append(
+                    (ids.take(places), kept & FREQUENCY_MAX, lengths[self._place].take(places))
+                )
         if len(found) < 2:
             return Postings(*found[0]) if found else Postings(_EMPTY, _EMPTY, _EMPTY)
         joined = Postings(*map(np.concatenate, zip(*found, strict=True)))

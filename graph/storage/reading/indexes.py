@@ -6,7 +6,7 @@ is only a description; the entries are found by its name in that root.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import chain, repeat
@@ -221,15 +221,17 @@ class IndexReads(Reads):
 
     # texts and points
 
-    def _search_parts(self, index: Index) -> Parts:
+    def _search_parts(
+        self, index: Index, before_long_step: Callable[[], None] = lambda: None
+    ) -> Parts:
         """The parts of a search index, once it is filled. Damaged ones have been replaced."""
         index.wait(lambda: None)
-        return self.searches[index.info.name].refreshed(self, index).parts
+        return self.searches[index.info.name].refreshed(self, index, before_long_step).parts
 
-    def fulltext(self, index: IndexInfo) -> FulltextReader:
+    def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
         """A reader of a full-text index. The root must not be changed while it is in use."""
         owner = self.serving_index(index)
-        parts = self._search_parts(owner)
+        parts = self._search_parts(owner, before_long_step)
         assert isinstance(owner, FulltextIndex), "only a full-text index knows words"
         return FulltextReader(owner, parts, partial(self.entry_keys, owner))
 

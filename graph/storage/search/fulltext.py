@@ -46,8 +46,15 @@ _BATCH_ROWS: Final = 32
 _BATCH_ROWS_MAX: Final = 4_096
 # Texts that are read at a time to look for a phrase.
 _PHRASE_ROWS: Final = 256
-# A term that so many documents have is worth being avoided.
+# A term that so many documents have, in all or for each segment, is worth being avoided.
 _COMMON: Final = 16_384
+_COMMON_PER_SEGMENT: Final = 512
+# A search within these limits takes a millisecond or two. A lookup is of one term in one segment.
+_BRIEF_CHARS_MAX: Final = 1_024
+_BRIEF_LOOKUPS_MAX: Final = 128
+_BRIEF_POSTINGS_MAX: Final = 65_536
+# The best scores are estimated from the maxima of so many stretches for each that is wanted.
+_STRETCHES: Final = 4
 # Scores are rounded to 32 bits before they are compared.
 _MARGIN: Final = 1 + 1e-6
 
@@ -64,6 +71,7 @@ def find_texts(
     *,
     is_plain: bool = False,
     owners: IntArray | None = None,
+    before_long_step: Check = lambda: None,
 ) -> Iterator[Documents]:
     """Run a full-text query, and yield matching entities and scores in batches, best first.
 
@@ -73,10 +81,13 @@ def find_texts(
         wanted: after so many the caller will stop, as far as it knows.
         is_plain: the query is a person's text, of which any word counts, and has no syntax.
         owners: the only entities to find, ascending and distinct. Their scores stay the same.
+        before_long_step: called before work that may take more than a few milliseconds.
 
     Raises:
         CypherArgumentError: the query cannot be read.
     """
+    if len(query) > _BRIEF_CHARS_MAX:
+        before_long_step()
     name = analyzer or str(dict(info.options).get("fulltext.analyzer", DEFAULT_ANALYZER))
     parsed = _plain(query, name) if is_plain else q.parse_query(query, ANALYZERS[name].normalize)
     size = _BATCH_ROWS if wanted is None else max(wanted, 1)
@@ -84,7 +95,8 @@ def find_texts(
     def evaluate(count: int | None) -> tuple[Documents, bool]:
         while True:
             with suppress(DamagedSegmentError):  # the root replaces the segment
-                return _Search(root.fulltext(info), check, name).best(parsed, count)
+                reader = root.fulltext(info, before_long_step)
+                return _Search(reader, check, name, before_long_step).best(parsed, count)
 
     best, are_all = evaluate(None if wanted is None else size)
     yield from _batches(best, owners, size, check)
@@ -120,14 +132,23 @@ def _best_first(scores: Scores, size: int) -> Iterator[IntArray]:
     Callers seldom want another, so the others are put in order only then.
     """
     size = min(size, _BATCH_ROWS_MAX)
-    border = np.partition(scores, -size)[-size] if size < len(scores) else -np.inf
+    border = _border(scores, size)
     for are_later in (False, True):
-        rows = np.flatnonzero((scores < border) == are_later)
-        rows = rows[np.argsort(-scores[rows], kind="stable")]
+        rows = ((scores < border) == are_later).nonzero()[0]
+        rows = rows[(-scores[rows]).argsort(kind="stable")]
         start = 0
         while start < len(rows):
             yield rows[start : start + size]
             start, size = start + size, min(2 * size, _BATCH_ROWS_MAX)
+
+
+def _border(scores: Scores, count: int) -> float:
+    """A score that the best ``count`` reach, and usually few others."""
+    if len(scores) <= count:
+        return -np.inf
+    if (step := len(scores) // (_STRETCHES * count)) > _STRETCHES:
+        scores = np.maximum.reduceat(scores, np.arange(0, len(scores), step))
+    return float(np.partition(scores, -count)[-count])
 
 
 class _Term(NamedTuple):
@@ -142,13 +163,28 @@ class _Term(NamedTuple):
 class _Search:
     """Evaluates one full-text query. No hits give ``_NONE``, and no terms give None."""
 
-    def __init__(self, reader: FulltextReader, check: Check, analyzer: str | None) -> None:
+    def __init__(
+        self, reader: FulltextReader, check: Check, analyzer: str | None, before_long_step: Check
+    ) -> None:
         self._reader, self._index = reader, reader.index
-        self._check = check
+        self._check, self._before_long_step = check, before_long_step
+        self._lookups = self._postings = 0
         self._analyze = reader.index.analyze if analyzer is None else find_analyzer(analyzer)
+
+    def _count(self, of: Field, term: str) -> int:
+        """The number of documents that have a term, whose postings are about to be read."""
+        self._lookups += len(self._reader.parts)
+        if self._lookups > _BRIEF_LOOKUPS_MAX:
+            self._before_long_step()
+        self._postings += (documents := of.count(term))
+        if self._postings > _BRIEF_POSTINGS_MAX:
+            self._before_long_step()
+        return documents
 
     def run(self, query: q.Query) -> Documents | None:
         self._check()
+        if not isinstance(query, (q.Group, q.Words)):
+            self._before_long_step()
         if isinstance(query, q.Group):
             found = self._group(query)
         elif isinstance(query, q.Everything):
@@ -166,11 +202,13 @@ class _Search:
 
     def _with(self, query: q.Query, found: Documents) -> Documents:
         """In an index on all properties, keep the hits that match in the query's property."""
+        self._before_long_step()
         kept: list[IntArray] = []
         for start in range(0, len(found.numbers), _COMMON):
             numbers = found.numbers[start : start + _COMMON]
             one = self._reader.only(query.field or "", numbers)
-            part = _Search(one, self._check, None).run(replace(query, boost=1.0)) or _NONE
+            search = _Search(one, self._check, None, self._before_long_step)
+            part = search.run(replace(query, boost=1.0)) or _NONE
             kept.append(part.numbers)
         return _only(found, np.concatenate(kept)) if kept else found
 
@@ -181,15 +219,17 @@ class _Search:
         The rarest terms come first. When ``wanted`` documents score more already than all other
         terms could give, documents with these alone need no look (MaxScore, Turtle and Flood 1995).
         """
-        if wanted is None or all(of.documents < _COMMON for of in self._reader.fields.values()):
+        common = min(_COMMON, _COMMON_PER_SEGMENT * len(self._reader.parts))
+        if wanted is None or all(of.documents < common for of in self._reader.fields.values()):
             return self.run(query) or _NONE, True
         terms = sorted(self._any_of(query, 1.0) or (), key=lambda term: term.documents)
-        if not terms or (terms[2:] and terms[-1].documents < _COMMON):
+        if not terms or (terms[2:] and terms[-1].documents < common):
+            self._lookups = self._postings = 0
             return self.run(query) or _NONE, True
         found, rest = _NONE, sum([term.worth for term in terms])
         for place, (of, term, worth, documents) in enumerate(terms):
             self._check()
-            if len(found.numbers) >= wanted and documents >= _COMMON:
+            if len(found.numbers) >= wanted and documents >= common:
                 border = np.partition(found.scores, -wanted)[-wanted]
                 if border > rest * _MARGIN:
                     near = found.scores + rest >= border
@@ -199,7 +239,10 @@ class _Search:
                         scores[numbers.searchsorted(more.numbers)] += more.scores
                     sure = scores >= border
                     return Documents(numbers[sure], scores[sure]), False
-            found = _sum([found, of.weighed(of.postings(term), worth)])
+            more = of.weighed(of.postings(term), worth)
+            if place == len(terms) - 1 and documents >= max(common, wanted):
+                return _best_sums(found, more, wanted), False
+            found = _sum([found, more])
             rest -= worth
         return found, True
 
@@ -216,7 +259,7 @@ class _Search:
             return None
         terms = self._analyze(query.text)
         fields = [self._reader.fields[field] for field in self._fields(query)]
-        counts = [(of, term, of.count(term)) for of in fields for term in terms]
+        counts = [(of, term, self._count(of, term)) for of in fields for term in terms]
         return [_Term(of, term, boost * of.rarity(n), n) for of, term, n in counts if n]
 
     def _fields(self, query: q.Query) -> list[str]:
@@ -271,8 +314,8 @@ class _Search:
     def _term(self, field: str, term: str) -> Documents:
         self._check()
         of = self._reader.fields[field]
-        found = of.postings(term)
-        return of.weighed(found, of.rarity(len(found.ids))) if len(found.ids) else _NONE
+        documents = self._count(of, term)
+        return of.weighed(of.postings(term), of.rarity(documents)) if documents else _NONE
 
     def _alike(
         self, field: str, low: str, high: str, accepts: Callable[[str], object]
@@ -323,12 +366,27 @@ def _sum(parts: Sequence[Documents]) -> Documents:
         return parts[0] if parts else _NONE
     numbers = np.concatenate([part.numbers for part in parts])
     scores = np.concatenate([part.scores for part in parts])
-    order = np.argsort(numbers, kind="stable")
+    order = numbers.argsort(kind="stable")
     numbers, scores = numbers[order], scores[order]
-    is_first = np.concatenate(([True], numbers[1:] != numbers[:-1]))
+    differs = numbers[1:] != numbers[:-1]
+    if differs.all():
+        return Documents(numbers, scores)
+    is_first = np.concatenate(([True], differs))
     again, sums = np.flatnonzero(~is_first), scores[is_first]
     np.add.at(sums, again - np.arange(1, len(again) + 1), scores[again])
     return Documents(numbers[is_first], sums)
+
+
+def _best_sums(few: Documents, many: Documents, wanted: int) -> Documents:
+    """At least the ``wanted`` best of the ``_sum`` of two parts, without merging them."""
+    places = many.numbers[:-1].searchsorted(few.numbers)
+    is_shared = many.numbers[places] == few.numbers
+    scores = many.scores.copy()
+    scores[places[is_shared]] += few.scores[is_shared]
+    border = _border(scores, wanted) / _MARGIN
+    rows, own = (~(scores < border)).nonzero()[0], ~(is_shared | (few.scores < border))
+    others = Documents(few.numbers[own], few.scores[own])
+    return _sum([others, Documents(many.numbers[rows], scores[rows])])
 
 
 def _only(documents: Documents, numbers: IntArray) -> Documents:

@@ -264,7 +264,7 @@ class _Parser:
 
 
 def _plain(text: str) -> str:
-    return _ESCAPED.sub(r"\1", text)
+    return _ESCAPED.sub(r"\1", text) if "\\" in text else text
 
 
 def _range(field: str | None, text: str, normalize: Normalize) -> Query:

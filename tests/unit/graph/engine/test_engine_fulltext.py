@@ -264,7 +264,15 @@ def test_a_limit_changes_nothing_about_the_best(monkeypatch: pytest.MonkeyPatch)
     runs, run = [], fulltext._Search.run
     monkeypatch.setattr(fulltext._Search, "run", lambda *given: runs.append(1) or run(*given))
     for _ in range(2):
-        for query in ("w1 w17", "w1 w2 w9", "w9^3 w1 OR a:w5", "(w3 w4)^2 w1", "w1 w50 w51 w52"):
+        for query in (
+            "w1",
+            "w1 w1",
+            "w1 w17",
+            "w1 w2 w9",
+            "w9^3 w1 OR a:w5",
+            "(w3 w4)^2 w1",
+            "w1 w50 w51 w52",
+        ):
             best = graph.run(ASK, q=query, o={})
             runs.clear()
             for limit in (1, 3, 200):

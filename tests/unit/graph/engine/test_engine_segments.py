@@ -11,9 +11,11 @@ import pytest
 from engine_support import Graph
 
 from rayft.graph.branches.sharing import index_from
+from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.storage.base.blocks import Directory, blocks_of
 from rayft.graph.storage.index import search_entries, segments
 from rayft.graph.storage.index.words import FulltextIndex
+from rayft.graph.storage.search import fulltext
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.purging import purge_root
 from rayft.graph.storage.stored.roots import VERSION, adopt, open_root, searches_of, version_of
@@ -89,6 +91,14 @@ def answers(root: Root, *, afresh: bool = False) -> list[Any]:
         graph.run(text)
     found = [sorted(graph.run(f"MATCH (n:A) WHERE {each} RETURN id(n)")) for each in CONDITIONS]
     return found + [graph.run(SEARCH, q=query) for query in QUERIES]
+
+
+def small_search(graph: Graph, query: str) -> list[Any] | None:
+    """The hits, or None if a server would move the search to a query thread."""
+    work = graph.transaction()
+    work.code_generation = ALWAYS
+    result = work.run_small(graph.engine.prepare(SEARCH), {"q": query})
+    return None if result is None else result.rows()
 
 
 def index_blocks(top: bytes, store: BlockStore) -> list[bytes]:
@@ -213,6 +223,7 @@ def test_a_root_that_is_stored_amid_a_filling_misses_nothing(monkeypatch: Any) -
     top = store.write(graph.root)
     adopt(graph.root, store)
     assert not any(part.segment.head.held for part in graph.root.searches["words"].recent_parts())
+    assert small_search(graph, "oak") is None
     may_end.set()
     assert answers(graph.root) == answers(open_root(top, store)) == answers(graph.root, afresh=True)
 
@@ -238,3 +249,37 @@ def test_a_root_of_the_older_version_borrows_the_segments_of_a_relative() -> Non
     assert answers(opened) == answers(branch.root)
     parts = [root.searches["words"].recent_parts() for root in (opened, graph.root)]
     assert set.intersection(*[{part.segment for part in each} for each in parts])
+
+
+def test_only_a_brief_search_is_a_small_statement(monkeypatch: Any) -> None:
+    graph = planted(3)
+    for query in ("oak élm", "+pine -fir"):
+        assert small_search(graph, query) == graph.run(SEARCH, q=query)
+    for query in ('"oak pine"', "oak pi*", "pina~1", "*:*", "x" * 2_000, "yew " * 100):
+        assert small_search(graph, query) is None, query
+    monkeypatch.setattr(fulltext, "_BRIEF_POSTINGS_MAX", 5)
+    assert (small_search(graph, "oak"), small_search(graph, "yew")) == (None, [])
+
+
+@pytest.mark.parametrize("work", ["repair", "merge"])
+def test_a_small_statement_leaves_a_long_refresh_to_others(work: str, monkeypatch: Any) -> None:
+    graph = planted(1)
+    if work == "repair":
+        graph.root.searches["words"].recent_parts()[0].segment.is_damaged = True
+    else:
+        monkeypatch.setattr(search_entries, "_BRIEF_MERGE_BYTES_MAX", 100)
+        write(graph, Random(1), CREATE, 9)
+    assert small_search(graph, "oak") is None
+    assert graph.run(SEARCH, q="oak") == small_search(graph, "oak")
+
+
+def test_few_searches_after_single_writes_merge_segments(monkeypatch: Any) -> None:
+    monkeypatch.undo()
+    graph, merges = planted(1), []
+    monkeypatch.setattr(
+        search_entries, "merged", lambda of: merges.append(1) or segments.merged(of)
+    )
+    for count in range(1, 31):
+        graph.run("CREATE (:A {text: 'yew'})")
+        assert len(graph.run(SEARCH, q="yew")) == count
+    assert 3 <= len(merges) <= 6
