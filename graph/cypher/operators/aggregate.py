@@ -354,12 +354,14 @@ class DistinctOperator(Operator):
         if known is not None:
             yield from slices(Chunk({names[0]: known[0]}, len(known[1])), execution.chunk_rows)
             return
-        distinct = DistinctRows(names, execution.budget)
+        distinct = DistinctRows(names, execution.budget, execution.soon)
         for chunk in self.input.stream(execution):
             execution.budget.check()
             new = distinct.add(Chunk({name: chunk.columns[name] for name in names}, chunk.length))
             if new is not None:
                 yield new
+            elif distinct.is_due:
+                yield from lent(distinct.catch_up(repeat(execution.chunk_rows)), execution.budget)
         yield from lent(distinct.finish(repeat(execution.chunk_rows)), execution.budget)
 
     def _first(self, execution: Execution) -> Iterator[Chunk]:

@@ -208,16 +208,16 @@ class Budget:
         left = self.left_bytes
         return left if self._memory is None else min(left, self._memory.spare_bytes())
 
-    def should_spill(self, needed_bytes: int, charged_bytes: int) -> bool:
+    def should_spill(self, needed_bytes: int, charged_bytes: int, share: float = 0.5) -> bool:
         """Whether rows that need so much, of which a part is charged, should go to a file.
 
-        They may take half of what others leave. Without room on the disk they stay while they fit.
+        They may take a ``share`` of what others leave, or all of it if the disk has no room.
         """
         if not self.may_spill or needed_bytes < min(self._max // _SPILLED_PARTS, _SPILLED_BYTES):
             return False
         assert self._disk is not None
         room = self.spare_bytes() + charged_bytes
-        return needed_bytes > room or (2 * needed_bytes > room and self._disk.has_room(room))
+        return needed_bytes > room or (needed_bytes > share * room and self._disk.has_room(room))
 
     @property
     def has_spilled(self) -> bool:

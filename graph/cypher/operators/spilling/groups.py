@@ -3,6 +3,8 @@
 Once the table of keys is too large, it is given up, and all further rows are *deferred*. They are
 sorted by the hash of their keys, behind a row for each known group. A small table then finds the
 first row of each group, and a second sort restores the order of those first rows.
+
+Below a LIMIT, DISTINCT does that whenever its rows have doubled, so that it need not read them all.
 """
 
 from __future__ import annotations
@@ -28,6 +30,9 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["DeferredRows", "DistinctRows", "KeyTable"]
 
+# Below a LIMIT the table may soon be complete, so it gets this share of the memory that is left.
+_LIMITED_SHARE = 0.875
+
 
 class KeyTable:
     """A ``Grouper`` that knows when it is too large. ``group_bytes`` are held elsewhere."""
@@ -39,14 +44,17 @@ class KeyTable:
         self._codec = ColumnCodec(budget)
         self._charged_bytes = self._values_bytes = 0
 
-    def admits(self, new_keys: Sequence[Vector]) -> bool:
+    def admits(self, new_keys: Sequence[Vector], *, may_stop: bool = False) -> bool:
         """Charge for the groups that were just made; False if the table must be given up."""
         budget, grouper = self._budget, self.grouper
         if budget.may_spill:
             loose = [key for key in new_keys if not key.typed and not is_stored_text(key)]
             self._values_bytes += sum(map(self._codec.vector_bytes, loose))
         size = grouper.size_bytes + self._values_bytes
-        if budget.should_spill(size + self._group_bytes * grouper.group_count, self._charged_bytes):
+        sizes = size + self._group_bytes * grouper.group_count, self._charged_bytes
+        if budget.should_spill(*sizes) and (
+            not may_stop or budget.should_spill(*sizes, _LIMITED_SHARE)
+        ):
             return False
         if more := size - self._charged_bytes:
             budget.keep(more) if budget.may_spill else budget.charge(more)
@@ -68,6 +76,11 @@ class DeferredRows:
         self._known = 0
         # The keys that have only had codes of one dictionary. Their codes are hashed.
         self._coded: dict[str, Dictionary] = {}
+
+    @property
+    def count(self) -> int:
+        """The number of known groups and of further rows."""
+        return self._sorter.count
 
     def add_known(self, keys: Chunk, model: Chunk) -> None:
         """Add the next of the groups that had rows before. ``model`` has all columns."""
@@ -105,6 +118,15 @@ class DeferredRows:
     def _add_hashed(self, chunk: Chunk) -> None:
         self._sorter.add(chunk.with_columns({HASH: hashes(self._keys_of(chunk), self._budget)}))
 
+    def first_rows_so_far(self, sizes: Iterator[int]) -> Iterator[Chunk]:
+        """Yield the first row of each new group. Those groups are known from then on."""
+        given, self._known = self._known, 0
+        for chunk in self.by_group(only_first=True).drain(sizes):
+            cut = int(chunk.columns.pop(ROW).data.searchsorted(given))
+            self.add_known(chunk, chunk)
+            if cut < chunk.length:
+                yield chunk.slice(cut, chunk.length)
+
     def by_group(self, *, only_first: bool = False) -> Sorter:
         """The rows by their groups. ``ROW`` has the number of a known group, or a higher one."""
         found = Sorter(self._budget, BY_ROW)
@@ -128,12 +150,16 @@ class DeferredRows:
 
 
 class DistinctRows:
-    """Lets the first row with each key through: at once while the keys fit, and else at the end."""
+    """Lets the first row with each key through: at once while the keys fit, and else later.
 
-    __slots__ = ("_budget", "_deferred", "_keys", "_seen", "_table")
+    ``wanted`` rows may be enough for the reader; 0 means that it needs all.
+    """
 
-    def __init__(self, keys: Sequence[str], budget: Budget) -> None:
+    __slots__ = ("_budget", "_deferred", "_due_rows", "_keys", "_seen", "_table")
+
+    def __init__(self, keys: Sequence[str], budget: Budget, wanted: int = 0) -> None:
         self._keys, self._budget = keys, budget
+        self._due_rows = wanted
         self._table = KeyTable(Grouper(len(keys), keeps_keys=False), budget, 8 * len(keys))
         self._seen: list[Chunk] = []
         self._deferred: DeferredRows | None = None
@@ -147,12 +173,25 @@ class DistinctRows:
             return None
         if self._budget.may_spill:
             self._seen.append(new)
-        if not self._table.admits([new.columns[name] for name in self._keys]):
+        if not self._table.admits(
+            [new.columns[name] for name in self._keys], may_stop=self._due_rows > 0
+        ):
             self._table.close()
             self._deferred = DeferredRows(self._keys, self._budget)
             while self._seen:
                 self._deferred.add_known(self._seen.pop(), new)
         return new
+
+    @property
+    def is_due(self) -> bool:
+        """Whether so many rows are deferred that they may be enough for the reader."""
+        return self._deferred is not None and 0 < self._due_rows <= self._deferred.count
+
+    def catch_up(self, sizes: Iterator[int]) -> Iterator[Chunk]:
+        """Yield the first rows that ``add`` has not given so far."""
+        assert self._deferred is not None, "it is due"
+        yield from self._deferred.first_rows_so_far(sizes)
+        self._due_rows = max(self._due_rows, 2 * self._deferred.count)
 
     def _new_rows(self, chunk: Chunk) -> Chunk | None:
         grouper, keys = self._table.grouper, [chunk.columns[name] for name in self._keys]

@@ -113,6 +113,7 @@ STATEMENTS = (
     "MATCH (n:N) RETURN n.i, KEY AS k, VALUE AS v ORDER BY k DESC, v SKIP 3 LIMIT 150",
     "UNWIND range(1, 4) AS a MATCH (n:N) RETURN a, n.i, KEY AS k ORDER BY k LIMIT 90",
     "MATCH (n:N) RETURN DISTINCT KEY AS k, VALUE AS v",
+    "MATCH (n:N) WITH DISTINCT KEY AS k, VALUE AS v WHERE rand() < 2 RETURN k, v LIMIT 45",
     "MATCH (n:N) RETURN KEY AS k UNION MATCH (n:N) RETURN VALUE AS k",
     "MATCH (n:N) RETURN KEY AS k, count(*), collect(VALUE), min(VALUE), sum(n.i / 7.0), avg(n.k)",
     "MATCH (n:N) RETURN KEY AS k, collect(DISTINCT VALUE), count(DISTINCT n.s), "
@@ -253,6 +254,13 @@ def test_an_endless_statement_is_stopped_and_leaves_no_file(end):
     assert kept.traceback and not files.size_bytes()
     with pytest.raises(LimitError, match="terminated"):
         limited(Graph(), files, cancelled=files.size_bytes).run(text)
+
+
+@pytest.mark.parametrize(("wanted", "spills"), [(12_000, False), (30_000, True)])
+def test_distinct_below_a_limit_does_not_read_all_its_input(wanted, spills):
+    text = f"UNWIND range(0, 1000000000000) AS i RETURN DISTINCT i / 3 LIMIT {wanted}"
+    assert limited(Graph(), files := Files(), disk=8 * MIB).column(text) == [*range(wanted)]
+    assert bool(files.count) == spills
 
 
 def test_the_files_of_an_unread_result_go_with_it():
