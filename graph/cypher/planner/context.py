@@ -151,6 +151,8 @@ class PlannerContext:
     reached: dict[str, Way] = field(default_factory=dict)
     # Whether a clause that is planned already may delete what a variable holds.
     has_deleted: bool = False
+    # Whether each clause and condition must guard the later ones (``statements/written_order.py``).
+    as_written: bool = False
     _counter: int = field(default=0)
 
     def fresh(self, prefix: str) -> str:

@@ -17,6 +17,7 @@ from rayft.graph.cypher.algebra.relations import Relation
 from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, Statistics, is_plain
 from rayft.graph.cypher.planner.logical.names import mentioned
 from rayft.graph.cypher.planner.logical.normal_form import normal_form
+from rayft.graph.cypher.planner.logical.pushdown import filtered_early
 from rayft.graph.cypher.planner.matching.matches import apart_from_rows, together
 from rayft.graph.cypher.planner.matching.patterns import plan_matches, plan_pattern
 from rayft.graph.cypher.planner.projection import plan_projection
@@ -61,9 +62,13 @@ class PlannedQuery:
     fields: tuple[str, ...]
 
 
-def plan_query(query: Query, statistics: Statistics, procedures: Procedures) -> PlannedQuery:
+def plan_query(
+    query: Query, statistics: Statistics, procedures: Procedures, *, as_written: bool = False
+) -> PlannedQuery:
     """The plan of an analysed query, before rewrites."""
-    return _plan_parts(_context(statistics, procedures), query, procedures, {})
+    context = _context(statistics, procedures)
+    context.as_written = as_written
+    return _plan_parts(context, query, procedures, {})
 
 
 def plan_clauses(
@@ -126,7 +131,11 @@ class _SinglePlanner:
     def plan(self) -> PlannedQuery:
         context = self.context
         given = Relation(context.types_of(self.scope), context.types_of(self.imported), {})
-        for group in together(normal_form(self.query.clauses, given, context.fresh_variable)):
+        if context.as_written:
+            groups = together(filtered_early(self.query.clauses), with_searches=False)
+        else:
+            groups = together(normal_form(self.query.clauses, given, context.fresh_variable))
+        for group in groups:
             if len(group) > 1:
                 matches = [(match.patterns, match.where) for match in group]
                 self.tree, self.scope = plan_matches(context, self.tree, matches, self.scope)

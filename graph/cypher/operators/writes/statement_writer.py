@@ -69,7 +69,7 @@ class StatementWriter:
         self.allocator = allocator
         self.write_set = WriteSet()
         self.counters = Counters()
-        self.applied = 0  # steps so far
+        self.applied = 0  # steps so far, with one that has failed
         # Where generated code may run: ``run_piece`` of ``codegen/pieces.py``.
         self.run_piece: Callable[..., Chunk | None] | None = None
 
@@ -87,6 +87,7 @@ class StatementWriter:
         self._budget.before_rows(step.rows)
         # Before it is applied: its values would stay in heaps that other roots share.
         self._budget.admit(growth_bytes(stored_root(self.root), step))
+        self.applied += 1
         try:
             counted = self.root.apply(step, partial=True)
         except ConflictError as error:
@@ -97,7 +98,6 @@ class StatementWriter:
             ) from error
         self.counters.add(counted if counters is None else counters)
         self.write_set.extend(step)
-        self.applied += 1
 
 
 def writer_of(execution: Execution) -> StatementWriter:

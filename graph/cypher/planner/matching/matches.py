@@ -31,11 +31,11 @@ __all__ = ["apart_from_rows", "may_join", "must_stay_apart", "together"]
 _MANY_ROWS = 10
 
 
-def together(clauses: Iterable[Clause]) -> list[Sequence[Any]]:
+def together(clauses: Iterable[Clause], *, with_searches: bool = True) -> list[Sequence[Any]]:
     """The clauses in groups; a group of more than one is to be planned as one pattern."""
     groups: list[list[Clause]] = []
     for clause in clauses:
-        if groups and _joins(groups[-1], clause):
+        if groups and _joins(groups[-1], clause, with_searches):
             groups[-1].append(clause)
         else:
             groups.append([clause])
@@ -84,7 +84,7 @@ def _searches(path: PathPattern) -> bool:
     return repeats or path.selector is not None or path.shortest is not None
 
 
-def _joins(group: list[Clause], clause: Clause) -> bool:
+def _joins(group: list[Clause], clause: Clause, with_searches: bool) -> bool:
     """Whether a MATCH goes on from what the group has found, and can be planned with it."""
     before = [match for match in group if isinstance(match, Match)]
     if not isinstance(clause, Match) or not all(map(may_join, (*before, clause))):
@@ -92,7 +92,8 @@ def _joins(group: list[Clause], clause: Clause) -> bool:
     # A subquery may have variables of its own that are named like those of a later clause.
     if not before or has_pattern(tuple((match.patterns, match.where) for match in before)):
         return False
-    if must_stay_apart([*before, clause]):
+    paths = [path for match in (*before, clause) for path in match.patterns]
+    if must_stay_apart([*before, clause]) or (not with_searches and any(map(_searches, paths))):
         return False
     names = free_variables(tuple(match.patterns for match in before))
     again = free_variables(clause.patterns) & names

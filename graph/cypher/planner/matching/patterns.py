@@ -82,6 +82,7 @@ from rayft.graph.cypher.planner.matching.shortest import filtered_search, with_t
 from rayft.graph.cypher.planner.matching.step_predicates import length_bound, move_into_steps
 from rayft.graph.cypher.syntax import (
     Binary,
+    Comparison,
     Direction,
     Expression,
     FunctionCall,
@@ -101,6 +102,7 @@ from rayft.graph.cypher.syntax import (
     Variable,
 )
 from rayft.graph.cypher.syntax.label_logic import allowed_types
+from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.values.vector import Kind
@@ -156,6 +158,8 @@ class PatternSolver:
         self.reached = {name: way for name, way in context.reached.items() if name in scope}
         self.order: list[Edge] = []  # to follow next
         self.clauses = 0
+        self.written: list[Expression] = []  # all predicates, in their order
+        self.deferred: list[Expression] = []  # those that wait for the whole pattern
         # The best ways to unbound variables, until something is bound that may give better ones.
         self.ways: dict[str, list[AccessPath]] = {}
 
@@ -176,7 +180,7 @@ class PatternSolver:
         names |= {name for _, *both in self.graph.lists for name in both if name is not None}
         self.names = frozenset(names)
         for predicate in (*self.inside, where):
-            for conjunct in factors(predicate):
+            for conjunct in (conjuncts if self.context.as_written else factors)(predicate):
                 for expression in label_conjuncts(conjunct):
                     self._add_predicate(expression)
         self.inside = []
@@ -187,7 +191,11 @@ class PatternSolver:
         free = free_variables(expression) & self.names
         if not free and is_random(expression):
             free = self.names  # it is asked of each row, and not once before there are rows
-        self.graph.predicates.append(Predicate(expression, free))
+        self.written.append(expression)
+        if self.context.as_written and isinstance(expression, Comparison) and len(free) > 1:
+            self.deferred.append(expression)  # no lookup may begin with one of its links
+        else:
+            self.graph.predicates.append(Predicate(expression, free))
         if isinstance(expression, HasLabels) and isinstance(expression.subject, Variable):
             known = self.graph.labels.setdefault(expression.subject.name, set())
             known.update(expression.labels)
@@ -349,9 +357,21 @@ class PatternSolver:
     def _filter_bound(self) -> None:
         ready = [each.expression for each in self.graph.predicates if each.variables <= self.bound]
         self.graph.discard(ready)
+        if self.context.as_written:
+            ready = self._guarded(ready)
         # Cheap tests first: those with a pattern inside run a plan of their own.
         for predicate in sorted(ready, key=has_pattern):
             self._filter(predicate)
+
+    def _guarded(self, ready: list[Expression]) -> list[Expression]:
+        """The tests to make now, if none may fail before the whole pattern has matched."""
+        own = [test for test in ready if test in self.written and free_variables(test)]
+        others = [test for test in ready if test not in own]
+        self.deferred += own
+        if self.graph.edges or not self.names <= self.bound:
+            return others + [Unary("TRY", test) for test in own if not has_pattern(test)]
+        due, self.deferred[:] = sorted(self.deferred, key=self.written.index), []
+        return others + due
 
     def _filter(self, expression: Expression) -> None:
         self.plan, lifted = self.context.lift(self.plan, expression, self.scope)
@@ -832,7 +852,7 @@ class PatternSolver:
         """Plan nodes and edges with the predicates on these alone, and join them to the rows."""
         part = PatternSolver(self.context, Argument(), {})
         part.graph, part.names = self.graph.split_off(names), self.names
-        part.estimates = self.estimates
+        part.estimates, part.written, part.deferred = self.estimates, self.written, self.deferred
         right, found = part.solve()
         if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
             self._unwind_membership(names)
@@ -911,4 +931,6 @@ def plan_matches(
     solver = PatternSolver(context, plan, scope)
     for patterns, where in matches:
         solver.add(patterns, where)
-    return solver.solve()
+    solved = solver.solve()
+    assert not solver.deferred, "all variables are bound in the end"
+    return solved

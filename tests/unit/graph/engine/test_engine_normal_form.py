@@ -57,6 +57,42 @@ def test_an_earlier_condition_still_guards_a_later_one(graph, rest):
     assert graph.run(f"MATCH (a:A) WHERE a.k > 90 {rest} RETURN b") == []
 
 
+@pytest.mark.parametrize("policy", [ALWAYS, NEVER])
+@pytest.mark.parametrize("end", ["RETURN b", "SET b.seen = true"])
+@pytest.mark.parametrize("value", ["1 / $zero", "date('never')"])
+@pytest.mark.parametrize(
+    "rest",
+    [
+        "WITH a MATCH (a)-->(b:B {id: @})",
+        "MATCH (a)-[*1..2]->(b:B {id: @})",
+        "CALL (a) { MATCH (a)-->(b:B {id: @}) RETURN b }",
+        "OPTIONAL MATCH (a)-->(b:B) WITH * WHERE b.id = @",
+        "WITH a AS b WHERE EXISTS { (b)-->(:B {id: @}) }",
+    ],
+)
+def test_an_invalid_constant_fails_only_if_a_row_reaches_it(graph, rest, value, end, policy):
+    graph.engine = Engine()
+    graph.engine.code_generation = policy
+    text = f"MATCH (a:A) WHERE a.k > $k {rest.replace('@', value)} {end}"
+    assert graph.run(text, k=90, zero=0) == graph.run(f"PROFILE {text}", k=90, zero=0) == []
+    with pytest.raises(GraphError):
+        graph.run(text, k=0, zero=0)
+
+
+@pytest.mark.parametrize("pattern", ["(a:A)-->(b:B)", "(a:A), (b:B {k: a.k})"])
+@pytest.mark.parametrize(("guard", "divisor"), [("a", "b"), ("b", "a")])
+def test_a_condition_guards_a_later_one_in_any_order_of_joins(graph, pattern, guard, divisor):
+    text = f"MATCH {pattern} WHERE {guard}.k > $k AND 4 / {divisor}.k = 2 RETURN a.k"
+    assert graph.column(text, k=0) == [2]
+    with pytest.raises(GraphError, match="zero"):
+        graph.run(text, k=-1)
+
+
+def test_a_statement_that_has_written_does_not_run_again(graph):
+    with pytest.raises(GraphError, match="zero"):  # a second run would divide by 1
+        graph.run("MATCH (a:A {k: 1})-->(b) SET b.k = b.k + 1 RETURN 1 / (b.k - 2)")
+
+
 @pytest.mark.parametrize("between", ["AND", "WITH a WHERE"])
 def test_a_condition_on_a_parameter_still_guards_its_use(graph, between):
     text = f"MATCH (a:A) WITH a WHERE $n <> 0 {between} 0 < a.k < 1 / $n RETURN a"
