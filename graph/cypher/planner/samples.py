@@ -7,17 +7,15 @@ label with few nodes is looked at whole.
 
 from __future__ import annotations
 
-from collections import Counter
 from dataclasses import dataclass, field
 from weakref import WeakKeyDictionary
 
 import numpy as np
 
 from rayft.graph.cypher.planner.context import Way
-from rayft.graph.cypher.runtime.grouping import Grouper
+from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Sample"]
@@ -39,6 +37,7 @@ _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 # The samples of a large graph serve later statements, until they hold more than this.
 _KEPT_RELATIONSHIPS_MIN, _KEPT_ARRAYS_MAX, _KEPT_NUMBERS_MAX = 10_000, 128, 4_096
+_DRIFT_PARTS = 128  # or until a count that they rest on has changed by one part in so many
 # A value is common if so many of a sample have it.
 _COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
@@ -47,22 +46,24 @@ _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 @dataclass(slots=True)
 class _Known:
-    """What samples have shown of a graph with some ``counts``, and so many nodes of ``labels``."""
+    """What samples have shown of a graph with some ``counts``, also of ``labels`` and ``types``."""
 
     counts: tuple[int, ...]
     labels: dict[str, int] = field(default_factory=dict)
-    nodes: dict[str | None, IntArray] = field(default_factory=dict)
+    types: dict[str, int] = field(default_factory=dict)
     degrees: dict[Way, float] = field(default_factory=dict)
     behind: dict[tuple[Way, Way], float] = field(default_factory=dict)
     reached: dict[Way, IntArray] = field(default_factory=dict)
     shares: dict[tuple[str | None, tuple[str, ...], str, str], float] = field(default_factory=dict)
 
     def holds_for(self, root: GraphReads, counts: tuple[int, ...]) -> bool:
-        arrays = len(self.labels) + len(self.reached)
+        arrays = len(self.labels) + len(self.types) + len(self.reached)
         numbers = len(self.degrees) + len(self.behind) + len(self.shares)
-        if counts != self.counts or arrays > _KEPT_ARRAYS_MAX or numbers > _KEPT_NUMBERS_MAX:
-            return False
-        return all(root.label_count(name) == count for name, count in self.labels.copy().items())
+        pairs = [*zip(counts, self.counts, strict=True)]
+        pairs += [(root.label_count(name), count) for name, count in self.labels.copy().items()]
+        pairs += [(root.type_count(name), count) for name, count in self.types.copy().items()]
+        has_room = arrays <= _KEPT_ARRAYS_MAX and numbers <= _KEPT_NUMBERS_MAX
+        return has_room and all(abs(new - old) * _DRIFT_PARTS <= old for new, old in pairs)
 
 
 # By a graph's catalog of types, which its versions share. Threads at worst take a sample twice.
@@ -70,7 +71,7 @@ _KNOWN: WeakKeyDictionary[object, _Known] = WeakKeyDictionary()
 
 
 def _known_of(root: GraphReads) -> _Known:
-    """The samples of earlier statements, if the graph is large and has kept its counts since."""
+    """The samples of earlier statements, if the graph is large and has changed little since."""
     if root.restrictions is not None or root.relationship_count < _KEPT_RELATIONSHIPS_MIN:
         return _Known(())
     counts = root.node_count, root.next_node_id, root.relationship_count, root.next_relationship_id
@@ -83,26 +84,23 @@ def _known_of(root: GraphReads) -> _Known:
 class Sample:
     """Averages of one root, each computed when it is first asked for. None is ever 0."""
 
-    __slots__ = ("_known", "_root", "_values")
+    __slots__ = ("_degrees", "_known", "_nodes", "_root", "_values")
 
     def __init__(self, root: GraphReads) -> None:
-        self._root = root
+        self._root, self._nodes = root, dict[str | None, IntArray]()
         self._values: dict[tuple[str, str | None, str], tuple[float, float]] = {}
-        self._known = _known_of(root)
+        self._known, self._degrees = _known_of(root), dict[Way, IntArray]()
 
     def degree(self, label: str | None, types: tuple[str, ...], direction: str) -> float:
         """Relationships that a node with the label has on average.
 
         Without a label, of the nodes that have any: who asks follows them from a node of theirs.
-
-        Args:
-            types: of these types; none means all.
-            direction: ``out``, ``in`` or ``both``.
+        No ``types`` means all, and ``direction`` is ``out``, ``in`` or ``both``.
         """
         key = label, types, direction
         found = self._known.degrees.get(key)
         if found is None:
-            degrees = self._degrees_of(self._of(label), types, direction)
+            degrees = self._degrees_along(key)
             if label is None:
                 found = max(_average(float(degrees.sum()), int(np.count_nonzero(degrees))), 1.0)
                 found = max(found, self._degree_of_ends(types, direction))
@@ -146,8 +144,9 @@ class Sample:
         return found
 
     def _ends_of(self, way: Way) -> IntArray:
-        if way not in self._known.reached:
-            ends = self._ends(self._of(way[0]), *way[1:])
+        kept = self._known.reached.get(way)
+        if kept is None or not self._root.nodes_alive(kept[:1]).all():
+            ends = self._ends(way)
             if way[0] is None and len(ends) < _ENDS_MIN and len(ids := self._relationships(way[1])):
                 # The sample of all nodes has missed the few that have such relationships.
                 sources, targets = self._root.relationship_ends(ids)
@@ -188,13 +187,19 @@ class Sample:
         degrees = np.maximum(self._degrees_of(nodes, types, direction), 1)
         return len(ends) / float((counts / degrees).sum()) if len(ends) else 1.0
 
-    def _ends(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
-        """The neighbours of the first few ``nodes``."""
+    def _degrees_along(self, way: Way) -> IntArray:
+        if way not in self._degrees:
+            self._degrees[way] = self._degrees_of(self._of(way[0]), *way[1:])
+        return self._degrees[way]
+
+    def _ends(self, way: Way) -> IntArray:
+        """The neighbours of the first few nodes of the sample."""
+        degrees = self._degrees_along(way)
+        nodes, totals = self._of(way[0])[degrees > 0], degrees[degrees > 0].cumsum()
         if not len(nodes):
             return nodes
-        totals = np.cumsum(self._degrees_of(nodes, types, direction))
         few = nodes[: int(np.searchsorted(totals, _RELATIONSHIPS_MAX)) + 1]
-        return self._root.expand(few, direction, types or None)[2][:_RELATIONSHIPS_MAX]
+        return self._root.expand(few, way[2], way[1] or None)[2][:_RELATIONSHIPS_MAX]
 
     def few_values(self, entity: str, label: str | None, key: str) -> bool:
         """Whether the nodes of a label, or relationships of a type, share few values of a key."""
@@ -225,15 +230,12 @@ class Sample:
 
     def _value_counts(self, ids: IntArray, key: str, is_node: bool) -> list[int]:
         """How often each value of a key comes among some entities."""
-        root = self._root
-        values = (root.node_property if is_node else root.relationship_property)(ids, key)
-        if isinstance(values, TextVector) and values.dictionary.is_distinct:
-            codes = values.codes
-        else:
-            codes = values.data if values.typed else Grouper(1).assign([values], len(ids))[0]
-        return [*Counter(codes[~values.null_mask()].tolist()).values()]
+        read = self._root.node_property if is_node else self._root.relationship_property
+        return value_counts(read(ids, key))
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
+        for name in types if self._known.counts else ():
+            self._known.types.setdefault(name, self._root.type_count(name))
         if not len(nodes):
             return nodes
         sides = [self._root.degree(nodes, side, types or None) for side in _SIDES[direction]]
@@ -242,16 +244,13 @@ class Sample:
     def _noted(self, label: str) -> str:
         """The label, on whose count the samples depend from now on."""
         if self._known.counts:
-            self._known.labels[label] = self._root.label_count(label)
+            self._known.labels.setdefault(label, self._root.label_count(label))
         return label
 
     def _of(self, label: str | None) -> IntArray:
-        found = self._known.nodes.get(label)
-        if found is None:
-            found = self._known.nodes[label] = self._root.some_nodes(
-                label and self._noted(label), _NODES_MAX
-            )
-        return found
+        if label not in self._nodes:
+            self._nodes[label] = self._root.some_nodes(label and self._noted(label), _NODES_MAX)
+        return self._nodes[label]
 
 
 def _distinct(counts: list[int], sampled: float) -> float:

@@ -20,10 +20,10 @@ from rayft.graph.cypher.planner.context import IndexUse
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.rules import rewrite_plan
+from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.cypher.statements.prepared import Shape
 from rayft.graph.cypher.syntax import Query, Variable
 from rayft.graph.cypher.syntax.literals import cypher_name
-from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE, TEXT
 
@@ -119,12 +119,12 @@ def _imagined(
         ids = root.scan_relationships(label, 0, _SAMPLE_ROWS)[0][:_SAMPLE_ROWS]
         read = root.relationship_property
     for key in keys:
-        values = [key_of(value) for value in read(ids, key).to_list() if value is not None]
-        different = len(set(values))
+        counts = value_counts(read(ids, key))
+        different, held = len(counts), sum(counts)
         if different >= _DISTINCT_MIN:
-            size = count * len(values) / len(ids)
+            size = count * held / len(ids)
             # Where most sampled values repeat, the sample has met nearly all that there are.
-            distinct = different if 2 * different < len(values) else count * different / len(ids)
+            distinct = different if 2 * different < held else count * different / len(ids)
             for kind in kinds:
                 yield IndexUse((key,), kind, False, size, distinct)
 

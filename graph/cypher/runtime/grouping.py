@@ -37,7 +37,7 @@ from rayft.graph.values.temporal.vector_fields import is_ordinary, order_keys
 from rayft.graph.values.text_vector import TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
-__all__ = ["Grouper", "RowGrouper", "first_rows"]
+__all__ = ["Grouper", "RowGrouper", "first_rows", "value_counts"]
 
 # Up to so many rows are sooner made distinct by a dictionary.
 _FIRST_ROWS = 512
@@ -511,3 +511,12 @@ class RowGrouper(Grouper):
 
 def _is_coded(key: Vector) -> bool:
     return key.typed or (isinstance(key, TextVector) and key.dictionary.is_distinct)
+
+
+def value_counts(values: Vector) -> list[int]:
+    """How often each value other than null comes in a vector. Stored texts are not decoded."""
+    if isinstance(values, TextVector) and values.dictionary.is_distinct:
+        codes = values.codes
+    else:
+        codes = values.data if values.typed else Grouper(1).assign([values], len(values))[0]
+    return [*np.unique(codes[~values.null_mask()], return_counts=True)[1].tolist()]

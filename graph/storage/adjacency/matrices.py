@@ -3,8 +3,9 @@
 A statement that counts the matches of a pattern multiplies such matrices. A matrix has rows and
 columns only for the nodes that have such a relationship, so it costs what its types hold.
 
-It is made from the relationship table in one pass and one sort. A root that writes a few
-relationships of its types lists them, and its next reader patches a copy. More writes drop it.
+It is made from the relationship table in one pass and one sort, or from the matrix of the other
+direction. A root that writes a few relationships of its types lists them, and its next reader
+patches a copy. More writes drop it.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ __all__ = [
     "MatrixCopy",
     "matrix_between",
     "matrix_of",
+    "transposed",
 ]
 
 # While a matrix is made, so much is held for each of its relationships, and about so much stays.
@@ -125,16 +127,37 @@ class MatrixCopy:
 
 def matrix_between(sources: IntArray, targets: IntArray) -> AdjacencyMatrix:
     """The matrix of the relationships that have these ends."""
-    sources, cells = numbered(sources)
     targets, columns = numbered(targets)
+    if len(sources) and (sources[1:] >= sources[:-1]).all():
+        is_first = np.concatenate(([True], sources[1:] != sources[:-1], [True]))
+        if (is_first[1:-1] | (columns[1:] > columns[:-1])).all():  # the entries are in order
+            starts, ones = is_first.nonzero()[0], _ones(len(columns))
+            sources = sources if len(starts) > len(sources) else sources.take(starts[:-1])
+            starts, columns = narrowed(starts), narrowed(columns)
+            return AdjacencyMatrix(sources, targets, starts, columns, ones, True, {})
+    sources, rows = numbered(sources)
+    return _sorted_matrix(sources, targets, rows, columns)
+
+
+def transposed(matrix: AdjacencyMatrix) -> AdjacencyMatrix:
+    """A matrix without parallel relationships in the other direction. The two share their nodes."""
+    rows = np.arange(len(matrix.sources), dtype=matrix.starts.dtype).repeat(np.diff(matrix.starts))
+    labelled = {(1 - side, label): known for (side, label), known in matrix.labelled.copy().items()}
+    made = _sorted_matrix(matrix.targets, matrix.sources, matrix.columns.astype(np.int64), rows)
+    return made._replace(labelled=labelled)
+
+
+def _sorted_matrix(
+    sources: IntArray, targets: IntArray, rows: IntArray, columns: Array
+) -> AdjacencyMatrix:
+    """The matrix of entries in any order. ``rows`` is overwritten."""
     bits = len(targets).bit_length()
     starts = np.zeros(len(sources) + 1, dtype=np.int64)
-    np.bincount(cells).cumsum(out=starts[1:])
-    cells <<= bits
-    cells |= columns
-    del columns
-    if not (cells[1:] >= cells[:-1]).all():
-        cells.sort()
+    np.bincount(rows).cumsum(out=starts[1:])
+    rows <<= bits
+    rows |= columns
+    cells: Array = rows.astype(np.uint32) if len(sources) << bits < 2**32 else rows
+    cells.sort()
     is_new = cells[1:] != cells[:-1]
     if is_simple := bool(is_new.all()):
         counts = _ones(len(cells))
@@ -174,16 +197,20 @@ def _ends(table: RelationshipTable, types: Selection, total: int) -> tuple[IntAr
     sources, targets = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
     for number in table.order():
         chunk = table.chunks[number]
-        cells = chunk.first_array
-        if types is None:
-            wanted = cells != DEAD
-        else:
-            wanted = cells == types[0] + 1 if len(types) == 1 else np.isin(cells - 1, types)
-        if count := np.count_nonzero(wanted):
-            rows = slice(None) if count == len(cells) else wanted.nonzero()[0]
-            arrays = chunk.arrays
-            sources.append(arrays[1][rows])
-            targets.append(arrays[2][rows])
-            if not (total := total - int(count)):
-                break
+        rows: slice | IntArray = slice(None)
+        if not (common := chunk.common_cell()):
+            cells = chunk.first_array
+            if types is None:
+                wanted = cells != DEAD
+            else:
+                wanted = cells == types[0] + 1 if len(types) == 1 else np.isin(cells - 1, types)
+            if not len(rows := wanted.nonzero()[0]):
+                continue
+        elif types is not None and common - 1 not in types:
+            continue
+        arrays = chunk.arrays
+        sources.append(arrays[1][rows])
+        targets.append(arrays[2][rows])
+        if not (total := total - len(sources[-1])):
+            break
     return np.concatenate(sources), np.concatenate(targets)

@@ -18,6 +18,7 @@ from rayft.graph.storage.adjacency.matrices import (
     AdjacencyMatrix,
     MatrixCopy,
     matrix_of,
+    transposed,
 )
 from rayft.graph.storage.adjacency.runs import NO_EDGES, Edges, Selection, taken
 from rayft.graph.storage.base.distinct import distinct
@@ -299,9 +300,23 @@ class Topology:
             copy.debt += price if share is None else round(share * count)
             if count and copy.debt >= price and copy.fits(count):
                 matrix = copy.made(
-                    lambda: copy.patched(direction) or matrix_of(table, direction, types, total)
+                    lambda: copy.patched(direction) or self._new_matrix(table, direction, types)
                 )
         return matrix
+
+    def _new_matrix(
+        self, table: RelationshipTable, direction: str, types: Selection
+    ) -> AdjacencyMatrix:
+        # Not the other way round: a table is often in the order of its sources, and needs no sort.
+        if direction == "in" and (other := self._matrices.get(("out", types))) is not None:
+            matrix = other.matrix or other.patched("out")
+            if matrix is not None and matrix.is_simple:
+                return transposed(matrix)
+        return matrix_of(table, direction, types, self.count(table, types))
+
+    def share_matrices(self, equal: Topology) -> None:
+        """Take over the matrices of a topology that has the same relationships."""
+        self._matrices = equal._matrices
 
     def degree_max(self, table: RelationshipTable, direction: str, types: Selection) -> int:
         """An upper bound of any node's degree, for which no node is looked at."""

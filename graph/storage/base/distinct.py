@@ -46,11 +46,12 @@ def numbered(ids: IntArray) -> tuple[IntArray, IntArray]:
     offsets, is_met = ids - low, np.zeros(span, dtype=np.bool_)
     is_met[offsets] = True
     met = np.flatnonzero(is_met)
-    if len(met) == span:
-        return met + low, offsets
-    places = np.empty(span, dtype=np.int64)
-    places[met] = np.arange(len(met))
-    return met + low, places.take(offsets)
+    if len(met) < span:
+        places = np.empty(span, dtype=np.min_scalar_type(len(met)))
+        places[met] = np.arange(len(met), dtype=places.dtype)
+        offsets[:] = places.take(offsets)
+    met += low
+    return met, offsets
 
 
 def among(ids: IntArray, others: IntArray) -> BoolArray:

@@ -7,6 +7,7 @@ read. An absent chunk has no member, so a rare label costs nothing where it does
 from __future__ import annotations
 
 from bisect import bisect_left
+from itertools import accumulate
 
 import numpy as np
 
@@ -118,12 +119,14 @@ class Bitmap(Chunked):
         """A sample of the members from all over the set: all, or over half of ``limit``."""
         order = self.order()
         chosen = order[:: -(-len(order) // _SPREAD_CHUNKS)] if order else []
-        found = [
-            np.flatnonzero(self.chunks[number].arrays[0]) + (number << CHUNK_BITS)
-            for number in chosen
-        ]
-        ids: IntArray = np.concatenate(found) if found else np.empty(0, dtype=np.int64)
-        return ids[:: -(-len(ids) // limit)] if len(ids) else ids
+        found: list[IntArray | range] = []
+        for number in chosen:
+            chunk, first = self.chunks[number], number << CHUNK_BITS
+            every = range(first, first + CHUNK_IDS)
+            found.append(every if chunk.common_cell() else chunk.arrays[0].nonzero()[0] + first)
+        starts = [0, *accumulate(map(len, found))]
+        step = -(-starts.pop() // limit) or 1
+        return _joined([ids[-at % step :: step] for ids, at in zip(found, starts, strict=True)])
 
 
 def scan_chunks(
@@ -138,18 +141,20 @@ def scan_chunks(
     found: list[IntArray | range] = []
     total = 0
     for number in order[bisect_left(order, start >> CHUNK_BITS) :]:
-        cells = table.chunks[number].first_array
+        chunk = table.chunks[number]
+        if (common := chunk.common_cell()) and member not in (None, common):
+            continue
         low = start & CHUNK_MASK if number == start >> CHUNK_BITS else 0
-        if low:
-            cells = cells[low:]
-        first = (number << CHUNK_BITS) + low
-        bits = cells if member is None else cells == member
-        count = int(np.count_nonzero(bits))
+        first, count = (number << CHUNK_BITS) + low, CHUNK_IDS - low
+        if not common:
+            cells = chunk.first_array[low:]
+            bits = cells if member is None else cells == member
+            count = int(np.count_nonzero(bits))
         if not count:
             continue
         if total + count > limit and 4 * total > 3 * limit >= 3 * CHUNK_IDS:
             return _joined(found), first  # so that no chunk is read for two pages
-        if count < len(bits):
+        if count < CHUNK_IDS - low:
             found.append(np.flatnonzero(bits) + first)
         elif found and type(found[-1]) is range and found[-1].stop == first:
             found[-1] = range(found[-1].start, first + count)
@@ -163,7 +168,7 @@ def scan_chunks(
 
 
 def _joined(found: list[IntArray | range]) -> IntArray:
-    parts = [np.arange(p.start, p.stop) if isinstance(p, range) else p for p in found]
+    parts = [np.arange(p.start, p.stop, p.step) if isinstance(p, range) else p for p in found]
     if not parts:
         return np.empty(0, dtype=np.int64)
     return parts[0] if len(parts) == 1 else np.concatenate(parts)

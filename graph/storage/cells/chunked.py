@@ -220,8 +220,8 @@ def worth_reading(unread: int, total: int) -> bool:
 _FIRST_ROW = slice(0, 1)
 # Fewer ids are sooner gathered than looked at.
 _NEAR_MIN = 64
-# So many cells are copied in the time that one is found through a page table.
-_SPAN_PER_ID = 8
+# So many cells are copied in the time that one is found through a page table; more of a bitmap.
+_SPAN_PER_ID, _BITMAP_SPAN_PER_ID = 8, 32
 _ALL_FIELDS = slice(None)
 
 
@@ -229,7 +229,8 @@ class CellChunk:
     """The cells of 4,096 ids, and the epoch that may write them in place.
 
     ``digest``, ``codes`` and ``counts`` are kept by ``digest.py``, ``value_codes.py`` and
-    ``procedures/chunk_counts.py`` for as long as nobody writes: None means not known.
+    ``procedures/chunk_counts.py`` for as long as nobody writes: None means not known. So is
+    ``common``, by ``common_cell``.
 
     A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
     memoryviews of the arrays. It must look in this order, since another reader may merge the two.
@@ -243,6 +244,7 @@ class CellChunk:
         "__weakref__",
         "_arrays",
         "codes",
+        "common",
         "counts",
         "digest",
         "edits",
@@ -264,6 +266,7 @@ class CellChunk:
         self.digest = digest
         self.codes = codes
         self.counts: Any = None
+        self.common: int | None = None
         self.origin: StoredChunk | None = None
         self.stored: StoredChunk | None = None
         self.extent: Extent | None = None
@@ -323,6 +326,14 @@ class CellChunk:
         _enter(edits, (first.data,))
         return first
 
+    def common_cell(self) -> int:
+        """The first cell of all ids if they have the same, or else 0. It spares scans a pass."""
+        if self.common is None:
+            cells = self.first_array
+            is_common = cells.tobytes() == cells[:1].tobytes() * CHUNK_IDS
+            self.common = cells.item(0) if is_common else 0
+        return self.common
+
     def layers(self) -> tuple[dict[int, Cells], Arrays]:
         """The chunk's edits, and the arrays that they apply to."""
         if not self.is_read:
@@ -345,7 +356,7 @@ class CellChunk:
         twin.edits = edits = self.edits.copy()
         edits[offset] = cells
         twin.epoch, twin._arrays, twin.views = epoch, self._arrays, self.views
-        twin.digest = twin.codes = twin.counts = twin.stored = None
+        twin.digest = twin.codes = twin.counts = twin.common = twin.stored = None
         twin.origin, twin.extent, twin.is_read = self.origin, self.extent, True
         return twin
 
@@ -401,6 +412,16 @@ def base_chunk(base: Block, layout: Layout) -> CellChunk:
         plain.extent, base.parsed = extent, plain
     found: CellChunk = plain
     return found
+
+
+@cache
+def _empty_chunk(layout: Layout) -> CellChunk:
+    return CellChunk(None, _arrays_of(ZEROS, _Zeros().read(), layout))
+
+
+def _end_to_end(arrays: Arrays) -> npt.NDArray[Any]:
+    """Concatenate small arrays. NumPy would hand over the interpreter lock for each of them."""
+    return np.frombuffer(bytearray().join([array.data for array in arrays]), arrays[0].dtype)
 
 
 def _enter(edits: dict[int, Cells], views: tuple[Any, ...]) -> None:
@@ -508,7 +529,7 @@ class Chunked:
                 self._debt -= _PIECES_PER_COPY
             _enter(edits, chunk.views)
         else:
-            chunk.digest = chunk.codes = chunk.counts = None
+            chunk.digest = chunk.codes = chunk.counts = chunk.common = None
         if self._flat is not None:
             self._flat.mark(number)
         return chunk.arrays
@@ -530,7 +551,7 @@ class Chunked:
         if chunk.epoch is not self.epoch:
             chunk = self.chunks[number] = chunk.edited(self.epoch, offset, cells)
         else:
-            chunk.digest = chunk.codes = chunk.counts = None
+            chunk.digest = chunk.codes = chunk.counts = chunk.common = None
             if edits:
                 edits[offset] = cells
             elif len(views) == 1:
@@ -593,7 +614,7 @@ class Chunked:
 
     def _gather_near(self, ids: IntArray, fields: slice) -> Arrays | None:
         """Read ids that lie close together, as those of a scan do, from a copy of their span."""
-        span_max = _SPAN_PER_ID * len(ids)
+        span_max = len(ids) * (_SPAN_PER_ID if len(self.layout) > 1 else _BITMAP_SPAN_PER_ID)
         if abs(ids.item(-1) - ids.item(0)) > span_max:
             return None
         is_range = _is_range(ids)
@@ -604,19 +625,18 @@ class Chunked:
         offsets = ids - low
         return tuple([array.take(offsets) for array in joined])
 
-    def _joined(self, first: int, stop: int, fields: slice) -> Arrays | None:
-        """Copy the cells from ``first`` to before ``stop``, if all their chunks exist."""
+    def _joined(self, first: int, stop: int, fields: slice) -> Arrays:
+        """Copy the cells from ``first`` to before ``stop``."""
         parts, edited = [], []
         for number in range(first >> CHUNK_BITS, ((stop - 1) >> CHUNK_BITS) + 1):
-            chunk = self.chunks.get(number)
-            if chunk is None:
-                return None
-            edits, arrays = chunk.layers()
-            start = number << CHUNK_BITS
-            parts.append([array[max(first - start, 0) : stop - start] for array in arrays[fields]])
+            edits, arrays = (self.chunks.get(number) or _empty_chunk(self.layout)).layers()
+            start, arrays = number << CHUNK_BITS, arrays[fields]
+            if not first <= start <= stop - CHUNK_IDS:
+                arrays = tuple([array[max(first - start, 0) : stop - start] for array in arrays])
+            parts.append(arrays)
             if edits:
                 edited += [(start + offset, cells) for offset, cells in edits.items()]
-        out = tuple([np.concatenate(field) for field in zip(*parts, strict=True)])
+        out = tuple([_end_to_end(field) for field in zip(*parts, strict=True)])
         if edited:
             inside = {id - first: cells[fields] for id, cells in edited if first <= id < stop}
             _enter(inside, tuple([array.data for array in out]))

@@ -81,6 +81,7 @@ def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
     """
     root.alive = _chosen(root.alive, start.alive, equal.alive)
     root.table = _chosen(root.table, start.table, equal.table)
+    equal.topology.share_matrices(start.topology)
     root.topology = _chosen(root.topology, start.topology, equal.topology)
     root.own_labels().adopt_parts(start.labels_members, equal.labels_members)
     root.own_node_columns().adopt_parts(start.node_columns, equal.node_columns)

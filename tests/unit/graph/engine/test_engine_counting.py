@@ -324,7 +324,7 @@ def test_a_patched_matrix_equals_a_new_one(seed, monkeypatch):
             new = make(root.table, direction, types and (root.type_id("R"),), root.table.count)
             found = root.adjacency_matrix(None, direction, types)
             assert all(map(np.array_equal, found[:6], new[:6]))
-    assert len(made) == len(keys)
+    assert len(made) <= len(keys)
 
 
 def test_a_reader_of_few_nodes_makes_no_matrix():
@@ -334,16 +334,43 @@ def test_a_reader_of_few_nodes_makes_no_matrix():
 
 
 @pytest.mark.parametrize("spread", [1, 3, 2**40])
-def test_a_matrix_counts_parallel_relationships(spread):
+@pytest.mark.parametrize("order", [list, sorted, lambda pairs: sorted({*pairs})])
+def test_a_matrix_counts_parallel_relationships(spread, order):
     random = Random(spread)
-    pairs = [(random.randrange(9) * spread, random.randrange(9) * spread) for _ in range(60)]
+    pairs = order([(random.randrange(9) * spread, random.randrange(9) * spread) for _ in range(60)])
     sources, targets = np.array(pairs).T
     matrix = matrix_between(sources, targets)
     rows = matrix.sources.repeat(np.diff(matrix.starts))
     entries = zip(rows, matrix.targets[matrix.columns], matrix.counts, strict=True)
     assert [*entries] == [(*pair, pairs.count(pair)) for pair in sorted(set(pairs))]
     nodes, places = numbered(sources)
-    assert (nodes[places] == sources).all() and not matrix.is_simple
+    assert (nodes[places] == sources).all() and matrix.is_simple == (len(pairs) < 60)
+
+
+@pytest.mark.parametrize("nodes", [1, 300, 60_000, 90_000])
+def test_a_transposed_matrix_equals_a_new_one(nodes):
+    """The cells of the last two fill 32 bits, and need more."""
+    sources = np.arange(2 * nodes) // 2
+    targets = 3 * ((7 * sources + np.arange(2 * nodes) % 2) % (nodes + 1))
+    found, order = (
+        topology.transposed(matrix_between(sources, targets)),
+        targets.argsort(None, "stable"),
+    )
+    assert all(map(np.array_equal, found[:6], matrix_between(targets[order], sources[order])[:6]))
+
+
+def test_scans_and_matrices_see_writes_to_chunks_of_one_type():
+    graph = _own(Graph("UNWIND range(1, 9000) AS i CREATE (:A {i: i})-[:R]->(:B)"))
+    graph.run("MATCH (a:A) CREATE (a)-[:S]->(a)")
+    for deleted in (0, 1, 2, 5_000):
+        graph.run("MATCH (a:A) WHERE a.i <= $deleted DETACH DELETE a", deleted=deleted)
+        root, left = graph.root, 9_000 - deleted
+        assert len(root.scan_nodes("A", 0, 10**6)[0]) == left
+        assert root.has_label(root.some_nodes("A", 10**6), "A").tolist() == [True] * left
+        for name in "RS":
+            COPIES.clear()
+            assert len(root.scan_relationships(name, 0, 10**6)[0]) == left
+            assert len(root.adjacency_matrix(None, "out", (name,)).columns) == left
 
 
 def test_estimates_know_that_rows_arrive_at_hubs():
@@ -392,3 +419,15 @@ def test_samples_serve_later_statements_until_a_count_changes(monkeypatch):
     for text, degree in (("MATCH (b:B) SET b:A", 0.5), ("MATCH (a:A) CREATE (a)-[:R]->(a)", 1.5)):
         graph.run(text)
         assert Sample(graph.root).degree(*way) == degree
+
+
+def test_samples_outlast_a_small_write_unless_it_is_large_for_their_type(monkeypatch):
+    graph = _own(Graph("UNWIND range(1, 10000) AS i CREATE (:A)-[:R]->(:B)"))
+    graph.run("CREATE (c:C)-[:S]->(c)")
+    assert Sample(graph.root).degree("C", ("S",), "out") == 1
+    graph.run("CREATE (:A)-[:R]->(:B)")
+    with monkeypatch.context() as patched:
+        patched.setattr(Sample, "_degrees_of", None)
+        assert Sample(graph.root).degree("C", ("S",), "out") == 1
+    graph.run("MATCH (c:C) CREATE (c)-[:S]->(c)")
+    assert Sample(graph.root).degree("C", ("S",), "out") == 2
