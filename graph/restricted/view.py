@@ -51,6 +51,7 @@ SHARED = (
     "next_relationship_id",
     "projections",  # graph/gds decides who may use which
     "range_index",
+    "rows_as_objects",  # it only sizes chunks
     "rows_that_fit",  # it only sizes chunks
     "schema",  # to find an index by its name; what lists indexes asks ``indexes()``
     "triggers",  # what lists them needs a privilege that goes with seeing everything

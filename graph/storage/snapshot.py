@@ -95,6 +95,8 @@ _ZSTANDARD = 4
 _LEVEL = 1
 _CHUNKS_PER_SECTION = 16
 _FRAME_BYTES_MAX = 8 * 1024 * 1024
+# New frames are smaller, because a backup holds several copies of one.
+_FRAME_BYTES = 1024 * 1024
 
 
 class _Tag(IntEnum):
@@ -127,9 +129,9 @@ def write_snapshot(root: Root) -> Iterator[bytes]:
         frame = bytearray()
         for part in [raw] if isinstance(raw, bytes) else raw:
             frame += part
-            while len(frame) > _FRAME_BYTES_MAX:
-                yield _framed(tag, bytes(frame[:_FRAME_BYTES_MAX]), goes_on=True)
-                del frame[:_FRAME_BYTES_MAX]
+            while len(frame) > _FRAME_BYTES:
+                yield _framed(tag, bytes(frame[:_FRAME_BYTES]), goes_on=True)
+                del frame[:_FRAME_BYTES]
         yield _framed(tag, bytes(frame), goes_on=False)
     yield _framed(_Tag.END, struct.pack("<Q", count), goes_on=False)
 

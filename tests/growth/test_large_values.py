@@ -53,7 +53,7 @@ def small_portions(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPat
         "cells.portions.PORTION_BYTES",
         "cells.properties._PAGE_BYTES",
         "digest._HELD_BYTES_MAX",
-        "snapshot._FRAME_BYTES_MAX",
+        "snapshot._FRAME_BYTES",
     ):
         monkeypatch.setattr(f"rayft.graph.storage.{name}", PORTION)
 

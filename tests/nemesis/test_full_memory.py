@@ -76,10 +76,13 @@ def test_full_servers_refuse_writes_say_so_and_do_all_else() -> None:
             storage = {item: value for _, item, value in neighbours.run("SHOW STORAGE INFO")}
             assert storage["refused_writes"] == "large" and writable(cluster)[0] == 200
 
-            nodes = fill(neighbours, SMALL_ROWS)
-            status, said = writable(cluster)
-            assert status == 503 and refusal_text(ADDING) in said
-            status, line = first_line_of_status(neighbours)
+            for _ in range(5):  # a late checkpoint can free some memory
+                nodes = fill(neighbours, SMALL_ROWS)
+                health, said = writable(cluster)
+                status, line = first_line_of_status(neighbours)
+                if health == 503 and refusal_text(ADDING) in line:
+                    break
+            assert health == 503 and refusal_text(ADDING) in said
             assert status == 1 and refusal_text(ADDING) in line
 
             neighbours.backup_and_restart_at_the_limit()

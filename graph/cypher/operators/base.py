@@ -240,8 +240,7 @@ def _by_bytes(
             for vector in chunk.columns.values():
                 if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
                     ids, of_nodes = vector.data[:rows], vector.kind is Kind.NODE
-                    if keys is None or any(root.may_be_large(k, of_nodes=of_nodes) for k in keys):
-                        rows = root.rows_that_fit(ids, of_nodes=of_nodes)
+                    rows = root.rows_as_objects(ids, keys, of_nodes=of_nodes)
             if rows == chunk.length:
                 break
             yield chunk.slice(0, rows)

@@ -30,6 +30,10 @@ __all__ = ["Properties", "SparseColumn"]
 
 # A page of a scan ends with the entity that makes its large values exceed this.
 _PAGE_BYTES = 8 * 1024 * 1024
+# A packed list takes up to so many times its bytes as a list of Python's floats.
+_UNPACKED_TIMES = 8
+# An average can mislead, so it cuts no chunk below this.
+_OBJECT_ROWS_MIN = 256
 # Up to so many columns are sooner all looked at than those of some chunks are found.
 _FEW_COLUMNS = 256
 
@@ -65,14 +69,7 @@ class Properties(CellTable[Column]):
 
     def trimmed(self, ids: IntArray, end: int | None) -> tuple[IntArray, int | None]:
         """Shorten a page of a scan if its stored values would take much memory when decoded."""
-        columns: Iterable[Column] = (
-            self.arrays.values()
-            if len(self.arrays) <= _FEW_COLUMNS
-            else (
-                self.arrays[key] for key in {k for keys, _ in self._dense_groups(ids) for k in keys}
-            )
-        )
-        large = [column for column in columns if column.heap.has_large]
+        large = [column for column in self._columns_of(ids) if column.heap.has_large]
         if len(ids) < 2 or not (large or self.sparse.heap.has_large):
             return ids, end
         sizes = np.zeros(len(ids), dtype=np.int64)
@@ -86,6 +83,31 @@ class Properties(CellTable[Column]):
             )
         count = int(sizes.cumsum().searchsorted(_PAGE_BYTES)) + 1
         return (ids, end) if count >= len(ids) else (ids[:count], ids.item(count))
+
+    def rows_as_objects(self, ids: IntArray, keys: Iterable[int] | None) -> int:
+        """For how many of the first ``ids`` the values of ``keys``, or all, may become objects.
+
+        This bounds values of a few KiB, such as embeddings, by the average of their column.
+        """
+        if len(ids) <= _OBJECT_ROWS_MIN:
+            return len(ids)
+        columns = self._columns_of(ids) if keys is None else map(self.arrays.get, keys)
+        sizes = []
+        for column in columns:
+            if column is not None:
+                heap = column.heap
+                size = heap.size_bytes // heap.count * (_UNPACKED_TIMES if heap.packs else 1)
+                if size * len(ids) > _PAGE_BYTES:
+                    sizes.append(size * (column.gather(ids)[0] >= STRING))
+        if not sizes:
+            return len(ids)
+        return max(int(np.sum(sizes, axis=0).cumsum().searchsorted(_PAGE_BYTES)), _OBJECT_ROWS_MIN)
+
+    def _columns_of(self, ids: IntArray) -> Iterable[Column]:
+        """At least those columns in which ``ids`` have values."""
+        if len(self.arrays) <= _FEW_COLUMNS:
+            return self.arrays.values()
+        return [self.arrays[k] for k in {k for keys, _ in self._dense_groups(ids) for k in keys}]
 
     def of_one(self, owner: int, texts: Sequence[str]) -> dict[str, Any]:
         """All properties of one entity in the order of the catalog, which has the keys' texts."""

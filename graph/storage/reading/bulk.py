@@ -132,6 +132,17 @@ class Reads(RootState):
         table = self.node_columns if of_nodes else self.relationship_columns
         return len(table.trimmed(ids, None)[0])
 
+    def rows_as_objects(
+        self, ids: IntArray, keys: tuple[str, ...] | None, *, of_nodes: bool
+    ) -> int:
+        """For how many of the first ``ids`` the values of ``keys``, or all, may become objects."""
+        table = self.node_columns if of_nodes else self.relationship_columns
+        numbers = None if keys is None else (self.key_names.ids.get(key, -1) for key in keys)
+        rows = table.rows_as_objects(ids, numbers)
+        if keys is None or any(self.may_be_large(key, of_nodes=of_nodes) for key in keys):
+            return self.rows_that_fit(ids[:rows], of_nodes=of_nodes)
+        return rows
+
     def some_nodes(self, label: str | None, limit: int) -> IntArray:
         """A sample of at most ``limit`` nodes with ``label``, spread over the whole graph."""
         if label is None:

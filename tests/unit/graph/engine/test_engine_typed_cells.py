@@ -208,6 +208,25 @@ def test_large_values_behind_an_expansion_are_decoded_in_pieces(end: str) -> Non
             tracemalloc.stop()
 
 
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_embeddings_become_lists_in_pieces(is_stored: bool) -> None:
+    graph = Graph("UNWIND range(1, 2000) AS i CREATE (:Plain {i: i})")
+    graph.run("UNWIND range(1, 2000) AS i CREATE (:Text {i: i, embedding: $e})", e=[0.1] * 384)
+    if is_stored:
+        graph.root = BlockStore().reopened(graph.root)
+    plain, texts = np.arange(2000), np.arange(2000, 4000)
+    assert graph.root.rows_as_objects(plain, None, of_nodes=True) == 2000
+    assert graph.root.rows_as_objects(texts, ("i",), of_nodes=True) == 2000
+    with patch.object(DECODED, "bytes_max", 0):
+        result = graph.result("MATCH (n:Text) RETURN properties(n)")
+        tracemalloc.start()
+        try:
+            assert sum(count for count, _ in result.chunks()) == 2000
+            assert tracemalloc.get_traced_memory()[1] < 16_000_000  # all lists have 24,000,000
+        finally:
+            tracemalloc.stop()
+
+
 def test_rows_that_repeat_a_date_share_its_object() -> None:
     days = _graph(True).root.node_property(np.arange(_ROWS), "local")
     assert len(set(map(id, days.take(np.full(50, 1)).to_list()))) == 1

@@ -111,7 +111,7 @@ def test_an_empty_root() -> None:
 
 
 def test_a_section_of_many_frames(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(snapshot, "_FRAME_BYTES_MAX", 1000)
+    monkeypatch.setattr(snapshot, "_FRAME_BYTES", 1000)
     root = sample(900)
     image = list(write_snapshot(root))
     assert max(map(len, image)) <= 1100
