@@ -222,6 +222,12 @@ def _placed(record: DatabaseRecord, directory: Directory, group: int) -> Databas
         return record
     if own.created_ms != record.created_ms and group in (own.group, record.group):
         raise diverged(group)
+    if (own.group == group) != (record.group == group) and own.move_count < record.move_count:
+        raise refused(  # a move ends only after both of its groups have logged it
+            f"Group {group} has lost the move of the database '{record.name}' to group "
+            f"{record.group} from its log. Drop that database, and restore a backup of it",
+            codes.DATABASE_UNAVAILABLE,
+        )
     if group in (own.group, record.group) or own.move_count > record.move_count:
         return structs.replace(record, group=own.group, move_count=own.move_count)
     return record

@@ -173,10 +173,23 @@ def test_which_groups_a_change_waits_for(change, awaited):
 def test_a_copy_neither_gives_a_group_a_database_nor_takes_one_away(source, target, believed):
     first, further = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source)), Group()
     further.follow_up(first)
-    moved = structs.replace(first.directory.named("sales"), group=target, move_count=1)
+    moved = structs.replace(first.directory.named("sales"), group=target)
     first.run(DirectoryChange((moved,)))
     further.follow_up(first)
     assert further.directory.named("sales").group == believed
+
+
+@pytest.mark.parametrize(("source", "target"), [(1, 2), (2, 1)])
+def test_a_group_that_has_lost_a_move_says_so_until_the_database_is_dropped(source, target):
+    first, further = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source)), Group()
+    further.follow_up(first)
+    moved = structs.replace(first.directory.named("sales"), group=target, move_count=1)
+    first.run(DirectoryChange((moved,)))
+    with pytest.raises(GraphError, match="lost the move of the database 'sales'"):
+        further.follow_up(first)
+    first.run(DirectoryChange(dropped=(moved.number,)))
+    further.follow_up(first)
+    assert further.directory.named("sales") is None
 
 
 @pytest.mark.parametrize(
