@@ -34,6 +34,7 @@ def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator,
             )
             for guard in plan.guards
         ),
+        frozenset(plan.plain).intersection(plan.imports),
     )
     kinds: Columns = {name: None if plan.optional else given.get(name) for name, _ in plan.names}
     each = RowByRow(plan, compiler.procedures, compiler.functions)

@@ -10,12 +10,8 @@ from rayft.graph.cypher.operators.writes.delete import DeleteOperator
 from rayft.graph.cypher.operators.writes.merge_named import MergeNamedOperator
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import PropertySource
-from rayft.graph.cypher.syntax import (
-    Expression,
-    MapLiteral,
-    Variable,
-)
-from rayft.graph.cypher.syntax.variables import free_variables
+from rayft.graph.cypher.syntax import Expression, MapLiteral, Parameter, Variable
+from rayft.graph.cypher.syntax.variables import descendants, free_variables
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
@@ -79,10 +75,16 @@ def _update_items(
             reads[number],
             tuple(compiler.expression(name, columns) for name in item.names),
             looks[number],
+            number > 0 and _are_joined(items[number - 1], item),
         )
         for number, item in enumerate(items)
     )
-    return update.UpdateItems(steps)
+    parts = descendants(tuple((item.value, item.names) for item in items))
+    return update.UpdateItems(steps, frozenset(x.name for x in parts if isinstance(x, Parameter)))
+
+
+def _are_joined(one: p.UpdateItem, other: p.UpdateItem) -> bool:
+    return one.action in _SINGLE and other.action in _SINGLE and one.subject == other.subject
 
 
 def _looks(items: tuple[p.UpdateItem, ...], reads: list[frozenset[str]]) -> list[bool]:
@@ -96,9 +98,7 @@ def _looks(items: tuple[p.UpdateItem, ...], reads: list[frozenset[str]]) -> list
     ]
     first = 0
     for number in range(1, len(items)):
-        one, other = items[number - 1], items[number]
-        single = one.action in _SINGLE and other.action in _SINGLE
-        if single and one.subject == other.subject:
+        if _are_joined(items[number - 1], items[number]):
             looks[first], looks[number] = looks[first] or looks[number], False
         else:
             first = number

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, Operator, pick
+from rayft.graph.cypher.operators.base import Execution, Operator, pick, slices
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.writes.procedure_writes import Changes
 from rayft.graph.cypher.operators.writes.statement_writer import consume
@@ -50,9 +50,12 @@ class ProcedureCallOperator(Operator):
             return
         changes = Changes(execution)
         call = Call(context.root, execution.budget, wanted, execution=execution, changes=changes)
-        chunks = consume(self.input, execution)
+        chunks = iter(consume(self.input, execution))
+        if self.procedure.runs_statements and execution.partition is not None:
+            # In a subquery, the arguments of a row see what the rows before it have written.
+            chunks = (row for chunk in chunks for row in slices(chunk, 1))
         found: list[Chunk] = []
-        for chunk in self._rows(execution, call, iter(chunks)):
+        for chunk in self._rows(execution, call, chunks):
             execution.budget.charge(chunk_bytes(chunk))
             found.append(chunk)
         changes.flush()

@@ -25,6 +25,7 @@ from rayft.graph.cypher.operators.base import (
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import consume
+from rayft.graph.cypher.operators.writes.update import entity_reads
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.values.references import boxed
@@ -80,6 +81,7 @@ class ApplyShape:
     each_row: bool
     constant: bool
     guards: tuple[GuardShape, ...] = ()
+    plain: frozenset[str] = frozenset()
 
 
 class ApplyOperator(Operator):
@@ -125,7 +127,9 @@ class ApplyOperator(Operator):
         shape, size = self.shape, execution.chunk_rows
         for group in _groups(chunks, size):
             for chunk in slices(concat_chunks(group), size):
-                if not shape.each_row and all(g.holds(chunk, execution) for g in shape.guards):
+                # The plan takes parameters to hold no entities, but those of inner statements may.
+                is_judged = not shape.each_row and entity_reads(chunk, shape.plain) == set()
+                if is_judged and all(guard.holds(chunk, execution) for guard in shape.guards):
                     yield from self._rows(execution, chunk)
                 else:
                     yield from self.each.run(execution, chunk, self._rows)

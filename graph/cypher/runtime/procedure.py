@@ -92,6 +92,7 @@ class Procedure:
     writes: bool = False
     right: Right = Right.READ
     only_catalog: bool = False  # it ``writes`` nothing but projections, which readers may do
+    runs_statements: bool = False  # so it may change whatever the arguments of its next call read
     of_gateways: bool = False  # it needs a client's connection, so the engine refuses it
 
     @cached_property

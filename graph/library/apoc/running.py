@@ -58,6 +58,7 @@ for _name, _writes, _text in (
         f"apoc.cypher.{_name}(statement :: STRING, params :: MAP) :: {_VALUE}",
         _text,
         writes=_writes,
+        runs_statements=True,
     )(_runner(_writes))
 
 
@@ -107,6 +108,7 @@ for _prefix, _writes, _kind in (("apoc.", False, "reads"), ("apoc.do.", True, "m
         f"params = {{}} :: MAP) :: {_VALUE}",
         f"Runs one of two statements, by a condition; it {_kind}.",
         writes=_writes,
+        runs_statements=True,
     )(_conditional(_writes))
     RUNNING.procedure(
         f"{_prefix}case(conditionals :: LIST<ANY>, elseQuery = '' :: STRING, "
@@ -114,6 +116,7 @@ for _prefix, _writes, _kind in (("apoc.", False, "reads"), ("apoc.do.", True, "m
         "Runs the statement behind the first condition that is true: [condition, statement, ...]; "
         f"it {_kind}.",
         writes=_writes,
+        runs_statements=True,
     )(_choice(_writes))
 
 
@@ -125,6 +128,7 @@ _ENDS = re.compile(r";\s*(?:\n|$)")
     "(row :: INTEGER, result :: MAP)",
     "Runs statements one after another, each ended by a semicolon and a new line.",
     writes=True,
+    runs_statements=True,
 )
 def run_many(call: Call, text: str, given: Parameters, config: Any) -> Iterator[Any]:
     counters = call.execution.writer.counters

@@ -32,7 +32,7 @@ from rayft.graph.cypher.operators.writes.statement_writer import (
     stored,
     writer_of,
 )
-from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.write_set import WriteSet
@@ -40,7 +40,7 @@ from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, box
 from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["UpdateItems", "UpdateOperator", "UpdateStep"]
+__all__ = ["UpdateItems", "UpdateOperator", "UpdateStep", "entity_reads"]
 
 _NO_REFERENCE = (int, str, float, bool, type(None), bytes)
 _PLAIN = frozenset(_NO_REFERENCE)
@@ -63,6 +63,7 @@ class UpdateStep:
     names: tuple[Compiled, ...] = ()  # values that name labels, or the property
     # Whether it must see what the items before it have written.
     looks: bool = True
+    is_joined: bool = False  # it is set at once with the item before it
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,14 +71,23 @@ class UpdateItems:
     """The items of one SET or REMOVE (or of ON CREATE, ON MATCH)."""
 
     steps: tuple[UpdateStep, ...]
+    parameters: frozenset[str] = frozenset()  # that they read
 
     def run(self, execution: Execution, chunk: Chunk) -> None:
         """Apply all items to the rows of a chunk."""
         if not self.steps or not chunk.length:
             return
-        for rows in self._waves(execution, chunk):
+        is_given = self._is_given_entities(execution.context)
+        for rows in _one_by_one(chunk.length) if is_given else self._waves(execution, chunk):
             execution.budget.check()
             self._apply(execution, chunk if rows is None else chunk.take(rows, len(rows)))
+
+    def _is_given_entities(self, context: Context) -> bool:
+        """Whether a parameter holds entities, as those of an inner statement may."""
+        key = UpdateItems, self.parameters
+        if key not in context.cache:
+            context.cache[key] = _refers([*map(context.parameters.get, self.parameters)])
+        return bool(context.cache[key])
 
     def keeps(self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]) -> bool:
         """Whether no ``+=`` changes the ``columns`` (by key) that rows were found by."""
@@ -95,9 +105,9 @@ class UpdateItems:
 
     def _apply(self, execution: Execution, chunk: Chunk) -> None:
         writer = writer_of(execution)
-        pending = writer.new_step()
+        pending, is_given = writer.new_step(), self._is_given_entities(execution.context)
         for step in self.steps:
-            if not pending.empty and step.looks:
+            if not pending.empty and (step.looks or (is_given and not step.is_joined)):
                 writer.apply(pending)
                 pending = writer.new_step()
             subject = step.subject.evaluate(chunk, execution.context)
@@ -111,7 +121,7 @@ class UpdateItems:
     def _waves(self, execution: Execution, chunk: Chunk) -> Iterator[IntArray | None]:
         """Rows that may run together, in order; ``None``: all."""
         subjects = {step.variable for step in self.steps}
-        reads = _entity_reads(chunk, frozenset().union(*(s.reads for s in self.steps)))
+        reads = entity_reads(chunk, frozenset().union(*(s.reads for s in self.steps)))
         alone = len(subjects) == 1 and None not in subjects
         if chunk.length == 1 or (alone and reads is not None and not reads):
             yield None
@@ -133,7 +143,7 @@ def _one_by_one(length: int) -> Iterator[IntArray]:
         yield np.array((row,), dtype=np.int64)
 
 
-def _entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
+def entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
     """Those of ``names`` that hold entities; ``None`` if entities may be inside other values."""
     entities: set[str] = set()
     for name in names:

@@ -254,7 +254,13 @@ class Namespace:
         return note
 
     def procedure(
-        self, signature: str, text: str, *, writes: bool = False, right: Right = Right.READ
+        self,
+        signature: str,
+        text: str,
+        *,
+        writes: bool = False,
+        right: Right = Right.READ,
+        runs_statements: bool = False,
     ) -> Callable[[AnyFunction], AnyFunction]:
         """Declare a procedure: a function of a ``Call`` and the arguments that gives tuples."""
         head, _, result = signature.partition(") :: (")
@@ -284,6 +290,7 @@ class Namespace:
                 description=text,
                 writes=writes,
                 right=right,
+                runs_statements=runs_statements,
             )
             return implementation
 

@@ -207,11 +207,24 @@ def test_a_comprehension_of_constants_is_computed_once():
     assert [call.args[1].length for call in run.call_args_list] == [1]
 
 
-def test_a_comprehension_of_entities_in_a_parameter_sees_earlier_writes():
-    inner = (
-        "UNWIND $l AS n CALL (n) { SET n.k = size([m IN $l WHERE m.k >= 0])"
-        " WITH n MATCH (o {k: 7}) SET o.j = 1 } RETURN 1 AS x"
-    )
+SEEN = "size([m IN $l WHERE m.k >= 0])"
+
+
+@pytest.mark.parametrize(
+    "inner",
+    [
+        f"UNWIND $l AS n SET n.k = {SEEN}",
+        f"UNWIND $l AS n CALL (n) {{ SET n.k = {SEEN} }}",
+        f"UNWIND $l AS n CALL (n) {{ SET n.k = {SEEN} WITH n MATCH (o {{k: 7}}) SET o.j = 1 }}",
+        f"FOREACH (n IN $l | SET n.k = {SEEN})",
+        f"WITH l[0] AS a, l[1] AS b, l[2] AS c SET a.k = 0, b.k = {SEEN}, c.k = {SEEN}",
+        "UNWIND $l AS n WITH n, $l[0] AS a, $l[1] AS b"
+        " CALL (n, a, b) { WITH coalesce(b.k, a.k, -1) + 1 AS k SET n.k = k }",
+        "UNWIND $l AS n CALL (n) { CALL apoc.cypher.doIt('SET n.k = k RETURN 1 AS x',"
+        f" {{n: n, k: {SEEN}}}) YIELD value RETURN value }} RETURN 1 AS x",
+    ],
+)
+def test_entities_in_the_parameters_of_an_inner_statement_show_earlier_writes(inner):
     three = Graph("CREATE (), (), ()")
     three.run(
         "MATCH (n) WITH collect(n) AS l CALL apoc.cypher.doIt($q, {l: l}) YIELD value RETURN 1",
