@@ -22,6 +22,8 @@ where there is a network, so they are a matter of ``rayft.actors.base.errors``.
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from rayft.graph.limits import WRITE_SET_BYTES_MAX
 
 __all__ = [
@@ -34,6 +36,7 @@ __all__ = [
     "CypherSemanticError",
     "CypherSyntaxError",
     "CypherTypeError",
+    "ErrorText",
     "GraphError",
     "LimitError",
     "RequiredPropertyError",
@@ -43,16 +46,43 @@ __all__ = [
 ]
 
 
+class ErrorText(NamedTuple):
+    """A message that says, between its cause and its remedy, that nothing was done.
+
+    That is true of one transaction. Whoever has committed others before it changes ``outcome``.
+    """
+
+    cause: str
+    remedy: str = ""
+    outcome: str = "Nothing was done."
+
+    @staticmethod
+    def of_it(cause: str, remedy: str = "") -> ErrorText:
+        """The message for a cause that names the transaction or the statement."""
+        return ErrorText(cause, remedy, "Nothing of it was done.")
+
+    def __str__(self) -> str:
+        return f"{self.cause} {self.outcome} {self.remedy}".rstrip()
+
+
 class GraphError(Exception):
     """Base of all engine errors. ``code`` is a Neo4j status code."""
 
     code = "Neo.DatabaseError.Statement.ExecutionFailed"
+    _parts: tuple[str, ...] = ()  # a plain tuple, which older releases can unpickle
 
-    def __init__(self, message: str, *, code: str | None = None) -> None:
-        super().__init__(message)
-        self.message = message
+    def __init__(self, message: str | ErrorText, *, code: str | None = None) -> None:
+        self.message = str(message)
+        super().__init__(self.message)
+        if isinstance(message, ErrorText):
+            self._parts = tuple(message)
         if code is not None:
             self.code = code
+
+    @property
+    def parts(self) -> ErrorText | None:
+        """The parts of the message, if it was given in parts."""
+        return ErrorText(*self._parts) if self._parts else None
 
 
 class CypherError(GraphError):
@@ -120,7 +150,7 @@ class LimitError(GraphError):
     code = "Neo.TransientError.General.MemoryPoolOutOfMemoryError"
 
 
-def too_large(message: str) -> LimitError:
+def too_large(message: str | ErrorText) -> LimitError:
     """The error for a value beyond what any may hold: drivers need not try again."""
     return LimitError(message, code="Neo.ClientError.General.LimitReached")
 

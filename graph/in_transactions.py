@@ -43,7 +43,7 @@ from rayft.graph.cypher.runtime.budget import (
 from rayft.graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
 from rayft.graph.cypher.statements.prepared import Executable, Prepared, Shape
 from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
-from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.errors import CypherArgumentError, ErrorText, GraphError
 from rayft.graph.library.apoc.periodic import call_columns, statistics_of_batches, with_call_pieces
 from rayft.graph.notifications import Notification
 from rayft.graph.restricted.view import restricted
@@ -350,9 +350,9 @@ class BatchedStatement:
         It says in Neo4j's words how many stay.
         """
         message = error.message
-        if self.batches:  # the error knows only the transaction that it has ended
-            message = message.replace("Nothing of it was done", "Earlier batches stay committed")
-            message = message.replace("committed; run it again", "committed")
+        if self.batches and (parts := error.parts) is not None:
+            cause = parts.cause.rstrip(",.")
+            message = str(ErrorText(f"{cause}.", parts.remedy, "Earlier batches stay committed."))
         return GraphError(f"{message} (Transactions committed: {self.batches})", code=error.code)
 
     def result(self) -> Result:

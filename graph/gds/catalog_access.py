@@ -13,7 +13,7 @@ from typing import Any
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.packed_projection import Projection
 from rayft.graph.storage.projections import Action, CatalogChange, StoredProjection
@@ -58,8 +58,10 @@ class UserCatalog:
             and (self.visibility() or not self.caller.administers)
         ):
             raise GraphError(
-                "Only administrators who see the whole graph may use the projections of other "
-                "users. Nothing was done.",
+                ErrorText(
+                    "Only administrators who see the whole graph may use the projections of "
+                    "other users."
+                ),
                 code="Neo.ClientError.Security.Forbidden",
             )
         found, name_of = self._entries.get((self.identity, name)), self.caller.name_of
@@ -88,8 +90,10 @@ class UserCatalog:
         projection = Projection(self.get(name, owner), self._budget)
         if not self.may_read(projection):
             raise GraphError(
-                f"The graph `{name}` was projected under other privileges than the user has now. "
-                "Drop it, and project it again. Nothing was done.",
+                ErrorText(
+                    f"The graph `{name}` was projected under other privileges than the user has "
+                    "now. Drop it, and project it again."
+                ),
                 code="Neo.ClientError.Security.Forbidden",
             )
         return projection

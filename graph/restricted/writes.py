@@ -12,7 +12,13 @@ from typing import Any, NamedTuple, Self
 
 import numpy as np
 
-from rayft.graph.errors import ConflictError, ConnectedNodeError, ConstraintError, GraphError
+from rayft.graph.errors import (
+    ConflictError,
+    ConnectedNodeError,
+    ConstraintError,
+    ErrorText,
+    GraphError,
+)
 from rayft.graph.privileges import LOCK_KEY, Action, Restrictions
 from rayft.graph.restricted.rules import read_rules
 from rayft.graph.restricted.visibility import Visibility
@@ -33,8 +39,10 @@ _CREATION_FAILED = "Neo.DatabaseError.Schema.ConstraintCreationFailed"
 def forbidden(what: str, privilege: str) -> GraphError:
     """The error for a write that the user may not make. ``what`` begins a sentence."""
     return GraphError(
-        f"{what} is not allowed: the privilege {privilege} is missing or denied. Nothing was done."
-        " SHOW USER PRIVILEGES lists what this user may do.",
+        ErrorText(
+            f"{what} is not allowed: the privilege {privilege} is missing or denied.",
+            "SHOW USER PRIVILEGES lists what this user may do.",
+        ),
         code="Neo.ClientError.Security.Forbidden",
     )
 

@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from rayft.graph.errors import ConflictError, CorruptionError
+from rayft.graph.errors import ConflictError, CorruptionError, ErrorText
 
 __all__ = [
     "NO_TRIGGERS",
@@ -254,6 +254,9 @@ def _changed(trigger: Trigger, change: Pause | Enqueue | Dequeue | Fail | Alter)
 
 def _conflict(name: str) -> ConflictError:
     return ConflictError(
-        f"Another transaction has created, changed or dropped the trigger `{name}` since this one "
-        "began. Nothing of it was done; run it again."
+        ErrorText(
+            f"Another transaction has created, changed or dropped the trigger `{name}` since this "
+            "one began.",
+            outcome="Nothing of it was done; run it again.",
+        )
     )

@@ -18,7 +18,7 @@ from msgspec import MsgspecError, Struct, convert, json, structs, to_builtins
 
 from rayft.actors.database.databases.catalog import FIRST_GROUP, NO_GROUPS, Catalog, numbers_of
 from rayft.bolt import status as codes
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 
 __all__ = [
     "DEFAULT_ALIAS",
@@ -325,8 +325,10 @@ def _put(
 def not_found(name: str) -> GraphError:
     """The error for a name that no database has."""
     return GraphError(
-        f"Database does not exist. Database name: '{name[:100]}'. SHOW DATABASES lists those that "
-        "do. Nothing was done.",
+        ErrorText(
+            f"Database does not exist. Database name: '{name[:100]}'. SHOW DATABASES lists those "
+            "that do."
+        ),
         code=codes.DATABASE_NOT_FOUND,
     )
 

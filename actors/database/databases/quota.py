@@ -23,7 +23,7 @@ from typing import Final
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.bolt import status as codes
 from rayft.graph.branches.own_size import measured_bytes, shared_bytes
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Dequeue, Enqueue
 from rayft.graph.storage.write_set import WriteSet
@@ -148,8 +148,11 @@ def _backlogs_exceed(record: DatabaseRecord, size: int, *, may_pass: bool) -> Gr
 
 def _exceeded(record: DatabaseRecord, subject: str, size: int, remedy: str) -> GraphError:
     return GraphError(
-        f"{subject} database '{record.name}' would take about {size / 2**20:.2f} MiB, and its "
-        f"memoryLimit is {record.memory_bytes_max / 2**20:.2f} MiB. Nothing was done. {remedy}, or "
-        f"raise the limit with ALTER DATABASE `{record.name}` SET OPTION memoryLimit.",
+        ErrorText(
+            f"{subject} database '{record.name}' would take about {size / 2**20:.2f} MiB, and "
+            f"its memoryLimit is {record.memory_bytes_max / 2**20:.2f} MiB.",
+            f"{remedy}, or raise the limit with ALTER DATABASE `{record.name}` SET OPTION "
+            "memoryLimit.",
+        ),
         code="Neo.ClientError.General.LimitReached",
     )

@@ -38,7 +38,7 @@ from rayft.graph.algorithms.catalogue import Job, run_here
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.engine import Engine
-from rayft.graph.errors import GraphError, LimitError
+from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.procedures import gds_procedures
 
 __all__ = ["TaskRunner", "engine_with_tasks"]
@@ -99,8 +99,10 @@ class TaskRunner:
         except RayError as error:
             log.warning("an algorithm's task failed", algorithm=job.algorithm, error=repr(error))
             raise LimitError(
-                f"The process that ran {job.algorithm} ended before it had a result, "
-                "probably because memory ran out. Nothing was done."
+                ErrorText(
+                    f"The process that ran {job.algorithm} ended before it had a result, probably "
+                    "because memory ran out."
+                )
             ) from error
         if isinstance(outcome, GraphError):
             raise outcome

@@ -28,7 +28,7 @@ from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED
 from rayft.graph.engine import Prepared, Result, Transaction
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys
 
@@ -174,6 +174,7 @@ class RequestContext(Struct, eq=False):
     # reply in place of a client, and finds the result in ``result``.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
     result: Result | None = None  # of its statement, once that has run
+    error_parts: ErrorText | None = None  # of its failure, whose reply has only the whole message
     trigger: str = ""  # if the leader's own write is to work off the backlog of this trigger
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
     # None if the database is final, or the request names none.
@@ -196,7 +197,12 @@ class RequestContext(Struct, eq=False):
         """Make a failure's reply. If the statement was aborted, the reply gives the reason."""
         reason = self.transaction and self.transaction.aborted
         stopped = isinstance(error, GraphError) and error.code == TERMINATED
-        return failure(self.request, reason() if reason and stopped else error)
+        return self.error_reply(reason() if reason and stopped else error)
+
+    def error_reply(self, error: BaseException) -> Reply:
+        """Make the reply that reports this very error."""
+        self.error_parts = error.parts if isinstance(error, GraphError) else None
+        return failure(self.request, error)
 
 
 def is_own_key(idempotency_key: bytes) -> bool:

@@ -54,7 +54,7 @@ from rayft.actors.database.storage.roots import ChangedRoots, Roots, StoredRoot,
 from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UPLOAD
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import borrowed_index, unfilled_index
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
 from rayft.graph.storage.index.entries import Index
@@ -333,7 +333,7 @@ class Database:
         if not self.dropped:
             state = f"is stopped. START DATABASE `{self.name}` starts it"
         return GraphError(
-            f"The database '{self.name}' {state}. Nothing was done.",
+            ErrorText(f"The database '{self.name}' {state}."),
             code=codes.DATABASE_UNAVAILABLE,
         )
 
@@ -374,8 +374,10 @@ class Database:
             raise GraphError(text, code=codes.UNSUPPORTED_COMMAND)
         if self.record.read_only:
             raise GraphError(
-                f"The database '{self.name}' is read-only. ALTER DATABASE `{self.name}` SET ACCESS "
-                "READ WRITE allows writes again. Nothing was done.",
+                ErrorText(
+                    f"The database '{self.name}' is read-only. ALTER DATABASE `{self.name}` SET "
+                    "ACCESS READ WRITE allows writes again."
+                ),
                 code=READ_ONLY,
             )
 
@@ -390,7 +392,7 @@ class Database:
             )
         else:
             return
-        raise GraphError(f"{problem}. Nothing was done.", code=codes.STATEMENT_ARGUMENT_ERROR)
+        raise GraphError(ErrorText(f"{problem}."), code=codes.STATEMENT_ARGUMENT_ERROR)
 
     def surely_fits(self, root: Root, write_sets: Sequence[WriteSet]) -> bool:
         """Whether write sets need no ``check_size``. ``root`` may lack their steps."""

@@ -217,7 +217,7 @@ class Executor:
             except NotLeader:
                 return context.reply(Status.NOT_LEADER)
             except Exception as error:
-                return failure(context.request, error)
+                return context.error_reply(error)
         return None
 
     # ----------------------------------------------------------------- statements
@@ -526,7 +526,7 @@ class Executor:
         self.reply_all([(context, reply)])
 
     def fail(self, context: RequestContext, error: BaseException) -> None:
-        self.reply(context, failure(context.request, error))
+        self.reply(context, context.error_reply(error))
 
     def reply_all(self, replies: Replies) -> None:
         """Send replies, those to one gateway together, and close the transactions that they end."""

@@ -13,7 +13,7 @@ from rayft.actors.database.rpc.requests import Begin, Request
 from rayft.actors.database.storage.damage import UnderRepair
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
-from rayft.graph.errors import CypherError, GraphError, LimitError
+from rayft.graph.errors import CypherError, ErrorText, GraphError, LimitError
 from rayft.graph.transaction import ACCESS_MODE
 
 __all__ = [
@@ -56,14 +56,16 @@ def for_client(error: BaseException) -> GraphError | BoltError:
 def terminated() -> GraphError:
     """The error after TERMINATE TRANSACTIONS or a lost client. Drivers do not retry it."""
     return LimitError(
-        "The transaction was terminated. Nothing of it was done.", code=codes.TRANSACTION_TERMINATED
+        ErrorText.of_it("The transaction was terminated."), code=codes.TRANSACTION_TERMINATED
     )
 
 
 def timed_out() -> GraphError:
     return LimitError(
-        "The transaction was open for longer than its timeout and was closed. Nothing of it was"
-        " done. Raise the timeout, or end the transaction sooner.",
+        ErrorText.of_it(
+            "The transaction was open for longer than its timeout and was closed.",
+            "Raise the timeout, or end the transaction sooner.",
+        ),
         code=codes.TRANSACTION_TIMED_OUT,
     )
 
@@ -71,13 +73,16 @@ def timed_out() -> GraphError:
 def transaction_gone() -> GraphError:
     """The error for a transaction that this server does not have. Drivers retry it."""
     return GraphError(
-        "The transaction is not open on this server: its server lost the leadership, or it was "
-        "terminated, timed out or failed before. Nothing of it was done; begin it again.",
+        ErrorText(
+            "The transaction is not open on this server: its server lost the leadership, or it was "
+            "terminated, timed out or failed before.",
+            outcome="Nothing of it was done; begin it again.",
+        ),
         code=codes.LEADER_SWITCH,
     )
 
 
-def no_room(message: str) -> GraphError:
+def no_room(message: str | ErrorText) -> GraphError:
     """The error for a limit of the server that other clients have used up. Drivers retry it."""
     return GraphError(message, code="Neo.TransientError.General.MemoryPoolOutOfMemoryError")
 

@@ -39,7 +39,7 @@ from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.open_transactions import OpenTransactions
 from rayft.actors.database.execution.stages import ENDED, MOVES, Event
 from rayft.actors.platform.process_memory import ProcessMemory
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 
 __all__ = [
     "LARGE_WRITES_PART",
@@ -366,11 +366,14 @@ class MemoryPool:
     def _error(self, size_bytes: int) -> GraphError:
         whose = "its data and that of your program take" if self.has_program else "its data takes"
         return no_room(
-            f"The server has no memory left for this transaction, which needed {size_bytes // _MIB}"
-            f" MiB or more: {whose} {self.measured.data_bytes // _MIB} MiB of the limit of "
-            f"{self.limit_bytes // _MIB} MiB (--memory_limit), and all running queries share the "
-            "rest. Nothing of it was done. Try again later, return or collect less, or divide the "
-            "work into several transactions."
+            ErrorText.of_it(
+                "The server has no memory left for this transaction, which needed "
+                f"{size_bytes // _MIB} MiB or more: {whose} {self.measured.data_bytes // _MIB} "
+                f"MiB of the limit of {self.limit_bytes // _MIB} MiB (--memory_limit), and all "
+                "running queries share the rest.",
+                "Try again later, return or collect less, or divide the work into several "
+                "transactions.",
+            )
         )
 
     # ----------------------------------------------------------------- from time to time

@@ -43,7 +43,7 @@ from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.statements.rules import OpenTo
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, Scope
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 
@@ -356,8 +356,10 @@ class Guard:
         user = _logged_in(request, users)
         if request.token_user is not None and user is not None and users.named(user.name):
             raise GraphError(
-                f"The token names '{user.name}', who is also a user with a password here. Rename "
-                "or drop that user, or log on with the password. Nothing was done.",
+                ErrorText(
+                    f"The token names '{user.name}', who is also a user with a password here. "
+                    "Rename or drop that user, or log on with the password."
+                ),
                 code=codes.FORBIDDEN,
             )
         if request.login != CLUSTER and (user is None or user.suspended):
@@ -370,14 +372,17 @@ class Guard:
     def _invalid(self, login: int, user: User | None) -> Exception:
         if login == NOBODY:
             return GraphError(
-                "No user is logged on over this connection. Nothing was done.",
+                ErrorText("No user is logged on over this connection."),
                 code=codes.UNAUTHORIZED,
             )
         if user is None and login > self._index:
             return NotLeader("This server does not know this login yet.")
         return GraphError(
-            "This login is no longer valid: the user was suspended or removed, or has a new "
-            "password. Nothing was done; log on again.",
+            ErrorText(
+                "This login is no longer valid: the user was suspended or removed, or has a new "
+                "password.",
+                outcome="Nothing was done; log on again.",
+            ),
             code=codes.AUTHORIZATION_EXPIRED,
         )
 
@@ -408,8 +413,10 @@ def _impersonated(name: str, asker: User | None, users: Users) -> User:
     user = users.named(name)
     if user is None or user.suspended:
         raise GraphError(
-            f"Cannot impersonate '{name:.100}': there is no such user, or the user is suspended. "
-            "Nothing was done.",
+            ErrorText(
+                f"Cannot impersonate '{name:.100}': there is no such user, or the user is "
+                "suspended."
+            ),
             code=codes.FORBIDDEN,
         )
     return user
@@ -440,16 +447,19 @@ def _check_password(request: Request, user: User) -> None:
 
 def _password_expired(user: User) -> GraphError:
     return GraphError(
-        f"The password of '{user.name}' must be changed before anything else can be "
-        "done: ALTER CURRENT USER SET PASSWORD FROM 'old' TO 'new'. Nothing was done.",
+        ErrorText(
+            f"The password of '{user.name}' must be changed before anything else can be done: "
+            "ALTER CURRENT USER SET PASSWORD FROM 'old' TO 'new'."
+        ),
         code=codes.CREDENTIALS_EXPIRED,
     )
 
 
 def _privilege_lost() -> GraphError:
     return GraphError(
-        "The user has lost a privilege while this transaction was open, so it was rolled back. "
-        "Nothing of it was done.",
+        ErrorText.of_it(
+            "The user has lost a privilege while this transaction was open, so it was rolled back."
+        ),
         code=codes.FORBIDDEN,
     )
 
@@ -468,7 +478,7 @@ def _forbidden(needs: str, user: User, users: Users) -> GraphError:
             "... SET HOME DATABASE names one again."
         )
     return GraphError(
-        f"{needs}; '{user.name}' {has}. Nothing was done.{advice}", code=codes.FORBIDDEN
+        ErrorText(f"{needs}; '{user.name}' {has}.", advice.lstrip()), code=codes.FORBIDDEN
     )
 
 

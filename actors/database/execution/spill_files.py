@@ -21,7 +21,7 @@ from typing import IO
 from weakref import WeakSet
 
 from rayft.actors.base import limits
-from rayft.graph.errors import LimitError
+from rayft.graph.errors import ErrorText, LimitError
 
 __all__ = ["SpillFiles"]
 
@@ -137,6 +137,9 @@ def _close(file: IO[bytes]) -> None:
 
 def _refusal(reason: str, remedy: str = "Make room on the disk") -> LimitError:
     return LimitError(
-        f"The query needs more than its memory budget, and cannot use temporary files: {reason}. "
-        f"Nothing of it was done. {remedy}, or raise --query_memory_limit."
+        ErrorText.of_it(
+            "The query needs more than its memory budget, and cannot use temporary files: "
+            f"{reason}.",
+            f"{remedy}, or raise --query_memory_limit.",
+        )
     )

@@ -93,7 +93,9 @@ class BatchedRun:
             reply = executor.answer(context, result, self._index)
         except Exception as error:
             shown = for_client(error)
-            executor.fail(context, statement.ended(GraphError(shown.message, code=shown.code)))
+            if not isinstance(shown, GraphError):
+                shown = GraphError(shown.message, code=shown.code)
+            executor.fail(context, statement.ended(shown))
             return
         reply.committed = reply.status is not Status.DONE and statement.batches > 0
         executor.reply(context, reply)
@@ -110,7 +112,7 @@ class BatchedRun:
             self._root, self._index = batch.database.view(), reply.index
             self._go_on(partial(statement.done, batch.result, self._batch_name))
         elif reply.status is Status.FAILED and not is_redirect(reply):
-            error = GraphError(reply.body.decode(), code=reply.head.decode())
+            error = GraphError(batch.error_parts or reply.body.decode(), code=reply.head.decode())
             self._go_on(partial(statement.failed, error, self._batch_name))
         elif not statement.batches:  # nothing is done, so the gateway may send all of it again
             self._executor.reply(self._context, reply)

@@ -40,6 +40,7 @@ from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.statements.refused_writes import ADDING, ALL, LARGE
+from rayft.graph.errors import ErrorText
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.growth import data_bytes, growth_bytes
 
@@ -132,7 +133,7 @@ class RoomWatch:
         self._tries = 0
         self._troubled = False  # the log has said that memory is short
         self._admitted: list[tuple[int, int, float]] = []  # large writes: index, bytes, when
-        self.disk_refusal = ""  # why this leader takes no writes that add data
+        self.disk_refusal: ErrorText | None = None  # why this leader takes no writes that add data
 
     # ----------------------------------------------------------------- reports
 
@@ -156,7 +157,7 @@ class RoomWatch:
             log.info("the disk has room again", free_bytes=own.disk_free)
         self._log_memory(now)
         leads = bool(self._replica.leading_term)
-        self.disk_refusal = self._disk_refusal() if leads else ""
+        self.disk_refusal = self._disk_refusal() if leads else None
         is_full = leads and any(room.memory_full for _, room in self._voters())
         self._pool.refusing = is_full or bool(self.disk_refusal)
         return [disk, memory] if has_graph else [disk]
@@ -236,8 +237,10 @@ class RoomWatch:
     def _use_disk_reserve(self, encoded_bytes: int) -> None:
         if not self.has_disk_reserve(2 * encoded_bytes):  # a past or a change log repeats it
             raise no_room(
-                "The disks are nearly full, and their reserve has no room for this write. Nothing "
-                "was done. Delete less at once, drop a database, or free some disk space."
+                ErrorText(
+                    "The disks are nearly full, and their reserve has no room for this write.",
+                    "Delete less at once, drop a database, or free some disk space.",
+                )
             )
         for _, room in self._voters() if self.disk_refusal else ():
             room.disk_free -= encoded_bytes  # until its next report
@@ -248,9 +251,11 @@ class RoomWatch:
             memory = room.memory
             if memory and memory.data_bytes + size_bytes > LAST_PART * memory.limit_bytes:
                 raise no_room(
-                    f"Server {server} would need about {size_bytes // _MIB} MiB to delete so much "
-                    f"at once, and its {_usage(memory)} (--memory_limit). Nothing was done. Divide "
-                    "the work into several transactions."
+                    ErrorText(
+                        f"Server {server} would need about {size_bytes // _MIB} MiB to delete so "
+                        f"much at once, and its {_usage(memory)} (--memory_limit).",
+                        "Divide the work into several transactions.",
+                    )
                 )
 
     def reserve(self, size_bytes: int) -> None:
@@ -289,13 +294,13 @@ class RoomWatch:
                     raise no_room(_process_text(memory, size_bytes, sum(map(data_bytes, roots))))
                 raise no_room(_memory_text(server, memory, size_bytes))
 
-    def _disk_refusal(self) -> str:
+    def _disk_refusal(self) -> ErrorText | None:
         voters = self._host.voters()
         if self._own.disk_full:
             return _disk_text(f"server {self._host.server_id}, which leads,", self._own.disk_free)
         full = {server: room.disk_free for server, room in self._voters() if room.disk_full}
         if not full or 2 * (len(voters) - len(full)) > len(voters):
-            return ""
+            return None
         names = ", ".join(str(server) for server in sorted(full))
         return _disk_text(f"each of the servers {names}", min(full.values()))
 
@@ -326,32 +331,34 @@ def _usage(memory: MemoryRoom) -> str:
     return f"data takes {memory.data_bytes // _MIB} of {memory.limit_bytes // _MIB} MiB"
 
 
-def _memory_text(server: int, memory: MemoryRoom, size_bytes: int) -> str:
-    return (
+def _memory_text(server: int, memory: MemoryRoom, size_bytes: int) -> ErrorText:
+    return ErrorText(
         f"Server {server} has no room in memory for this write, which would add about "
         f"{-(-size_bytes // _MIB)} MiB: its {_usage(memory)} (--memory_limit), and "
-        f"{1 - LARGE_WRITES_PART:.0%} are kept for queries. Nothing was done. Reads, deletes and "
-        "DROP INDEX still work. Delete data, or restart the servers with a higher limit."
+        f"{1 - LARGE_WRITES_PART:.0%} are kept for queries.",
+        "Reads, deletes and DROP INDEX still work. Delete data, or restart the servers with a "
+        "higher limit.",
     )
 
 
-def _process_text(memory: MemoryRoom, size_bytes: int, graphs_bytes: int) -> str:
+def _process_text(memory: MemoryRoom, size_bytes: int, graphs_bytes: int) -> ErrorText:
     """The refusal of a database inside a program, whose own data may be what fills the limit."""
     is_graph = 4 * graphs_bytes > memory.data_bytes
-    return (
+    return ErrorText(
         "This process has no room in memory for this write, which would add about "
         f"{-(-size_bytes // _MIB)} MiB. It holds {memory.data_bytes // _MIB} MiB, its limit is "
         f"{memory.limit_bytes // _MIB} MiB, and {1 - LARGE_WRITES_PART:.0%} are kept for queries. "
         "The limit counts your program's own data, too; the graphs have about "
-        f"{graphs_bytes // _MIB} MiB. Nothing was done. "
+        f"{graphs_bytes // _MIB} MiB.",
         f"{'Delete data' if is_graph else 'Free memory in the program'}, or open the database "
-        "with a higher memory_limit_mib."
+        "with a higher memory_limit_mib.",
     )
 
 
-def _disk_text(who: str, free: int) -> str:
-    return (
+def _disk_text(who: str, free: int) -> ErrorText:
+    return ErrorText(
         f"The disk of {who} is nearly full: {free // _MIB} MiB are free, "
-        f"{limits.DISK_FREE_BYTES_MIN // _MIB} MiB are kept. Nothing was done. Reads go on. "
-        "Delete data, drop a database or free some disk space, and writes are accepted again."
+        f"{limits.DISK_FREE_BYTES_MIN // _MIB} MiB are kept.",
+        "Reads go on. Delete data, drop a database or free some disk space, and writes are "
+        "accepted again.",
     )

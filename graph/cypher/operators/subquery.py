@@ -128,7 +128,7 @@ class ApplyOperator(Operator):
         for group in _groups(chunks, size):
             for chunk in slices(concat_chunks(group), size):
                 # The plan takes parameters to hold no entities, but those of inner statements may.
-                is_judged = not shape.each_row and entity_reads(chunk, shape.plain) == set()
+                is_judged = not shape.each_row and entity_reads(chunk, shape.plain) == frozenset()
                 if is_judged and all(guard.holds(chunk, execution) for guard in shape.guards):
                     yield from self._rows(execution, chunk)
                 else:

@@ -26,7 +26,7 @@ from msgspec import Struct
 
 from rayft.graph.cypher.runtime.temporary_files import StatementFiles, TemporaryFile, TemporaryFiles
 from rayft.graph.cypher.runtime.workers import Workers
-from rayft.graph.errors import LimitError
+from rayft.graph.errors import ErrorText, LimitError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import Authorize, Right
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
@@ -243,8 +243,10 @@ class Budget:
         """Raises LimitError when the time is up or the statement was cancelled."""
         if self._clock is not None and self._clock() > self._deadline:
             raise LimitError(
-                "The transaction ran longer than its timeout and was stopped. Nothing of it was"
-                " done. Raise the timeout, or make the query do less.",
+                ErrorText.of_it(
+                    "The transaction ran longer than its timeout and was stopped.",
+                    "Raise the timeout, or make the query do less.",
+                ),
                 code=TIMED_OUT,
             )
         self._checks += 1

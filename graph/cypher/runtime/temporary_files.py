@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Protocol
 from weakref import WeakSet
 
-from rayft.graph.errors import LimitError
+from rayft.graph.errors import ErrorText, LimitError
 
 __all__ = ["StatementFiles", "TemporaryFile", "TemporaryFiles"]
 
@@ -55,9 +55,11 @@ class StatementFiles:
         """Write to one of the files. Raises ``GraphError`` beyond the limit."""
         if len(data) > self.left_bytes:
             raise LimitError(
-                f"The query needs more than its memory budget and {self._bytes_max >> 20} MiB of "
-                "temporary files. Nothing of it was done. Sort, group or join fewer rows, or raise "
-                "--query_disk_limit."
+                ErrorText.of_it(
+                    f"The query needs more than its memory budget and {self._bytes_max >> 20} MiB "
+                    "of temporary files.",
+                    "Sort, group or join fewer rows, or raise --query_disk_limit.",
+                )
             )
         file.append(data)
 

@@ -21,7 +21,7 @@ from rayft.graph.cypher.parser.triggers import (
 )
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.cypher.syntax.literals import cypher_name, literal
-from rayft.graph.errors import ConflictError, CypherArgumentError, GraphError, too_large
+from rayft.graph.errors import ConflictError, CypherArgumentError, ErrorText, GraphError, too_large
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.triggers.statements import body_of, check_definition
 from rayft.graph.limits import TRIGGER_CHARS_MAX, TRIGGERS_MAX
@@ -79,9 +79,9 @@ def _owned(call: Call, name: str, definition: Definition) -> Definition:
     """Check a new trigger, and return its definition with the caller as its owner."""
     size = len(name) + len(definition.statement) + sum(map(len, definition.parameters))
     if size > TRIGGER_CHARS_MAX:
-        raise too_large(f"A trigger has at most {TRIGGER_CHARS_MAX} characters. Nothing was done.")
+        raise too_large(ErrorText(f"A trigger has at most {TRIGGER_CHARS_MAX} characters."))
     if name not in _triggers(call) and len(_triggers(call)) >= TRIGGERS_MAX:
-        raise too_large(f"A database has at most {TRIGGERS_MAX} triggers. Nothing was done.")
+        raise too_large(ErrorText(f"A database has at most {TRIGGERS_MAX} triggers."))
     if not name or not name.isprintable() or _plain(definition.statement) != definition.statement:
         raise CypherArgumentError("A trigger needs a printable name, and a statement in Unicode.")
     check_definition(definition, call.execution.context.prepare)
@@ -92,9 +92,11 @@ def _new_owner(call: Call, definition: Definition) -> str:
     caller = call.budget.caller
     if caller.has_token and not definition.as_invoker:
         raise GraphError(
-            "A user who has logged on with a token has no rights once that has expired, so no "
-            "trigger can run with them. Write SECURITY INVOKER, or create the trigger as a user "
-            "with a password. Nothing was done.",
+            ErrorText(
+                "A user who has logged on with a token has no rights once that has expired, so "
+                "no trigger can run with them. Write SECURITY INVOKER, or create the trigger as "
+                "a user with a password."
+            ),
             code="Neo.ClientError.Security.Forbidden",
         )
     return caller.identity
@@ -225,8 +227,10 @@ def _check_database(call: Call, name: str | None) -> None:
     caller = call.budget.caller
     if name is not None and name.lower() not in (caller.database, *caller.aliases):
         raise CypherArgumentError(
-            f"This transaction is in the database '{caller.database}', so it cannot reach the "
-            f"triggers of '{name}'. Send the call to that database. Nothing was done."
+            ErrorText(
+                f"This transaction is in the database '{caller.database}', so it cannot reach the "
+                f"triggers of '{name}'. Send the call to that database."
+            )
         )
 
 
@@ -254,8 +258,10 @@ def install(
     phase, given, name = selector.get("phase", "before"), config.get("params") or {}, name or ""
     if phase not in _APOC_PHASES or not isinstance(given, dict):
         raise CypherArgumentError(
-            f"The phase of a trigger is one of {', '.join(_APOC_PHASES)}, and its params are a "
-            "map. Nothing was done."
+            ErrorText(
+                f"The phase of a trigger is one of {', '.join(_APOC_PHASES)}, and its params are "
+                "a map."
+            )
         )
     parameters = tuple(encode_value(each) for pair in given.items() for each in pair)
     definition = Definition(statement or "", after_commit=phase != "before", apoc_phase=phase)

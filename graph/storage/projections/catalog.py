@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
 
-from rayft.graph.errors import ConflictError, CorruptionError, LimitError
+from rayft.graph.errors import ConflictError, CorruptionError, ErrorText, LimitError
 
 __all__ = [
     "Action",
@@ -137,8 +137,10 @@ class Catalog:
                 entries[key] = changed
         if len(entries) > PROJECTIONS_MAX:
             raise LimitError(
-                f"A database has at most {PROJECTIONS_MAX} projections. Nothing was done. Drop "
-                "some with gds.graph.drop."
+                ErrorText(
+                    f"A database has at most {PROJECTIONS_MAX} projections.",
+                    "Drop some with gds.graph.drop.",
+                )
             )
         return Catalog(entries)
 
@@ -152,8 +154,11 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
         or not parts.keys().isdisjoint(change.added)
     ):
         raise ConflictError(
-            f"Another transaction has created, changed or dropped the projection `{change.name}` "
-            "since this one began. Nothing of it was done; run it again."
+            ErrorText(
+                "Another transaction has created, changed or dropped the projection "
+                f"`{change.name}` since this one began.",
+                outcome="Nothing of it was done; run it again.",
+            )
         )
     if change.action is Action.DROP:
         return None
@@ -161,7 +166,7 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
     parts.update(change.added)
     if len(parts) > PARTS_MAX:
         raise LimitError(
-            f"A projection has at most {PARTS_MAX} labels, types and properties. Nothing was done."
+            ErrorText(f"A projection has at most {PARTS_MAX} labels, types and properties.")
         )
     return StoredProjection(change.owner, change.name, change.identity, change.time_ms, parts)
 

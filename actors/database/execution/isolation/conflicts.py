@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.isolation.key_set import as_array
-from rayft.graph.errors import ConflictError
+from rayft.graph.errors import ConflictError, ErrorText
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.writes.conflict_keys import ID_BITS, ConflictKeys, opposite, opposites
 from rayft.graph.values.vector import IntArray
@@ -148,15 +148,20 @@ class ConflictLog:
 
 def write_conflict() -> ConflictError:
     return ConflictError(
-        "Another transaction changed the same nodes or relationships since this one began. Nothing "
-        "of it was done; run it again."
+        ErrorText(
+            "Another transaction changed the same nodes or relationships since this one began.",
+            outcome="Nothing of it was done; run it again.",
+        )
     )
 
 
 def graph_replaced() -> ConflictError:
     return ConflictError(
-        "The database's graph was replaced since this transaction began, as by a restore, a reset "
-        "or an erasure. Nothing of the transaction was done; run it again."
+        ErrorText(
+            "The database's graph was replaced since this transaction began, as by a restore, a "
+            "reset or an erasure.",
+            outcome="Nothing of the transaction was done; run it again.",
+        )
     )
 
 

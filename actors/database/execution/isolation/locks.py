@@ -29,7 +29,7 @@ from msgspec import Struct
 from rayft.actors.base import limits
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.bolt import status as codes
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 
 __all__ = ["WriteLocks"]
 
@@ -250,9 +250,12 @@ def _deadlock(names: list[str]) -> GraphError:
     others = names[1:_NAMED_MAX] + ["..."] * (len(names) > _NAMED_MAX)
     chain = ", which waits for ".join([*others, "this one"])
     return GraphError(
-        f"A deadlock was detected: this transaction ({names[0]}) needs a lock of {chain}. Nothing "
-        "of it was done; run it again. To avoid deadlocks, write entities in one order in all "
-        "transactions, or in one statement.",
+        ErrorText(
+            f"A deadlock was detected: this transaction ({names[0]}) needs a lock of {chain}.",
+            "To avoid deadlocks, write entities in one order in all transactions, or in one "
+            "statement.",
+            outcome="Nothing of it was done; run it again.",
+        ),
         code=codes.DEADLOCK_DETECTED,
     )
 

@@ -9,7 +9,6 @@ from itertools import starmap
 
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.database import Database
-from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.scheduler import Replies
 from rayft.actors.database.execution.stages import Event
@@ -65,7 +64,7 @@ class DraftEntry:
 
     def fail(self, context: RequestContext, error: BaseException) -> None:
         """Report an error with the entry, because what has caused it may not be committed yet."""
-        reply = failure(context.request, error)
+        reply = context.error_reply(error)
         # Its frames refer to it. That cycle would keep their graph until garbage is collected.
         error.__traceback__ = None
         self.answers.append((context, lambda _: reply))

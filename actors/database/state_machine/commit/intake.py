@@ -12,7 +12,7 @@ from functools import partial
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.failures import failure, transaction_gone
+from rayft.actors.database.execution.failures import transaction_gone
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.projections import changes_only_catalog
 from rayft.actors.database.execution.scheduler import Overran, Trial
@@ -72,7 +72,7 @@ class Intake:
             try:
                 self._add(context, finished if finished and finished.context is context else None)
             except GraphError as error:
-                self.entry.at_once.append((context, failure(context.request, error)))
+                self.entry.at_once.append((context, context.error_reply(error)))
         if self._statements:
             self._run_statements()
         self.pipeline.finish()

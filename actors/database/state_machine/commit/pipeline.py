@@ -28,7 +28,7 @@ from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.state_machine.gathered import apply_logged
 from rayft.actors.database.state_machine.room_watch import RoomWatch
-from rayft.graph.errors import GraphError, LimitError
+from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.library.triggers.statements import body_of
 from rayft.graph.restricted.view import restricted
 from rayft.graph.storage.cdc.change_log import OFF
@@ -269,8 +269,10 @@ def check_size(size: int) -> None:
     """Raise ``LimitError`` if a transaction of so many bytes is too large for the log."""
     if size > limits.TRANSACTION_BYTES_MAX:
         raise LimitError(
-            f"A transaction may write at most {limits.TRANSACTION_BYTES_MAX >> 20} MiB to the "
-            "log, and this one writes more. Nothing was done. Divide the work into several "
-            "transactions.",
+            ErrorText(
+                f"A transaction may write at most {limits.TRANSACTION_BYTES_MAX >> 20} MiB to the "
+                "log, and this one writes more.",
+                "Divide the work into several transactions.",
+            ),
             code="Neo.ClientError.General.LimitReached",
         )

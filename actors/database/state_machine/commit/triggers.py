@@ -35,7 +35,13 @@ from rayft.actors.database.rpc.requests import Begin, Request
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
 from rayft.bolt import status as codes
 from rayft.graph.cypher.runtime.budget import TIMED_OUT, Budget, Caller
-from rayft.graph.errors import CorruptionError, GraphError, LimitError, RequiredPropertyError
+from rayft.graph.errors import (
+    CorruptionError,
+    ErrorText,
+    GraphError,
+    LimitError,
+    RequiredPropertyError,
+)
 from rayft.graph.library.triggers.events import (
     METADATA,
     Events,
@@ -69,7 +75,9 @@ _NOT_FOR_OWNER: Final = (
 class TriggerFailed(GraphError):
     """A trigger has failed. ``record`` notes that, and gives up a firing that would fail again."""
 
-    def __init__(self, message: str, code: str, record: WriteSet, stall: Cause | None) -> None:
+    def __init__(
+        self, message: ErrorText, code: str, record: WriteSet, stall: Cause | None
+    ) -> None:
         super().__init__(message, code=code)
         self.record = record
         self.stall = stall  # None if the failure concerns only the client
@@ -236,9 +244,12 @@ class Firer:
             return Fail(trigger.name, _noted(obstacle.code, reason))
         if is_full:
             raise GraphError(
-                f"The trigger `{trigger.name}` has yet to run for {len(backlog)} "
-                "transactions, and takes no more until it has caught up. Nothing was done; try "
-                "again later. SHOW TRIGGERS shows its backlog and its last error.",
+                ErrorText(
+                    f"The trigger `{trigger.name}` has yet to run for {len(backlog)} "
+                    "transactions, and takes no more until it has caught up.",
+                    "SHOW TRIGGERS shows its backlog and its last error.",
+                    outcome="Nothing was done; try again later.",
+                ),
                 code=codes.DATABASE_UNAVAILABLE,
             )
         return Enqueue(trigger.name, firing)
@@ -388,7 +399,9 @@ class Firer:
         knows_more = not trigger.definition.as_invoker and rights is not None and rights.hides
         if knows_more and not reason.startswith(_VALIDATIONS):
             reason = "SHOW TRIGGERS has the reason, which may name data that is hidden from you."
-        message = f"The trigger `{trigger.name}` has failed, so nothing was done. {reason}"
+        message = ErrorText(
+            f"The trigger `{trigger.name}` has failed,", reason, "so nothing was done."
+        )
         return TriggerFailed(message, error.code if passes else HOOK_FAILED, record, stall)
 
     def note_failure(self, database: Database, newest: Root, failed: TriggerFailed) -> bool:

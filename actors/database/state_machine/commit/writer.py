@@ -27,7 +27,6 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.scheduler import Replies
 from rayft.actors.database.rpc.replies import Status
@@ -231,7 +230,7 @@ class Writer:
     def sweep(self, now: float) -> None:
         """Refuse the writes that wait for a majority which does not answer, or for too long."""
         if overdue := self.long_writes.take_overdue(now):
-            self._executor.reply_all([(c, failure(c.request, error)) for c, error in overdue])
+            self._executor.reply_all([(c, c.error_reply(error)) for c, error in overdue])
             self._release()
         self._discard_staged()
         if self.is_late():
@@ -261,7 +260,7 @@ class Writer:
             try:
                 self._replica.take_lead(database)
             except CorruptionError as error:  # a graph that cannot be opened stops no other one
-                batch.at_once += [(context, failure(context.request, error)) for context in group]
+                batch.at_once += [(context, context.error_reply(error)) for context in group]
                 continue
             pipeline = self._pipeline(database, batch)
             Intake(pipeline, self._replica, self._executor, self._resubmit).take(group, finished)

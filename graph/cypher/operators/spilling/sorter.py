@@ -22,7 +22,7 @@ from rayft.graph.cypher.operators.sort_keys import SortItems, permutation, sorti
 from rayft.graph.cypher.operators.spilling.columns import ColumnCodec
 from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
 from rayft.graph.cypher.runtime.temporary_files import TemporaryFile
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
@@ -129,7 +129,7 @@ class Sorter:
         self._budget.check()
         data = self._file.read(block.offset, block.size_bytes)
         if crc32(data) != block.checksum:
-            raise GraphError("A temporary file is damaged. Nothing was done. Check the disk.")
+            raise GraphError(ErrorText("A temporary file is damaged.", "Check the disk."))
         return self._codec.decode(data)
 
     def _sorted(self, sizes: Iterator[int]) -> Iterator[Chunk]:

@@ -208,6 +208,25 @@ def test_a_timeout_does_not_deny_the_committed_batches() -> None:
     assert servers.nodes() == 2
 
 
+@pytest.mark.parametrize(
+    ("large", "said"), [(1, b"Nothing was done"), (2, b"Earlier batches stay")]
+)
+def test_a_refused_batch_tells_what_stays(large: int, said: bytes, monkeypatch: Any) -> None:
+    servers = Servers()
+    monkeypatch.setattr("rayft.actors.base.limits.TRANSACTION_BYTES_MAX", 1_000)
+    write = f"CREATE (:N {{v: CASE x WHEN {large} THEN range(1, 9999) END}})"
+    request = servers.send(f"UNWIND [1, 2] AS x CALL (x) {{ {write} }} IN TRANSACTIONS OF 1 ROW")
+    assert b"this one writes more. " + said in servers.reply(request).body
+    assert servers.nodes() == large - 1
+
+
+def test_a_users_text_in_an_error_stays_as_it_is() -> None:
+    servers = Servers()
+    write = "CALL apoc.util.validate(x = 2, 'Nothing of it was done', []) CREATE (:N)"
+    request = servers.send(f"UNWIND [1, 2] AS x CALL (x) {{ {write} }} IN TRANSACTIONS OF 1 ROW")
+    assert b"Nothing of it was done" in servers.reply(request).body
+
+
 def test_it_cannot_be_a_part_of_a_transaction() -> None:
     servers = Servers()
     begin = servers.request(Begin)
