@@ -93,7 +93,7 @@ SEARCH_IDLE_SECONDS = 5.0
 PENDING_CALLS_MAX = 5_000
 
 # Ray's threads for each kind of call. A ``watch`` holds its thread for as long as both ends live,
-# a handle's request until it is answered.
+# a handle's request until it is answered. Further watches queue, and end with the actor as well.
 _SERVER_GROUPS = {"control": 2, "peer": 1, "client": 1, "watch": 64}
 _GATEWAY_GROUPS = {"control": 2, "server": 1, "handle": 64, "watch": 64}
 
