@@ -41,6 +41,7 @@ from rayft.graph.library.procedures.ttl_commands import ttl_write_set
 from rayft.graph.notifications import NO_DIMENSIONS, no_effect
 from rayft.graph.restricted.view import restricted, stored_root
 from rayft.graph.result import Batch, Result, VectorBatch
+from rayft.graph.storage.cells.stored_values import CacheShare
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import VECTOR
@@ -262,7 +263,8 @@ class Transaction:
                 lambda: describe(plan, executable.fields, prepared.literals),
             )
         if prepared.kind == "write":
-            return self._write(prepared, executable, parameters)
+            with CacheShare(self.limits.memory_bytes_max):
+                return self._write(prepared, executable, parameters)
         return self._read(prepared, executable, parameters, part)
 
     def _execution(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Execution:
@@ -525,13 +527,23 @@ MATERIALISED_ROWS = 256
 class _Cursor:
     """The rows of a read, computed as they are pulled."""
 
-    __slots__ = ("__weakref__", "_budget", "_chunks", "_fields", "_root", "_rows", "finished")
+    __slots__ = (
+        "__weakref__",
+        "_budget",
+        "_chunks",
+        "_fields",
+        "_root",
+        "_rows",
+        "_share",
+        "finished",
+    )
 
     def __init__(
         self, chunks: Iterator[Chunk], fields: tuple[str, ...], execution: Execution
     ) -> None:
         self._root = execution.context.root
         self._budget = execution.budget
+        self._share = CacheShare(execution.budget.left_bytes)
         self._fields = fields
         # In pieces, so that the first rows can leave before the last of their chunk are values.
         self._rows = [MATERIALISED_ROWS]
@@ -543,7 +555,10 @@ class _Cursor:
 
     def __next__(self) -> Batch:
         try:
-            return _materialised(next(self._chunks), self._fields, self._root, self._budget.check)
+            with self._share:
+                return _materialised(
+                    next(self._chunks), self._fields, self._root, self._budget.check
+                )
         except BaseException:
             self.finished = True
             self._budget.close_files()
@@ -553,14 +568,16 @@ class _Cursor:
         """The next rows as vectors, about ``rows`` at most (see ``Result.next_vectors``)."""
         self._rows[0] = rows
         try:
-            chunk = next(self._chunks)
-            columns = [chunk.columns[name] for name in self._fields]
-            return chunk.length, [
-                column
-                if column.kind in _PLAIN or (type(column) is TemporalVector and is_ordinary(column))
-                else materialise_column(column, self._root, self._budget.check)
-                for column in columns
-            ]
+            with self._share:
+                chunk = next(self._chunks)
+                columns = [chunk.columns[name] for name in self._fields]
+                return chunk.length, [
+                    column
+                    if column.kind in _PLAIN
+                    or (type(column) is TemporalVector and is_ordinary(column))
+                    else materialise_column(column, self._root, self._budget.check)
+                    for column in columns
+                ]
         except BaseException:
             self.finished = True
             self._budget.close_files()

@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor
+from contextvars import copy_context
 
 from rayft.actors.base.logs import OwnLog, current_own_log, use_own_log
 from rayft.actors.base.thread_pool import ThreadPool
@@ -37,7 +38,8 @@ class PartThreads:
 
     def submit(self, task: Task, done: Callable[[float, float], None] = lambda *_: None) -> None:
         """Run a task, and then give ``done`` its processor seconds and its elapsed ones."""
-        self._pool.submit(_run, task, done, current_own_log())
+        # The context has the statement's ``CacheShare``.
+        self._pool.submit(copy_context().run, _run, task, done, current_own_log())
 
 
 NO_THREADS = PartThreads(0)  # of a process that divides no read, and helps with none

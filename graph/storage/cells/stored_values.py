@@ -12,6 +12,8 @@ Queries work on Python objects, and to make one takes ten times as long as to fe
 values are kept, up to a number of bytes for the whole process (``DECODED``). When that is reached,
 further values are decoded for each read. Once those amount to twice the limit, all caches start
 afresh, which lets them follow the load at a bounded cost.
+
+One statement may offer the caches only its ``CacheShare``, so a single scan does not fill them.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ import threading
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from contextvars import ContextVar
 from itertools import accumulate, pairwise
 from typing import Any, NamedTuple
 from weakref import WeakSet
@@ -35,7 +38,15 @@ from rayft.graph.storage.base.nested_values import nested_bytes
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["DECODED", "PAGE_VALUES_MAX", "Page", "StoredValues", "encode_page", "page_of_records"]
+__all__ = [
+    "DECODED",
+    "PAGE_VALUES_MAX",
+    "CacheShare",
+    "Page",
+    "StoredValues",
+    "encode_page",
+    "page_of_records",
+]
 
 ObjectArray = npt.NDArray[Any]
 
@@ -59,6 +70,8 @@ _STRING_BYTES = 60
 _STRUCTURE_BYTES = 400
 # Single values ask for room in portions of this size.
 _PORTION_BYTES = 4_096
+# A statement may add one part in so many of its memory limit to the caches.
+_STATEMENT_PARTS = 8
 
 
 def encode_page(values: list[Any]) -> tuple[bytes, int]:
@@ -224,6 +237,24 @@ def _object_bytes(value: Any) -> int:
     return _STRUCTURE_BYTES + len(getattr(value, "data", b""))
 
 
+class CacheShare:
+    """What a statement with a memory limit may still add to the caches. It runs within ``with``."""
+
+    __slots__ = ("_token", "left_bytes")
+
+    def __init__(self, memory_bytes_max: int) -> None:
+        self.left_bytes = memory_bytes_max // _STATEMENT_PARTS
+
+    def __enter__(self) -> None:
+        self._token = _share.set(_share.get() or self)  # a nested statement uses the outer one's
+
+    def __exit__(self, *_: object) -> None:
+        _share.reset(self._token)
+
+
+_share: ContextVar[CacheShare | None] = ContextVar("cache_share", default=None)
+
+
 class Decoded:
     """The limit on the decoded values of all heaps. Whoever owns the process may set it."""
 
@@ -243,6 +274,11 @@ class Decoded:
 
     def admits(self, cache: StoredValues, size_bytes: int, decoded_bytes: int) -> bool:
         """Whether a cache may grow by ``size_bytes``, after ``decoded_bytes`` were decoded."""
+        if (share := _share.get()) is not None:
+            if share.left_bytes <= 0:
+                return False
+            fits = self._held + size_bytes <= self.bytes_max
+            share.left_bytes -= size_bytes if fits else decoded_bytes
         with self._lock:
             if self._held + size_bytes <= self.bytes_max:
                 if not cache.cached_bytes:

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import re
 import tracemalloc
+from queue import Queue
 from random import Random
 from weakref import WeakSet
 
 import pytest
 
 from rayft.actors.database.execution.spill_files import SpillFiles
+from rayft.actors.database.parts.threads import PartThreads
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.operators.spilling import groups, hashes, join, sorter
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
+from rayft.graph.storage.cells.stored_values import DECODED, CacheShare
 from rayft.graph.values.vector import Kind, Vector
+from tests.block_store import BlockStore
 from tests.unit.graph.engine.engine_support import Graph
 
 MIB = 1 << 20
@@ -288,3 +292,26 @@ def test_profile_shows_what_was_spilled():
         result = limited(Graph(), Files(), memory).result(f"PROFILE {SORT}")
         result.rows()
         assert ("Spilled (bytes)" in result.plan["args"]["string-representation"]) == is_shown
+
+
+@pytest.mark.parametrize(
+    "end", ["RETURN max(n.s + 'x')", "WITH max(n.s + 'x') AS s CREATE ({t: s})"]
+)
+def test_one_scan_adds_little_to_the_cache_of_strings_and_the_next_adds_more(end, monkeypatch):
+    monkeypatch.setattr(DECODED, "bytes_max", 128 * MIB)
+    graph = Graph("UNWIND range(1, 20000) AS i CREATE (:T {s: 'the text with the number ' + i})")
+    graph.root = BlockStore().reopened(graph.root)
+    graph = limited(graph, None, 2 * MIB, chunk_rows=256)
+    DECODED.clear()
+    for scans in 1, 2:
+        graph.run(f"MATCH (n:T) {end}")
+        assert scans * MIB / 4 <= DECODED.size_bytes < scans * MIB / 3
+
+
+def test_the_threads_of_a_statement_have_its_share_of_the_cache():
+    answers, cache = Queue(), type("Cache", (), {"cached_bytes": 0, "forget": bool})()
+    DECODED.clear()
+    with CacheShare(800):
+        for expected in True, False:
+            PartThreads(1).submit(lambda: answers.put(DECODED.admits(cache, 100, 100)))
+            assert answers.get(timeout=60) == expected
