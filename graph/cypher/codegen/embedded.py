@@ -20,6 +20,7 @@ from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.compiler import compile_with_columns
 from rayft.graph.cypher.operators.base import Execution, Operator
 from rayft.graph.cypher.plan.walk import walk
+from rayft.graph.cypher.runtime.procedure import find_procedure
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import CHUNK_ROWS, Kind
 
@@ -32,6 +33,7 @@ _OPERATOR_STEPS = 20
 _SMALL_PROCEDURES = ("db.index.", "@search ", "apoc.util.validate", "apoc.path.")
 # These may wait for an HNSW graph. Full-text procedures call ``Budget.before_long_step`` instead.
 _WAITING = ("db.index.vector.", "@search ")
+_KINDS = {"node": Kind.NODE, "relationship": Kind.RELATIONSHIP}
 
 
 @contextmanager
@@ -50,6 +52,9 @@ def embedded(g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
         g.line(f"{held}.append({tuple_of(value.code for value in row.values())})")
     kinds = {name: value.kind if value.kind in ENTITIES else None for name, value in row.items()}
     operator, columns = compile_with_columns(alone, g.procedures, g.functions, kinds)
+    if isinstance(plan, p.ProcedureCall):
+        types = dict(find_procedure(g.procedures, plan.name).outputs)
+        columns = {**columns, **{name: _KINDS.get(types[field]) for field, name in plan.yields}}
     found = {name: Value(g.local()) for name in columns}
     constants = map(g.constant, (operator, kinds, tuple(columns), bool(enclosing.stops)))
     items = g.call(_operator_rows, "run", held, *constants)

@@ -99,12 +99,13 @@ class Part(NamedTuple):
         segment = self.segment
         if not len(ids) or ids.item(0) > segment.last or ids.item(-1) < segment.first:
             return _NO_IDS
-        start, stop = ids.searchsorted((segment.first, segment.last + 1))
-        if start == stop:
-            return _NO_IDS
+        if ids.item(0) < segment.first or ids.item(-1) > segment.last:
+            ids = ids[ids.searchsorted(segment.first) : ids.searchsorted(segment.last, "right")]
+            if not len(ids):
+                return _NO_IDS
         own = segment.documents()[0]
-        places: IntArray = own.searchsorted(ids[start:stop])
-        found = own[places] == ids[start:stop]
+        places: IntArray = own.searchsorted(ids)
+        found = own[places] == ids
         kept: IntArray = places[found if self.live is None else found & self.live[places]]
         return kept
 

@@ -144,7 +144,7 @@ def _best_first(scores: Scores, size: int) -> Iterator[IntArray]:
 
 def _border(scores: Scores, count: int) -> float:
     """A score that the best ``count`` reach, and usually few others."""
-    if len(scores) <= count:
+    if len(scores) <= _STRETCHES * count:
         return -np.inf
     if (step := len(scores) // (_STRETCHES * count)) > _STRETCHES:
         scores = np.maximum.reduceat(scores, np.arange(0, len(scores), step))

@@ -249,6 +249,8 @@ class _Parser:
             if edits % 1:  # how alike, from 0 to 1, in older versions
                 edits = (1 - edits) * len(text)
             return Fuzzy(field, text=text, edits=min(int(edits), 2))
+        if value.isalnum():
+            return Words(field, text=value)
         wild = [match.start() for match in _PARTS.finditer(value) if match[2]]
         if not wild:
             return Words(field, text=_plain(value))
