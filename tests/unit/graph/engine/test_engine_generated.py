@@ -311,10 +311,11 @@ def test_a_function_of_a_user_is_called_once_for_a_row() -> None:
     assert calls == [1]
 
 
-def test_a_search_is_generated_but_not_for_those_who_cannot_wait() -> None:
+def test_a_vector_search_is_generated_but_not_for_those_who_cannot_wait() -> None:
     graph = _graph(_GENERATED)
-    graph.run("CREATE FULLTEXT INDEX names FOR (u:User) ON EACH [u.name]")
-    text = "CALL db.index.fulltext.queryNodes('names', '7') YIELD node RETURN node.id"
+    graph.run("CREATE VECTOR INDEX tastes FOR (u:User) ON u.taste")
+    graph.run("MATCH (u:User {id: 7}) SET u.taste = [1.0, 0.0]")
+    text = "CALL db.index.vector.queryNodes('tastes', 1, [1, 0]) YIELD node RETURN node.id"
     assert not _small(graph, text)
     assert graph.result(text).held == [(1, [[7]])]
 
