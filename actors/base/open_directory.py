@@ -96,6 +96,9 @@ class OpenDirectory:
     def rename(self, source: str, target: str) -> None:
         os.rename(source, target, src_dir_fd=self._descriptor, dst_dir_fd=self._descriptor)
 
+    def link(self, source: str, target: str) -> None:
+        os.link(source, target, src_dir_fd=self._descriptor, dst_dir_fd=self._descriptor)
+
     def remove(self, name: str) -> None:
         """Remove a file, if it exists."""
         with suppress(FileNotFoundError):
@@ -110,10 +113,11 @@ class OpenDirectory:
         return found.f_bavail * found.f_frsize
 
     def used_bytes(self) -> int:
-        """The sum of the sizes of all files in the directory and below it."""
+        """The sum of the sizes of all files in the directory and below it, without holes."""
         total = 0
         for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
             for name in names:
                 with suppress(FileNotFoundError):  # removed meanwhile
-                    total += os.stat(name, dir_fd=folder).st_size
+                    status = os.stat(name, dir_fd=folder)
+                    total += min(status.st_size, 512 * status.st_blocks or status.st_size)
         return total

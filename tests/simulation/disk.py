@@ -248,6 +248,9 @@ class SimulatedDisk:
         if fault:
             self.fail(fault, "truncate")
 
+    def link(self, source: str, target: str) -> bool:
+        return False
+
     def rename(self, source: str, target: str) -> None:
         fault = self.operation("rename")
         if not fault or self.random.random() < 0.5:

@@ -519,7 +519,7 @@ class MachineThread:
             nonlocal begun
             worked = self._clock() - begun
             is_urgent = self._ending or self.is_short or self._compaction.is_outrun
-            is_urgent |= bool(self._snapshots.blocks.to_empty)  # copying hardly holds others up
+            is_urgent |= self._snapshots.blocks.frees_space  # somebody waits for that
             if worked >= PIECE_SECONDS_MIN and not is_urgent:
                 self._pause(min(PAUSE * worked, PAUSE_SECONDS_MAX))
                 now = self._clock()

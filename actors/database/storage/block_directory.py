@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from weakref import WeakValueDictionary
 
 from rayft.actors.base import limits
@@ -35,6 +35,7 @@ class Draft:
     file: BlockWriter
     lasting: FileSeries  # for the leaves of the files that it empties
     prepared: FileSeries | None  # finished files, whose blocks it need not write
+    links: list[int] = field(default_factory=list)  # the new numbers of old files
 
 
 class BlockDirectory:
@@ -52,6 +53,7 @@ class BlockDirectory:
         # Whether checkpoints are taken to free disk space, and the files that they are to empty.
         self.frees_space = False
         self.to_empty: frozenset[int] = frozenset()
+        self.to_renumber: frozenset[int] = frozenset()  # see ``holes.py``
         self._lock = threading.RLock()
         self._base_name = ""
         self._drafts: set[Draft] = set()
@@ -171,6 +173,13 @@ class BlockDirectory:
             number, self._next_number = self._next_number, self._next_number + 1
         return BlockWriter(self._disk, self._directory, number, self._on_bad_block)
 
+    def renumber(self, draft: Draft, file: BlockFile) -> tuple[int, BlockFile | None]:
+        """Link a file under a new number, which is kept until ``end``, if that is possible."""
+        with self._lock:
+            number, self._next_number = self._next_number, self._next_number + 1
+            draft.links.append(number)
+        return number, file.linked(self._disk, self._path(number))
+
     def begin_series(self) -> FileSeries:
         """Begin a series of files, which are kept until ``end_series``."""
         with self._lock:
@@ -198,7 +207,7 @@ class BlockDirectory:
         """
         with self._lock:
             present = set(self._numbers())  # first, because a series may begin a file meanwhile
-            used = {draft.file.number for draft in self._drafts}
+            used = {n for draft in self._drafts for n in (draft.file.number, *draft.links)}
             for series in (*self._series, *(draft.prepared for draft in self._drafts)):
                 used.update(series.numbers if series else ())
             for checkpoint in (self.base, *(draft.base for draft in self._drafts), *stored()):

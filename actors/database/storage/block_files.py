@@ -1,4 +1,4 @@
-"""Files of blocks: written once, never changed, and mapped into memory.
+"""Files of blocks: written once, and mapped into memory. A block that can be read never changes.
 
 A *block* is a piece of a graph (``graph/storage/base/blocks.py``). Its name is a hash of its
 bytes, so the name is also its checksum, and equal blocks are stored once. A file holds blocks,
@@ -8,7 +8,7 @@ did not write. A table (``block_table.py``) says where the blocks are.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
 from rayft.actors.database.storage.disk import AppendFile, Disk, MappedFile, release_pages
@@ -86,7 +86,7 @@ class BlockFile:
         *,
         is_verified: bool = False,
     ) -> None:
-        self._path = path
+        self.path = path
         try:
             self._file: MappedFile = disk.map(path)
             self.loss = f"{path} ends too early" if len(self._file.view) < length else ""
@@ -99,6 +99,19 @@ class BlockFile:
         self.present_bytes = len(self._file.view)
         self.size = length
         self.is_left = False  # its blocks are moving to newer files
+        self.unreachable: Sequence[range] = ()  # the bytes that were dead when it was renumbered
+
+    def linked(self, disk: Disk, path: str) -> BlockFile | None:
+        """Give the file a second name, and open it under that. None if it cannot get holes."""
+        if self.loss or not disk.link(self.path, path):
+            return None
+        file = BlockFile(disk, path, self.size, self._on_bad_block, is_verified=self._is_verified)
+        file._verified = self._verified.copy()
+        return file
+
+    def read_bytes(self, offset: int, size: int) -> bytes:
+        """Read bytes without verifying them. Raises ``OSError``."""
+        return self._file.read(offset, size)
 
     def view(self, place: Place) -> memoryview:
         """The mapped bytes of a block, which is verified at its first use."""
@@ -116,7 +129,7 @@ class BlockFile:
         The bytes come from a system call and not from the mapping. So other threads run while the
         disk works, and a bad sector is an error instead of SIGBUS.
         """
-        found, offset = _read_verified(self._file.read, place, self._path), place[2]
+        found, offset = _read_verified(self._file.read, place, self.path), place[2]
         if isinstance(found, bytes):
             self._verified.add(offset)
             return found
@@ -144,7 +157,7 @@ class BlockFile:
         """Whether a block has been found good, or is now. Damage is not reported."""
         if self._is_verified or place[2] in self._verified:
             return True
-        if is_good := isinstance(_read_verified(self._file.read, place, self._path), bytes):
+        if is_good := isinstance(_read_verified(self._file.read, place, self.path), bytes):
             self._verified.add(place[2])
         return is_good
 

@@ -16,7 +16,7 @@ from typing import Any
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NoDiskRoom
 from rayft.actors.database.storage.block_directory import BlockDirectory, Draft
-from rayft.actors.database.storage.block_files import SYNC_BYTES, MappedBlock, Place
+from rayft.actors.database.storage.block_files import SYNC_BYTES, BlockFile, MappedBlock, Place
 from rayft.actors.database.storage.block_table import Row
 from rayft.actors.database.storage.checkpoint import (
     Checkpoint,
@@ -27,6 +27,7 @@ from rayft.actors.database.storage.checkpoint import (
 )
 from rayft.actors.database.storage.checkpoint_catalog import CheckpointCatalog
 from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.holes import dead_spans
 from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
 from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
 from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks, UploadedGraph
@@ -76,7 +77,8 @@ class CheckpointWriter(MendingSink):
         self._root_version = root_version
         self._base = base = draft.base
         self._file, self._lasting, self._prepared = draft.file, draft.lasting, draft.prepared
-        self._blocks = blocks
+        self._draft, self._blocks = draft, blocks
+        self._renumbered: dict[int, BlockFile] = {}
         self._rest = rest
         self._table = base.table.copy()
         self._added = dict(draft.prepared.places) if draft.prepared else {}
@@ -135,13 +137,13 @@ class CheckpointWriter(MendingSink):
                 self._count_anew(catalog.top)
         mended = self._write_copies()
         new_bytes = self._file.size
-        moved = mended + self._merge()
+        moved = mended + self._merge() + self._renumber()
         moved_bytes = self._file.size - new_bytes + self._lasting.size
         settled = table.settled.place
         is_damaged = settled is not None and settled[0] in self.mended
         table.finish(self._add, must_settle=is_damaged or settled in moved)
         self._lasting.finish()
-        files = {**base.files, **self._file.finish(), **self._lasting.files}
+        files = {**base.files, **self._file.finish(), **self._lasting.files, **self._renumbered}
         files.update(self._prepared.files if self._prepared else {})
         checkpoint = Checkpoint(Manifest.of(catalog.top, table, files), files, base.shared)
         if table.settled is not base.table.settled:
@@ -276,6 +278,27 @@ class CheckpointWriter(MendingSink):
         if (row := self._base.table.get(name)) is not None:
             return Row(*row.place)
         raise CorruptionError(f"block {name.hex()} of the stored graph is missing")
+
+    def _renumber(self) -> list[Place]:
+        """List the blocks of files that are to get holes under new numbers, as if by ``_merge``."""
+        table, settled, moved = self._table, self._table.settled.place, list[Place]()
+        wanted = self._blocks.to_renumber.intersection(table.used, self._base.files)
+        if not wanted:
+            return []
+        all_rows = table.rows()
+        for old in sorted(wanted):
+            number, file = self._blocks.renumber(self._draft, self._base.files[old])
+            if file is None:
+                continue
+            rows = [Row(*row) for row in all_rows[all_rows["file"] == old].tolist()]
+            file.unreachable = dead_spans([(row.offset, row.size) for row in rows], file.size)
+            self._base.files[old].is_left, self._renumbered[number] = True, file
+            for row in rows:
+                table.set(row._replace(file=number))
+                moved.append(row.place)
+            moved += [settled] if settled is not None and settled[1] == old else []
+            self._rest()
+        return moved
 
     def _merge(self) -> list[Place]:
         """Move blocks out of old files, and return their old places.

@@ -13,12 +13,14 @@ import mmap
 import os
 import sys
 import weakref
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.base.open_directory import DIRECTORY_MODE, OpenDirectory
+from rayft.actors.platform.sparse_files import exclude_other_names, lock_name, punch_hole
 
 __all__ = [
     "AppendFile",
@@ -91,7 +93,7 @@ class AppendFile(Protocol):
 
 
 class MappedFile(Protocol):
-    """A file that no longer changes. It can be read while this object or a slice of it lives."""
+    """A file that no longer grows. It can be read while this object or a slice of it lives."""
 
     @property
     def view(self) -> memoryview:
@@ -124,6 +126,18 @@ class Disk(Protocol):
 
     def rename(self, source: str, target: str) -> None:
         """Rename a file atomically and durably."""
+
+    def link(self, source: str, target: str) -> bool:
+        """Durably give a mapped file a second name, unless ``punch`` would not work on it."""
+
+    def is_shared(self, path: str) -> bool:
+        """Whether a file has another name, or any process has it mapped under a former one."""
+
+    def punch(self, path: str, holes: Sequence[range], end: bytes) -> bool:
+        """Durably replace a file's last bytes by ``end``, and after that the ``holes`` by zeros.
+
+        Returns False if the file is shared, or if the system has refused a part of the work.
+        """
 
     def remove(self, path: str) -> None:
         """Remove a file durably. A missing file is no error."""
@@ -210,6 +224,10 @@ def release_pages(file: MappedFile) -> None:
             mapping.madvise(mmap.MADV_DONTNEED)
 
 
+def _take_alone(descriptor: int, path: str) -> bool:
+    return os.fstat(descriptor).st_nlink == 1 and exclude_other_names(descriptor, path)
+
+
 class FileDisk:
     """``Disk`` over a real directory, which must exist, and which may be renamed meanwhile.
 
@@ -243,7 +261,13 @@ class FileDisk:
 
     def map(self, path: str) -> MappedFile:
         try:
-            return _Mapping(self.root.descriptor(path, os.O_RDONLY))
+            descriptor, is_current = self.root.descriptor(path, os.O_RDONLY), True
+            mapping = _Mapping(descriptor)
+            with suppress(OSError):  # without such locks, ``link`` refuses
+                is_current = lock_name(descriptor, path)
+            if not is_current:
+                raise FileNotFoundError(errno.ENOENT, "it was removed just now", path)
+            return mapping
         except FileNotFoundError:
             raise
         except OSError as error:
@@ -276,6 +300,41 @@ class FileDisk:
         except OSError as error:
             raise DiskFailure(f"rename failed: {error}") from error
         self._sync_name(target)
+
+    def link(self, source: str, target: str) -> bool:
+        try:
+            if (status := self.root.stat(source)).st_nlink != 1:
+                return False
+            self.root.link(source, target)
+        except OSError:
+            return False
+        self._sync_name(target)
+        with suppress(OSError), self.root.open(target, "r+b") as file:
+            # This tries the file system: it must show the caller's own mapping, and know holes.
+            if not exclude_other_names(file.fileno(), target):
+                punch_hole(file.fileno(), status.st_size, 1)
+                return True
+        self.remove(target)
+        return False
+
+    def is_shared(self, path: str) -> bool:
+        with suppress(OSError), self.root.open(path, "r+b") as file:
+            return not _take_alone(file.fileno(), path)
+        return False
+
+    def punch(self, path: str, holes: Sequence[range], end: bytes) -> bool:
+        with suppress(OSError), self.root.open(path, "r+b") as file:
+            if _take_alone(file.fileno(), path):
+                durable = _File(file.fileno(), 0, self._durable)
+                file.seek(-len(end), os.SEEK_END)
+                file.write(end)
+                file.flush()
+                durable.sync()
+                for hole in holes:
+                    punch_hole(file.fileno(), hole.start, len(hole))
+                durable.sync()
+                return True
+        return False
 
     def remove(self, path: str) -> None:
         try:

@@ -93,6 +93,9 @@ class OverlayDisk(FileDisk):
     def truncate(self, path: str, size: int) -> None:
         self.replace(path, self.read(path, 0, size))
 
+    def link(self, source: str, target: str) -> bool:
+        return False
+
     def rename(self, source: str, target: str) -> None:
         self._changed[target], self._changed[source] = self._copy(source), None
 

@@ -35,13 +35,17 @@ class Parity:
         self._size = 0
 
     def add(self, data: bytes) -> None:
-        start, added = self._size % STRIPE_BYTES, np.frombuffer(data, np.uint8)
+        self.toggle(self._size, data)
+        self._size += len(data)
+
+    def toggle(self, offset: int, data: bytes) -> None:
+        """Put in the bytes at an offset, or take them out again."""
+        start, added = offset % STRIPE_BYTES, np.frombuffer(data, np.uint8)
         first = min(STRIPE_BYTES - start, len(data))
         last = len(data) - (len(data) - first) % STRIPE_BYTES
         self._stripe[start : start + first] ^= added[:first]
         self._stripe ^= np.bitwise_xor.reduce(added[first:last].reshape(-1, STRIPE_BYTES))
         self._stripe[: len(data) - last] ^= added[last:]
-        self._size += len(data)
 
     def encode(self) -> bytes:
         return self._stripe[: self._size].tobytes()

@@ -107,6 +107,9 @@ class MemoryDisk:
         self.operation("truncate")
         self.overwrite(path, self.files[path][:size])
 
+    def link(self, source: str, target: str) -> bool:
+        return False
+
     def rename(self, source: str, target: str) -> None:
         self.operation("rename")
         self.files[target] = self.files.pop(source)

@@ -2,8 +2,8 @@
 
 A deleted value can stay in three places. Live blocks have it as garbage: in a heap, beneath a
 patch, in an index. Files have dead blocks, and the log has the write. So each graph is purged,
-which replaces the blocks with garbage. Then the files with dead blocks are emptied, and the log is
-cut. What may still hold values is reported, as each part of the state says
+which replaces the blocks with garbage. Then the files with dead blocks get holes or are emptied,
+and the log is cut. What may still hold values is reported, as each part of the state says
 (``execution/state_parts.py``).
 """
 
@@ -135,9 +135,10 @@ class Erasure:
             holders += [["branch", name, remedy] for name in sorted(branches)]
             while not self._thread.remove_saved_indexes(set()):
                 yield
+        clean = yield from self._space.punch_files(self._runner)
         names = _names(self._disk, self._snapshots.directory)
         files = {name for name in names if not name.endswith(spares.SUFFIX)}
-        if (yield from self._space.empty_files(0.0)):
+        if (yield from self._space.empty_files(0.0, clean)):
             raise GraphError("a file is damaged, or its disk has no room to rewrite it")
         if (yield from self._await_archive(last, wanted.request.awaits_archive)):
             yield from self._await_removal(segments, files)

@@ -7,12 +7,14 @@ They may use the *reserve*: the space that is left when other writes are refused
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 
 from rayft.actors.base import formats
-from rayft.actors.database.server.repair.jobs import Job
+from rayft.actors.database.server.repair.jobs import Job, Runner
 from rayft.actors.database.server.threads import MachineThread
+from rayft.actors.database.storage.holes import clean_files, punch
 from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.graph.errors import GraphError
 
@@ -24,6 +26,10 @@ DEAD_PART = 0.05
 PAUSE_SECONDS = 1.0
 # A checkpoint that has not begun by then lacks a leader, or waits for the end of a restore.
 BEGIN_SECONDS_MAX = 60.0
+# A file with fewer live bytes is sooner copied than it gets holes.
+PUNCHED_BYTES_MIN = 2**20
+# So long transactions and readers may take to let go of renumbered files, before those are copied.
+RELEASE_SECONDS = 5.0
 
 
 class Space:
@@ -79,6 +85,7 @@ class Space:
             yield
         finally:
             self._blocks.frees_space, self._blocks.to_empty = False, frozenset()
+            self._blocks.to_renumber = frozenset()
 
     def checkpoint(self) -> Job[None]:
         """Wait for a checkpoint of this moment, or of a later one."""
@@ -95,11 +102,35 @@ class Space:
                 thread.save_again()
             yield
 
-    def empty_files(self, dead_part: float) -> Job[frozenset[int]]:
+    def punch_files(self, runner: Runner) -> Job[set[int]]:
+        """Punch the dead blocks out of files where that is possible; return the clean files."""
+        blocks, disk = self._blocks, self._snapshots.disk
+        used = blocks.base.manifest.used
+        large = frozenset(number for number, size in used.items() if size >= PUNCHED_BYTES_MIN)
+        if not large or not self._machine.has_graph:  # a witness writes no checkpoints
+            return set()
+        clean = yield from runner.in_thread(partial(clean_files, blocks.base))
+        if large <= clean:
+            return clean
+        blocks.to_renumber = large - clean
+        yield from self.checkpoint()
+        blocks.to_renumber = frozenset()
+        files = {n: f for n, f in blocks.base.files.items() if f.unreachable and n not in used}
+        deadline, collected_at = self._clock() + RELEASE_SECONDS, self._clock()
+        while self._clock() < deadline and any(disk.is_shared(f.path) for f in files.values()):
+            if self._clock() >= collected_at:
+                self.close_old_files()
+                collected_at = self._clock() + PAUSE_SECONDS
+            yield
+        punched = yield from runner.in_thread(lambda: {n for n in files if punch(disk, files[n])})
+        return clean | punched
+
+    def empty_files(self, dead_part: float, kept: Iterable[int] = ()) -> Job[frozenset[int]]:
         """Empty the files of which more than a part is dead; return those that had no room."""
         blocks, manifest = self._blocks, self._blocks.base.manifest
         sizes = manifest.lengths.items()
         left = frozenset(n for n, size in sizes if size - manifest.used[n] > dead_part * size)
+        left = left.difference(kept)
         while left and left != blocks.to_empty:
             blocks.to_empty = left
             yield from self.checkpoint()

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 import gc
 import os
 import struct
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -20,15 +23,18 @@ from rayft.actors.database.databases.changes import CreateDatabase, DropDatabase
 from rayft.actors.database.gateway.cluster.caller import value_of
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.server.repair import erasure
+from rayft.actors.database.server.repair import erasure, space
 from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.state_machine import log_archiving
 from rayft.actors.database.state_machine.log_commands import LogArchived
-from rayft.actors.database.storage import merging
+from rayft.actors.database.storage import disk, merging
 from rayft.actors.database.storage.block_files import BlockWriter
 from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.database.storage.parity import syndrome_of
+from rayft.actors.platform.sparse_files import exclude_other_names, punch_hole
 from rayft.actors.tools.backup.locations import location_of
 from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
+from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.checkers.integrity import check_integrity
 from tests.life.site import Site
@@ -193,11 +199,11 @@ def test_a_drop_amid_the_emptying_of_other_files_frees_its_own_file(
     run(cluster, f"UNWIND range(1, 500) AS i CREATE ({{x: '{'x' * 1000}' + i}})", database="large")
     server, is_held, empty_files = cluster.leader(), True, Space.empty_files
 
-    def empty_no_file(space: Space, _: float) -> Iterator[None]:
+    def empty_no_file(self: Space, _: float) -> Iterator[None]:
         while is_held:
             yield
         monkeypatch.setattr(Space, "empty_files", empty_files)
-        yield from space.checkpoint()
+        yield from self.checkpoint()
 
     monkeypatch.setattr(Space, "empty_files", empty_no_file)
     run(cluster, "CREATE (:Kept)")  # in the same file
@@ -264,7 +270,7 @@ def test_no_server_waits_for_an_archive_that_has_stopped(
     assert not waits
 
 
-def test_the_first_erasure_writes_a_graph_once_and_the_next_one_little(
+def test_without_holes_the_first_erasure_writes_a_graph_once_and_the_next_one_little(
     cluster: LittleCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def written_by_erasure() -> int:
@@ -272,6 +278,7 @@ def test_the_first_erasure_writes_a_graph_once_and_the_next_one_little(
         assert value_of(cluster.ask(requests.EraseDeletedData))[1] == []
         return sum(sizes)
 
+    monkeypatch.setattr(FileDisk, "link", lambda *_: False)
     sizes, add = list[int](), BlockWriter.add
     monkeypatch.setattr(BlockWriter, "add", lambda *a: sizes.append(len(a[2])) or add(*a))
     monkeypatch.setattr(merging, "SMALL_BYTES", 50_000)
@@ -310,3 +317,118 @@ def test_an_interrupted_erasure_leaves_no_file_behind(
     else:
         assert "not finished" in str(value_of(cluster.answer(request))[1])
     assert server.disk.names("snapshots") == before and digest(server.view()) == expected
+
+
+def has_holes(folder: Path) -> bool:
+    with suppress(OSError), (folder / "probe").open("wb") as file:
+        exclude_other_names(file.fileno(), "probe")
+        punch_hole(file.fileno(), 0, 1)
+        return True
+    return False
+
+
+@pytest.fixture
+def large(cluster: LittleCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A file with secrets and much else, whose blocks are in use."""
+    monkeypatch.setattr(space, "PUNCHED_BYTES_MIN", 1)
+    monkeypatch.setattr(space, "RELEASE_SECONDS", 0.5)
+    monkeypatch.setattr(Space, "close_old_files", lambda _: gc.collect())  # as real servers do
+    run(cluster, FILL.replace("5000", "50"))
+    run(cluster, "UNWIND range(1, 60000) AS i CREATE (:Other {j: i})-[:S]->()")
+    cluster.ask(requests.FreeMemory)
+    run(cluster, "MATCH (n)-->() RETURN max(n.j), max(n.text)", rows=-1)
+    (path,) = (path for path in tmp_path.rglob("*.blocks") if b"secret" in path.read_bytes())
+    return path
+
+
+def erase_and_check(cluster: LittleCluster, folder: Path) -> None:
+    run(cluster, DELETE)
+    server = cluster.leader()
+    expected = digest(server.view())
+    assert value_of(cluster.ask(requests.EraseDeletedData))[1] == []
+    named = b"".join(path.read_bytes() for path in folder.rglob("*") if path.is_file())
+    assert not any(secret in named for secret in SECRETS)
+    assert digest(server.view()) == digest(server.start().view()) == expected
+    for file in server.assembly.snapshots.blocks.base.files.values():
+        assert not any(syndrome_of(file.read_bytes, file.size))  # no trace is in the parity
+
+
+def test_an_erasure_copies_no_live_block(
+    cluster: LittleCluster, tmp_path: Path, large: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sizes, add, size = list[int](), BlockWriter.add, large.stat().st_size
+    monkeypatch.setattr(BlockWriter, "add", lambda *a: sizes.append(len(a[2])) or add(*a))
+    run(cluster, "MATCH (n:N {i: 7}) SET n.text = 'a later secret'")
+    cluster.ask(requests.FreeMemory)
+    erase_and_check(cluster, tmp_path)
+    assert (sum(sizes) < size / 4) == has_holes(tmp_path)
+    gc.collect()
+    assert not secrets_in(tmp_path)
+    largest = max(tmp_path.rglob("*.blocks"), key=os.path.getsize)
+    erase_and_check(cluster, tmp_path)
+    assert largest.exists() or not has_holes(tmp_path)
+
+
+READER = """
+import pathlib, sys
+from rayft.actors.database.storage.disk import FileDisk
+path = pathlib.Path(sys.argv[1])
+view = FileDisk(path.parent).map(path.name).view
+before = bytes(view)
+print(flush=True)
+sys.stdin.read()
+sys.exit(view != before)
+"""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("user", ["old state", "process", "hard link", "late hard link"])
+def test_a_file_that_others_use_is_copied_and_stays_as_it_is(
+    cluster: LittleCluster, tmp_path: Path, large: Path, user: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if user == "old state":
+        snapshots = cluster.leader().assembly.snapshots
+        graph, expected = snapshots.read(snapshots.newest())[1][0], digest(cluster.leader().view())
+        erase_and_check(cluster, tmp_path)
+        assert digest(graph.open()) == expected
+    elif user == "process":
+        command = [sys.executable, "-c", READER, large]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as reader:
+            reader.stdout.readline()
+            erase_and_check(cluster, tmp_path)
+        assert reader.returncode == 0
+    else:
+
+        def link_twice(*given: Any) -> bool:
+            is_linked = link(*given)
+            if not copy.exists():
+                os.link(large, copy)
+            return is_linked
+
+        copy, before, link = tmp_path.with_suffix(".copy"), large.read_bytes(), FileDisk.link
+        monkeypatch.setattr(FileDisk, "link", link_twice)
+        if user == "hard link":
+            os.link(large, copy)
+        erase_and_check(cluster, tmp_path)
+        assert hash(copy.read_bytes()) == hash(before)  # a diff of the bytes takes minutes
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("fault", ["no holes", "refused", "ignored", "stopped"])
+def test_an_erasure_is_complete_although_punching_has_failed(
+    cluster: LittleCluster, tmp_path: Path, large: Path, fault: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def failing(descriptor: int, offset: int, size: int) -> None:
+        is_probe = offset == os.fstat(descriptor).st_size
+        if fault == "no holes" or (fault == "refused" and not is_probe):
+            raise OSError(errno.EOPNOTSUPP, "as the test wants")
+        if fault == "stopped" and not is_probe:
+            raise GraphError("it stops between the parity and the holes")
+
+    monkeypatch.setattr(disk, "punch_hole", failing)
+    if fault == "stopped":
+        run(cluster, DELETE)
+        assert bool(value_of(cluster.ask(requests.EraseDeletedData))[1]) == has_holes(tmp_path)
+        cluster.leader().start()
+        monkeypatch.setattr(disk, "punch_hole", punch_hole)
+    erase_and_check(cluster, tmp_path)

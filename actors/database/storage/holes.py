@@ -1,0 +1,75 @@
+"""Removes the dead blocks from a file without copying its live ones, by punching holes.
+
+Old states of a graph may still read dead blocks, in this process and in readers. So a checkpoint
+first *renumbers* the file: it gives it a second name by a hard link, and lists the live blocks
+under that. To all who use them, they have moved. Nobody can reach the other blocks through the new
+name. They are removed once the old name is gone, and nobody has the file open under it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from rayft.actors.database.storage.block_files import BlockFile, padded
+from rayft.actors.database.storage.checkpoint import Checkpoint
+from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.parity import Parity, syndrome_of
+
+__all__ = ["clean_files", "dead_spans", "punch"]
+
+# Bytes are read and punched in pieces of this size, since page faults wait for a punch.
+_PIECE_BYTES = 4 * 2**20
+
+
+def dead_spans(live: Iterable[tuple[int, int]], length: int) -> list[range]:
+    """The bytes of a file outside its ``live`` blocks, which are given by offset and size."""
+    spans, end = [], 0
+    for offset, size in (*sorted(live), (length, 0)):
+        if end < offset:
+            spans.append(range(end, offset))
+        end = offset + padded(size)
+    return spans
+
+
+def clean_files(checkpoint: Checkpoint) -> set[int]:
+    """The numbers of the files that have only zeros outside their live blocks."""
+    rows, settled, clean = checkpoint.table.rows(), checkpoint.manifest.settled, set()
+    for number, file in checkpoint.files.items():
+        live = rows[rows["file"] == number][["offset", "size"]].tolist()
+        live += [settled[2:]] if settled is not None and settled[1] == number else []
+        if _are_zeros(file, dead_spans(live, file.size)):
+            clean.add(number)
+    return clean
+
+
+def punch(disk: Disk, file: BlockFile) -> bool:
+    """Durably remove the ``unreachable`` bytes of a renumbered file. Returns whether they are gone.
+
+    The parity can reveal dead bytes, too. It is replaced first, so a file with only zeros outside
+    its live blocks is clean. A file whose parity does not fit is left to be copied: it is damaged,
+    or a crash has interrupted this function.
+    """
+    if any(syndrome_of(file.read_bytes, file.size)):
+        return False
+    parity, pieces = Parity(), list(_pieces(file.unreachable))
+    try:
+        parity.add(file.read_bytes(file.size, file.present_bytes - file.size))
+        for piece in pieces:
+            parity.toggle(piece.start, file.read_bytes(piece.start, len(piece)))
+    except OSError:
+        return False
+    return disk.punch(file.path, pieces, parity.encode()) and _are_zeros(file, pieces)
+
+
+def _are_zeros(file: BlockFile, spans: Sequence[range]) -> bool:
+    try:
+        return all(file.read_bytes(p.start, len(p)) == bytes(len(p)) for p in _pieces(spans))
+    except OSError:
+        return False
+
+
+def _pieces(spans: Sequence[range]) -> Iterator[range]:
+    """Cut spans at multiples of the size, so that no page is divided and stays."""
+    for span in spans:
+        for start in range(span.start - span.start % _PIECE_BYTES, span.stop, _PIECE_BYTES):
+            yield range(max(start, span.start), min(start + _PIECE_BYTES, span.stop))

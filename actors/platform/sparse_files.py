@@ -1,0 +1,59 @@
+"""Holes in files, and the locks that show under which of its names a file is in use. Linux only.
+
+Each name of a file stands for one byte, on which its users hold a shared lock. These are locks of
+open file descriptions (``fcntl(2)``). So they also conflict within a process, and last until the
+last descriptor and the last mapping are gone, also if the process is killed.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import hashlib
+import os
+import struct
+import sys
+
+__all__ = ["exclude_other_names", "lock_name", "punch_hole"]
+
+_FLOCK = struct.Struct("hhqqi4x")  # type, whence, start, length, pid
+_F_OFD_SETLK = 37  # a Python that was built with old headers lacks the constant
+_KEEP_SIZE, _PUNCH_HOLE = 1, 2
+
+
+def lock_name(descriptor: int, name: str) -> bool:
+    """Show that a file is in use under a name. Returns False if that name is excluded.
+
+    Like all functions here, it raises ``OSError`` if the system cannot do that.
+    """
+    return _lock(descriptor, _byte_of(name), 1, is_shared=True)
+
+
+def exclude_other_names(descriptor: int, name: str) -> bool:
+    """Keep a file from being used under other names. Returns False if it is in such use."""
+    byte = _byte_of(name)
+    return _lock(descriptor, 0, byte) and _lock(descriptor, byte + 1, 0)  # 0 has no end
+
+
+def punch_hole(descriptor: int, offset: int, size: int) -> None:
+    """Make some bytes of a file zeros, and free the whole pages among them."""
+    fallocate = ctypes.CDLL(None, use_errno=True).fallocate
+    if fallocate(descriptor, _KEEP_SIZE | _PUNCH_HOLE, *map(ctypes.c_int64, (offset, size))):
+        raise OSError(code := ctypes.get_errno(), os.strerror(code))
+
+
+def _byte_of(name: str) -> int:
+    return 1 + int.from_bytes(hashlib.sha256(os.path.basename(name).encode()).digest()[:7])
+
+
+def _lock(descriptor: int, start: int, length: int, *, is_shared: bool = False) -> bool:
+    if sys.platform != "linux" or sys.maxsize < 2**32:
+        raise OSError(errno.ENOTSUP, "this needs Linux with 64 bits")
+    import fcntl
+
+    lock = _FLOCK.pack(fcntl.F_RDLCK if is_shared else fcntl.F_WRLCK, os.SEEK_SET, start, length, 0)
+    try:
+        fcntl.fcntl(descriptor, _F_OFD_SETLK, lock)
+    except BlockingIOError:
+        return False
+    return True
