@@ -66,6 +66,8 @@ class CoreConfig:
     # Data bytes in one SnapshotChunk, and when an unanswered one is sent again.
     snapshot_chunk_bytes: int = 256 * _KIB
     snapshot_retry_ms: int = 1000
+    # Chunks double, up to three times, after each so many bytes that were answered promptly.
+    snapshot_doubling_bytes: int = 8 * _MIB
     # A leader whose disk answers nothing for longer steps down.
     persist_stall_max_ms: int = 10_000
     # Ask whether an election could be won before raising the term (dissertation, 9.6).
@@ -141,6 +143,7 @@ _POSITIVE_LIMITS = (
     "read_rounds_max",
     "caught_up_entries_max",
     "snapshot_chunk_bytes",
+    "snapshot_doubling_bytes",
     "snapshot_retry_ms",
     "persist_stall_max_ms",
 )

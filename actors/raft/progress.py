@@ -21,7 +21,7 @@ __all__ = ["Progress", "Transfer"]
 class Transfer:
     """A snapshot on its way to one follower, one chunk at a time."""
 
-    __slots__ = ("busy", "deadline_ms", "mark", "offset", "total")
+    __slots__ = ("busy", "deadline_ms", "mark", "offset", "prompt_bytes", "total")
 
     def __init__(self, mark: SnapshotMark) -> None:
         self.mark = mark
@@ -32,6 +32,8 @@ class Transfer:
         # A chunk is being read or is in flight, until the deadline.
         self.busy = False
         self.deadline_ms = 0
+        # Grows with prompt answers and shrinks with others; the size of chunks follows it.
+        self.prompt_bytes = 0
 
     @property
     def complete(self) -> bool:

@@ -6,6 +6,9 @@ Whatever is lost on the way, a read included, is asked for again when its deadli
 follower's reply says where to go on, so a transfer resumes where it was, and begins anew where
 the follower lost it. A snapshot superseded during the transfer is finished if the server still
 has it, and the follower need not begin anew; else the newest one begins at offset 0.
+
+Each chunk costs a round trip, so chunks grow during a long transfer. Heartbeats wait behind them,
+so they shrink again when an answer takes a quarter of the election time-out.
 """
 
 from __future__ import annotations
@@ -16,6 +19,8 @@ from rayft.actors.raft.ready import ProgressState, SnapshotMark, SnapshotWanted
 from rayft.actors.raft.state import State
 
 __all__ = ["expire", "handle_chunk_read", "handle_snapshot_reply", "proceed"]
+
+_DOUBLINGS_MAX = 3
 
 
 def proceed(state: State, progress: Progress) -> None:
@@ -40,16 +45,30 @@ def proceed(state: State, progress: Progress) -> None:
             mark.index,
             mark.term,
             transfer.offset,
-            state.config.snapshot_chunk_bytes,
+            _chunk_bytes(state, transfer),
         )
     )
+
+
+def _chunk_bytes(state: State, transfer: Transfer) -> int:
+    config = state.config
+    return config.snapshot_chunk_bytes << transfer.prompt_bytes // config.snapshot_doubling_bytes
+
+
+def _note_pace(state: State, transfer: Transfer, advance: int) -> None:
+    """Count an answer. A follower that skips bytes has no use for larger chunks."""
+    config, step = state.config, state.config.snapshot_doubling_bytes
+    waited_ms = state.now_ms - (transfer.deadline_ms - config.snapshot_retry_ms)
+    is_prompt = 4 * waited_ms < config.election_timeout_min_ms
+    change = advance if is_prompt and advance == _chunk_bytes(state, transfer) else -step
+    transfer.prompt_bytes = min(max(transfer.prompt_bytes + change, 0), _DOUBLINGS_MAX * step)
 
 
 def expire(progress: Progress, now_ms: int) -> None:
     """Give a chunk up for lost when its deadline has passed."""
     transfer = progress.transfer
     if transfer is not None and transfer.busy and now_ms >= transfer.deadline_ms:
-        transfer.busy = False
+        transfer.busy, transfer.prompt_bytes = False, 0
 
 
 def _transfer(state: State, peer: int) -> tuple[Progress, Transfer] | None:
@@ -123,6 +142,7 @@ def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
     if message.offset == 0 and transfer.mark < state.log.snapshot:
         progress.become_snapshot(state.log.snapshot)  # the follower may have refused the old one
         return
+    _note_pace(state, transfer, message.offset - transfer.offset)
     transfer.offset = message.offset
     transfer.busy = transfer.complete
     if transfer.complete:

@@ -145,6 +145,26 @@ def test_a_snapshot_is_sent_a_chunk_at_a_time() -> None:
     assert [m.commit for m in done.of(Heartbeat) if m.receiver == 3] == [6]
 
 
+@pytest.mark.parametrize(("trouble", "next_kib"), [("slow", 1024), ("skip", 1024), ("lost", 256)])
+def test_chunks_grow_while_they_are_answered_promptly(trouble: str, next_kib: int) -> None:
+    core, sizes = wanting(), [256 * 1024]
+
+    def send() -> None:
+        step(core, SnapshotChunkRead(3, 6, 1, sum(sizes[:-1]), bytes(sizes[-1]), False, 2**30))
+
+    for _ in range(69):
+        send()
+        sizes.append(step(core, replied(core, sum(sizes))).snapshot_requests[0].max_bytes)
+    assert [size // 1024 for size in sizes] == [256] * 32 + [512] * 16 + [1024] * 8 + [2048] * 14
+    send()
+    requests, waited_ms = [], {"slow": 50, "skip": 0, "lost": 1100}[trouble]
+    for now_ms in range(core.deadline_ms, core.deadline_ms + waited_ms, 10):
+        requests += step(core, Tick(now_ms), *alive(core, 2, 3)).snapshot_requests
+    if trouble != "lost":
+        requests += step(core, replied(core, sum(sizes) + (trouble == "skip"))).snapshot_requests
+    assert [wanted.max_bytes // 1024 for wanted in requests] == [next_kib]
+
+
 def test_entries_are_not_sent_meanwhile_and_all_afterwards() -> None:
     core = wanting()
     done = step(core, command(9))
