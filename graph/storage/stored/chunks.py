@@ -26,6 +26,7 @@ from rayft.graph.storage.base.blocks import (
     put,
     put_readable,
 )
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunked import (
     CHUNK_IDS,
     PATCH_CELLS_MAX,
@@ -134,7 +135,12 @@ def adopt_chunks(piece: Chunked, source: Source) -> None:
     for number, chunk in list(chunks.items()):
         if chunk.origin is not None:
             chunk.origin.base.locate(source)
-        stored = chunk.stored
+        stored, extent = chunk.stored, chunk.extent
+        if stored is None and chunk.edits and extent is not None and extent.moved:
+            # It was edited meanwhile, and would keep the old file open by the arrays it borrows.
+            if SPARE_MEMORY.has_room(CHUNK_IDS * patch_dtype(piece.layout).itemsize):
+                exchanged[number] = chunk.with_arrays(chunk.arrays)
+            continue
         if stored is None or stored.base.extent is None or chunk.extent is stored.base.extent:
             continue
         is_copied_when_read = len(stored.patch) > (patch_bytes_max if len(piece.layout) > 1 else 0)

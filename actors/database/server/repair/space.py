@@ -7,6 +7,7 @@ They may use the *reserve*: the space that is left when other writes are refused
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -119,7 +120,7 @@ class Space:
         deadline, collected_at = self._clock() + RELEASE_SECONDS, self._clock()
         while self._clock() < deadline and any(disk.is_shared(f.path) for f in files.values()):
             if self._clock() >= collected_at:
-                self.close_old_files()
+                gc.collect()  # also in a user's program, since old states have cycles
                 collected_at = self._clock() + PAUSE_SECONDS
             yield
         punched = yield from runner.in_thread(lambda: {n for n in files if punch(disk, files[n])})

@@ -438,6 +438,20 @@ def test_adoption_lets_go_of_blocks_that_have_moved() -> None:
     assert answers(root, 1) == expected
 
 
+def test_chunks_that_were_edited_during_a_move_let_go_of_the_old_places() -> None:
+    store, rng, twin = BlockStore(), Random(2), people()
+    root = store.reopened(people())
+    for _ in range(20):
+        root.apply(write_set := random_write(twin, rng, 1))
+        twin.apply(write_set)
+    places = [weakref.ref(held) for held in store.blocks.values()]
+    move_blocks(store, store.used)
+    adopt(root, store)
+    gc.collect()
+    assert not any(place() for place in places)
+    assert digest(root) == digest(twin) == digest(store.reopened(root))
+
+
 def test_readers_get_the_same_answers_while_blocks_are_read_and_adopted() -> None:
     root, store = people(), BlockStore()
     root.apply(random_write(root, Random(5), 20))

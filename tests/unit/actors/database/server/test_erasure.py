@@ -332,7 +332,6 @@ def large(cluster: LittleCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     """A file with secrets and much else, whose blocks are in use."""
     monkeypatch.setattr(space, "PUNCHED_BYTES_MIN", 1)
     monkeypatch.setattr(space, "RELEASE_SECONDS", 0.5)
-    monkeypatch.setattr(Space, "close_old_files", lambda _: gc.collect())  # as real servers do
     run(cluster, FILL.replace("5000", "50"))
     run(cluster, "UNWIND range(1, 60000) AS i CREATE (:Other {j: i})-[:S]->()")
     cluster.ask(requests.FreeMemory)
