@@ -223,8 +223,7 @@ async def add_searches(
 
 def main() -> int:
     """Run the benchmark; exit status 1 if a database cannot be measured."""
-    parser = parser_for_peers(__doc__, "1,16")
-    parser.formatter_class = argparse.RawDescriptionHelpFormatter
+    parser = parser_for_peers("Search by vectors and by words, beside other databases.", "1,16")
     parser.add_argument("--size", type=int, default=100_000, help="nodes")
     parser.add_argument("--servers", type=int, default=3, help="of Rayft")
     parser.add_argument("--only", choices=("vectors", "texts"), help="one kind of index")
