@@ -27,7 +27,7 @@ from rayft.graph.cypher.operators import memoize as memo_operator
 from rayft.graph.cypher.operators.counting import cycles, loading, operator, room
 from rayft.graph.cypher.operators.paths import reach
 from rayft.graph.cypher.planner import context, planner, writes
-from rayft.graph.cypher.planner.access_paths import unions
+from rayft.graph.cypher.planner.access_paths import access
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.planner.statistics import statistics_of
@@ -128,7 +128,7 @@ _LITERAL: tuple[tuple[object, str, Callable[..., object]], ...] = (
     (patterns, "length_bound", lambda *_: None),
     (patterns, "named_types", lambda *_: None),
     (patterns, "through_pattern", lambda *_: None),
-    (unions, "with_disjunctions", lambda variable, best, *_: best),
+    (access, "with_disjunctions", lambda wanted, best, *_: best),
     (patterns.PatternSolver, "_lookup_first", lambda self: None),
     (patterns.PatternSolver, "_apart", lambda self, start: set()),
     (patterns, "prune_while_growing", lambda *_: None),

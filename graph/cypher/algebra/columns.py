@@ -12,7 +12,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.plan.walk import chain_of, inner_plans, own_parts
-from rayft.graph.cypher.syntax import Variable
+from rayft.graph.cypher.syntax import Expression, MapLiteral, MapProjection, Property, Variable
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 __all__ = [
@@ -24,6 +24,8 @@ __all__ = [
     "columns_of",
     "narrowed",
     "read_for",
+    "subject_of",
+    "value_below",
     "wanted_inside",
 ]
 
@@ -207,3 +209,42 @@ def argument_names(plan: p.Plan, names: Iterable[str]) -> Names:
             recalled.update(step.names if isinstance(step, p.Recall) else ())
             needed = read_for(step, needed)
     return needed | recalled
+
+
+def subject_of(value: Expression | None) -> str | None:
+    """The variable, if the value is a property of one, or a part of such a property."""
+    if not isinstance(value, Property):
+        return None
+    return value.subject.name if isinstance(value.subject, Variable) else subject_of(value.subject)
+
+
+def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
+    """A variable, or a property of one, in terms of the input of a step.
+
+    None if it cannot be told.
+    """
+    name = value.name if isinstance(value, Variable) else subject_of(value)
+    if name is None:
+        return None
+    if not isinstance(plan, (p.Project, p.Extend, p.Aggregation)):
+        return None if name in assigned_by(plan) else value
+    if isinstance(value, Property):
+        return _member(value_below(plan, value.subject), value.key)
+    items = dict(plan.keys if isinstance(plan, p.Aggregation) else plan.items)
+    return items.get(name, Variable(name) if isinstance(plan, p.Extend) else None)
+
+
+def _member(whole: Expression | None, key: str) -> Expression | None:
+    """``whole.key`` without making a map, as for ``RETURN n {.at} AS n ORDER BY n.at``."""
+    if whole is not None and (isinstance(whole, Variable) or subject_of(whole)):
+        return Property(whole, key)
+    if not isinstance(whole, (MapLiteral, MapProjection)) or key == "*":
+        return None
+    given = [item for name, item in whole.items if name == key or (name, item) == ("*", None)]
+    if not isinstance(whole, MapProjection):
+        return given[0] if len(given) == 1 else None
+    if given and not any(given):
+        return _member(whole.subject, key)
+    # The projection of null is null, whatever its items are.
+    own = len(given) == 1 and isinstance(given[0], Property) and given[0].subject == whole.subject
+    return given[0] if own else None

@@ -18,6 +18,7 @@ from rayft.graph.cypher.syntax.variables import Names
 
 __all__ = [
     "Key",
+    "below_run",
     "drops_no_rows",
     "is_single",
     "keeps_order",
@@ -147,3 +148,12 @@ def work_of(plan: p.Plan) -> float:
         times = max(step.input.rows, 1.0) if is_dependent else 1.0
         total += step.rows + times * sum(map(work_of, inner_plans(step)))
     return total
+
+
+def below_run(plan: Any, *kinds: type) -> tuple[Any, list[Any]]:
+    """The highest step that is of none of some kinds, and those above it, the lowest first."""
+    run = []
+    while type(plan) in kinds:
+        run.append(plan)
+        plan = plan.input
+    return plan, run[::-1]

@@ -21,6 +21,7 @@ __all__ = [
     "NODE",
     "RELATIONSHIP",
     "Types",
+    "call",
     "element_of",
     "is_condition",
     "is_constant",
@@ -198,3 +199,7 @@ def is_total_match(
             ):
                 return False
     return is_condition(where, inside)
+
+
+def call(function: str, *arguments: s.Expression) -> s.Expression:
+    return s.FunctionCall(function, arguments)

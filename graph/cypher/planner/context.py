@@ -41,6 +41,7 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables
 from rayft.graph.cypher.syntax.variables import (
+    Names,
     descendants,
     free_variables,
     has_pattern,
@@ -52,7 +53,17 @@ from rayft.graph.cypher.syntax.variables import (
 from rayft.graph.errors import CypherSyntaxError
 from rayft.graph.values.vector import Kind
 
-__all__ = ["PLAIN", "PlannerContext", "Scope", "Statistics", "Way", "as_existence", "is_plain"]
+__all__ = [
+    "PLAIN",
+    "IndexUse",
+    "PlannerContext",
+    "Scope",
+    "Statistics",
+    "Way",
+    "as_existence",
+    "is_plain",
+    "named_in_patterns",
+]
 
 # What a variable holds: NODE, RELATIONSHIP, OBJECT (a path or a list of relationships), PLAIN, or
 # None (not known).
@@ -299,7 +310,8 @@ def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
     body = rename_variables(node.body, {node.variable: name})
 
     def move(part: Any) -> Any:
-        if not isinstance(part, PATTERNS) and not _binds_for_pattern(part):
+        own = {*bound_variables(part)}
+        if not isinstance(part, PATTERNS) and not (own and own & named_in_patterns(part)):
             return Index(pair, Literal(0)) if part == found[0] else None
         if node.accumulator in free_variables(part):
             raise CypherSyntaxError(
@@ -314,11 +326,9 @@ def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
     return Reduce(node.accumulator, node.initial, pair.name, listed, body)
 
 
-def _binds_for_pattern(node: Any) -> bool:
-    """Whether a node is a comprehension or the like, and a pattern in it names its variable."""
-    own = bound_variables(node)
-    inside = [part for part in descendants(node) if isinstance(part, PATTERNS)] if own else []
-    return not free_variables(tuple(inside)).isdisjoint(own)
+def named_in_patterns(tree: Any) -> Names:
+    """The variables of the patterns and subqueries within a tree."""
+    return free_variables(tuple(part for part in descendants(tree) if isinstance(part, PATTERNS)))
 
 
 def is_plain(expression: Any, scope: Scope) -> bool:

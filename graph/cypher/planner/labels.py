@@ -7,17 +7,19 @@ as well, can be answered by the union of the nodes of both.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from math import prod
 
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.types import call
+from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.syntax import (
     AnyLabel,
-    Binary,
     DynamicLabels,
     Expression,
-    FunctionCall,
     HasLabels,
     LabelJunction,
     LabelName,
@@ -30,10 +32,10 @@ from rayft.graph.cypher.syntax import (
     Property,
     Variable,
 )
-from rayft.graph.cypher.syntax.label_logic import alternatives, conjuncts_of, joined, names_of
+from rayft.graph.cypher.syntax.label_logic import conjuncts_of, joined
 from rayft.graph.cypher.syntax.variables import has_pattern
 
-__all__ = ["label_alternatives", "label_conjuncts", "label_share", "label_test", "named_by"]
+__all__ = ["label_conjuncts", "label_share", "label_test", "labels_in", "named_by"]
 
 
 def label_conjuncts(predicate: Expression) -> list[Expression]:
@@ -51,13 +53,21 @@ def label_conjuncts(predicate: Expression) -> list[Expression]:
 
 def label_test(predicate: Expression) -> tuple[str, LabelTerm] | None:
     """The variable and the label expression of a predicate that is no more than that."""
-    if not isinstance(predicate, (HasLabels, MatchesLabels)):
-        return None
-    if not isinstance(predicate.subject, Variable):
-        return None
-    if isinstance(predicate, MatchesLabels):
-        return predicate.subject.name, predicate.test
-    return predicate.subject.name, joined("&", map(LabelName, predicate.labels))
+    match predicate:
+        case s.HasLabels(s.Variable(name), labels):
+            return name, joined("&", map(s.LabelName, labels))
+        case s.MatchesLabels(s.Variable(name), test):
+            return name, test
+        case s.Binary("OR", left, right):
+            if (one := label_test(left)) and (other := label_test(right)) and one[0] == other[0]:
+                return one[0], joined("|", (one[1], other[1]))
+    return None
+
+
+def labels_in(tests: Iterable[s.Expression], variable: str) -> list[str]:
+    """The labels that some predicates plainly require of a variable."""
+    own = [t for t in tests if isinstance(t, s.HasLabels) and t.subject == s.Variable(variable)]
+    return [label for test in own for label in test.labels]
 
 
 def named_by(predicate: Expression, subject: Variable) -> DynamicLabels | None:
@@ -69,20 +79,15 @@ def named_by(predicate: Expression, subject: Variable) -> DynamicLabels | None:
     if isinstance(predicate, MatchesLabels) and isinstance(test := predicate.test, DynamicLabels):
         is_repeatable = not has_pattern(test) and not is_random(test)
         return test if predicate.subject == subject and is_repeatable else None
-    if not isinstance(predicate, Binary) or predicate.operator not in ("=", "IN"):
-        return None
-    if predicate.left == FunctionCall("type", (subject,)):
-        value = predicate.right
-    elif predicate.right == FunctionCall(
-        "type" if predicate.operator == "=" else "labels", (subject,)
-    ):
-        value = predicate.left
-    else:
-        return None
-    given = value.items if isinstance(value, ListLiteral) else (value,)
-    if not all(map(_is_looked_up, given)):
-        return None
-    return DynamicLabels(FunctionCall("@names", (ListLiteral(given),)), False)
+    values = [value for side, value in equal_sides(predicate) if side == call("type", subject)]
+    if isinstance(predicate, s.Binary) and predicate.operator == "IN":
+        values += [predicate.right] if predicate.left == call("type", subject) else []
+        values += [predicate.left] if predicate.right == call("labels", subject) else []
+    for value in values:
+        given = value.items if isinstance(value, ListLiteral) else (value,)
+        if all(map(_is_looked_up, given)):
+            return DynamicLabels(call("@names", ListLiteral(given)), False)
+    return None
 
 
 def _is_looked_up(value: Expression) -> bool:
@@ -90,31 +95,6 @@ def _is_looked_up(value: Expression) -> bool:
     while isinstance(value, Property):
         value = value.subject
     return isinstance(value, (Literal, Parameter, Variable))
-
-
-def label_alternatives(
-    predicate: Expression, variable: str
-) -> tuple[tuple[tuple[str, ...], ...], bool] | None:
-    """Sets of labels, all of one of which a node must have to pass, and whether that is enough.
-
-    ``None``: the predicate says nothing of the kind about ``variable``.
-    """
-    if isinstance(predicate, Binary) and predicate.operator == "OR":
-        left = label_alternatives(predicate.left, variable)
-        right = label_alternatives(predicate.right, variable) if left is not None else None
-        if left is None or right is None:
-            return None
-        return tuple(dict.fromkeys(left[0] + right[0])), left[1] and right[1]
-    if isinstance(predicate, HasLabels) and predicate.subject == Variable(variable):
-        return (predicate.labels,), True
-    if isinstance(predicate, MatchesLabels) and predicate.subject == Variable(variable):
-        sets = alternatives(predicate.test)
-        if sets is None:
-            return None
-        test = predicate.test
-        terms = test.terms if isinstance(test, LabelJunction) and test.operator == "|" else (test,)
-        return sets, all(names_of(term, "&") is not None for term in terms)
-    return None
 
 
 def label_share(term: LabelTerm, statistics: Statistics) -> float:

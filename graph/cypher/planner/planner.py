@@ -19,7 +19,7 @@ from rayft.graph.cypher.planner.logical.names import mentioned
 from rayft.graph.cypher.planner.logical.normal_form import normal_form
 from rayft.graph.cypher.planner.logical.pushdown import filtered_early
 from rayft.graph.cypher.planner.matching.matches import apart_from_rows, together
-from rayft.graph.cypher.planner.matching.patterns import plan_matches, plan_pattern
+from rayft.graph.cypher.planner.matching.patterns import PatternSolver, plan_pattern
 from rayft.graph.cypher.planner.projection import plan_projection
 from rayft.graph.cypher.planner.subqueries import plan_call, plan_foreach, plan_once
 from rayft.graph.cypher.planner.writes import plan_create, plan_delete, plan_merge, plan_update
@@ -137,8 +137,7 @@ class _SinglePlanner:
             groups = together(normal_form(self.query.clauses, given, context.fresh_variable))
         for group in groups:
             if len(group) > 1:
-                matches = [(match.patterns, match.where) for match in group]
-                self.tree, self.scope = plan_matches(context, self.tree, matches, self.scope)
+                self.tree, self.scope = PatternSolver(context, self.tree, self.scope).solve(*group)
             else:
                 self._add(group[0])
         return PlannedQuery(self.tree, self.fields)
@@ -190,7 +189,7 @@ class _SinglePlanner:
 
     def _matched(self, tree: p.Plan, clause: Match, scope: Scope) -> tuple[p.Plan, Scope]:
         context = self.context
-        apart = apart_from_rows(clause, scope, self.tree.rows) if self.scope else None
+        apart = apart_from_rows(clause, scope.keys(), self.tree.rows) if self.scope else None
         if apart is None:
             return plan_pattern(context, tree, clause.patterns, clause.where, scope)
         own, later = apart

@@ -36,10 +36,7 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.aggregates import (
-    heeds_duplicates,
-    takes_weights,
-)
+from rayft.graph.cypher.algebra.aggregates import heeds_duplicates, takes_weights
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random_step, steps
 from rayft.graph.cypher.algebra.properties import streams_in_order, work_of

@@ -15,14 +15,7 @@ from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.plan.walk import chain_of
 from rayft.graph.cypher.planner.logical.joins import equated
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Expression,
-    HasLabels,
-    Property,
-    Unary,
-    Variable,
-)
+from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, Property, Unary, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.storage.base.nested_values import top_keys_of
 

@@ -24,9 +24,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.aggregates import (
-    decomposed,
-)
+from rayft.graph.cypher.algebra.aggregates import decomposed
 from rayft.graph.cypher.algebra.columns import argument_names, bound_by
 from rayft.graph.cypher.algebra.effects import is_random, writes
 from rayft.graph.cypher.algebra.properties import key_of

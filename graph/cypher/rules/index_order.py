@@ -31,16 +31,16 @@ from itertools import count, takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.columns import bound_by, subject_of, value_below
 from rayft.graph.cypher.algebra.effects import has_state, is_random, is_write, writes
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order
 from rayft.graph.cypher.plan.walk import chain_of, stacked, with_children
-from rayft.graph.cypher.planner.access_paths.indexes import property_of
+from rayft.graph.cypher.planner.access_paths.conditions import property_of
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
-from rayft.graph.cypher.rules.top import subject_of, value_below
 from rayft.graph.cypher.rules.turned_patterns import beginning_at
 from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Variable
+from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["index_order"]
@@ -254,5 +254,5 @@ def _filters(steps: Sequence[p.Plan]) -> list[Expression]:
         if isinstance(step, (p.Project, p.Extend, p.Aggregation)):
             break
         if isinstance(step, p.Filter):
-            found.append(step.predicate)
+            found += conjuncts(step.predicate)
     return found

@@ -13,17 +13,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from itertools import takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.planner.access_paths.indexes import bounds, comparisons, equalities
+from rayft.graph.cypher.algebra.effects import is_random, is_random_step
+from rayft.graph.cypher.plan.walk import own_parts
+from rayft.graph.cypher.planner.access_paths.conditions import Conditions, ensured_by, property_at
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
-from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, IsNull, Property, Variable
-from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, IsNull
 from rayft.graph.cypher.syntax.variables import all_of, free_variables
-from rayft.graph.storage.base.nested_values import path_keys
 
 __all__ = ["Wanted", "ordered_access"]
 
@@ -62,107 +60,49 @@ def ordered_access(leaf: Any, wanted: Wanted, statistics: Statistics) -> tuple[p
         entity, label = "relationship", leaf.types[0]
     else:
         entity, label = getattr(leaf, "entity", "node"), leaf.label
-    predicates = [part for test in wanted.filters for part in conjuncts(test)]
-    tests = _Tests(leaf.variable, predicates, wanted.known).with_those_of(leaf)
-    found = [
-        (scan, provided)
-        for index in statistics.indexes(entity, label)
-        for scan, provided in [_scan(leaf, entity, label, index, tests, wanted)]
-        if provided and _may_replace(leaf, scan, index, tests, wanted, statistics)
-    ]
+    steady = [test for test in wanted.filters if not is_random(test)]
+    known = wanted.known | free_variables(own_parts(leaf))
+    tests = Conditions(leaf.variable, [*ensured_by(leaf), *steady], known, entity)
+    found = []
+    for index in statistics.indexes(entity, label) if not is_random_step(leaf) else ():
+        scan, provided = _scan(leaf, label, index, tests, wanted)
+        if isinstance(leaf, (p.IndexRange, p.IndexSeek)):
+            found += [(scan, provided)] if provided and _asks_as_much(scan, leaf) else []
+        elif provided and _beats_sorting(scan, index, tests, wanted, statistics):
+            found.append((scan, provided))
     if not found:
         return None
     scan, provided = max(found, key=lambda one: (one[1], len(one[0].equal), -len(one[0].keys)))
     if not isinstance(leaf, p.RelationshipScan):
         return scan, provided
     ends = p.BoundRelationship(
-        scan,
-        leaf.variable,
-        leaf.source,
-        leaf.target,
-        source_bound=False,
-        target_bound=False,
-        types=(),
-        direction=leaf.direction,
-        rows=leaf.rows,
+        scan, leaf.variable, leaf.source, leaf.target, False, False, (), leaf.direction
     )
-    return ends, provided
+    return replace(ends, rows=leaf.rows), provided
 
 
-@dataclass(frozen=True)
-class _Tests:
-    """Predicates that all hold, and the variables other than ``variable`` that values may use."""
+def _branches(tests: Conditions, keys: Sequence[str]) -> tuple[p.KeyRange, ...]:
+    """The ranges of the branches of the first OR that narrows an index on ``keys``."""
 
-    variable: str
-    predicates: list[Expression]
-    known: frozenset[str]
+    def branch(*way: Expression) -> p.KeyRange:
+        guard = all_of(filter(tests.knows, way))
+        return p.KeyRange(**tests.given([*way, *tests.tests]).range(keys), guard=guard)
 
-    def with_those_of(self, leaf: p.Plan) -> _Tests:
-        """With the predicates that a lookup answers itself; what it uses is known before it."""
-        if isinstance(leaf, p.IndexSeek):
-            given, equal = leaf.values, leaf.values
-        elif isinstance(leaf, p.IndexRange):
-            given, equal = leaf.given, leaf.equal
-        else:
-            return self
-        own = [Binary("=", self.of(key), v) for key, v in zip(leaf.keys, equal, strict=False)]
-        if isinstance(leaf, p.IndexRange) and leaf.prefix is not None:
-            own.append(Binary("STARTS_WITH", self.of(leaf.keys[len(equal)]), leaf.prefix))
-        return _Tests(self.variable, [*own, *self.predicates], self.known | free_variables(given))
-
-    def of(self, key: str) -> Expression:
-        found: Expression = Variable(self.variable)
-        for part in path_keys(key):
-            found = Property(found, part)
-        return found
-
-    @property
-    def steady(self) -> list[Expression]:
-        return [predicate for predicate in self.predicates if not is_random(predicate)]
-
-    def equal(self) -> dict[str, Expression]:
-        """The value that each key must equal; of several, the first."""
-        found = list(equalities(self.variable, self.steady, set(self.known)))
-        return {key: value for key, (value, _) in reversed(found)}
-
-    def range(self, keys: Sequence[str]) -> p.KeyRange:
-        """The range that the predicates leave of an index on ``keys``."""
-        equal = self.equal()
-        found = p.KeyRange(tuple(equal[key] for key in takewhile(equal.__contains__, keys)))
-        if len(found.equal) == len(keys):
-            return found
-        key = keys[len(found.equal)]
-        if starts := comparisons(self.variable, key, ("STARTS_WITH",), self.steady, self.known):
-            return replace(found, prefix=starts[0].right)
-        return replace(found, **bounds(self.variable, key, self.steady, self.known))
-
-    def branches(self, keys: Sequence[str]) -> tuple[p.KeyRange, ...]:
-        """The ranges of the branches of the first OR that narrows an index on ``keys``."""
-        whole = self.range(keys)
-        for test in self.steady:
-            ways = _alternatives(test)
-            if not 1 < len(ways) <= _BRANCHES_MAX:
-                continue
-            found = [self._branch(way, keys) for way in ways]
-            # ``a >= x AND (a > x OR b > y)``: the second branch only adds rows with ``a = x``.
-            for bound, strict in (
-                (whole.low, replace(whole, low_inclusive=False)),
-                (whole.high, replace(whole, high_inclusive=False)),
-            ):
-                if bound is not None and strict != whole and strict in found:
-                    tie = Binary("=", self.of(keys[len(whole.equal)]), bound)
-                    found = [
-                        self._branch([tie, *way], keys) if branch == whole else branch
-                        for way, branch in zip(ways, found, strict=True)
-                    ]
-            if whole not in found:
-                return tuple(found)
-        return ()
-
-    def _branch(self, way: list[Expression], keys: Sequence[str]) -> p.KeyRange:
-        guard = all_of([test for test in way if free_variables(test) <= self.known])
-        found = replace(self, predicates=[*way, *self.predicates]).range(keys)
-        return replace(found, guard=guard)
+    whole = branch()
+    for ways in map(_alternatives, tests.tests):
+        if not 1 < len(ways) <= _BRANCHES_MAX:
+            continue
+        found = [branch(*way) for way in ways]
+        # ``a >= x AND (a > x OR b > y)``: the second branch only adds rows with ``a = x``.
+        above, below = replace(whole, low_inclusive=False), replace(whole, high_inclusive=False)
+        for bound, strict in ((whole.low, above), (whole.high, below)):
+            if bound is not None and strict != whole and strict in found:
+                tie = Binary("=", property_at(tests.variable, keys[len(whole.equal)]), bound)
+                pairs = zip(ways, found, strict=True)
+                found = [branch(tie, *way) if each == whole else each for way, each in pairs]
+        if whole not in found:
+            return tuple(found)
+    return ()
 
 
 def _alternatives(test: Expression) -> list[list[Expression]]:
@@ -175,10 +115,10 @@ def _alternatives(test: Expression) -> list[list[Expression]]:
 
 
 def _scan(
-    leaf: Any, entity: str, label: str, index: IndexUse, tests: _Tests, wanted: Wanted
+    leaf: Any, label: str, index: IndexUse, tests: Conditions, wanted: Wanted
 ) -> tuple[p.IndexRange, int]:
     """The ordered scan of one index, and by how many of the wanted keys it sorts."""
-    whole, equal = tests.range(index.keys), tests.equal()
+    whole, equal = tests.range(index.keys), tests.equal
     free = [key for key in index.keys if key not in equal] if index.kind == "range" else []
     provided = used = 0
     descending = False
@@ -188,54 +128,33 @@ def _scan(
                 break
             used, descending = used + 1, down
         provided += 1
-    present = IsNull(tests.of(index.keys[0]), negated=True) in tests.predicates
-    scan = p.IndexRange(
-        leaf.input,
-        leaf.variable,
-        label,
-        index.keys,
-        whole.equal,
-        whole.low,
-        whole.low_inclusive,
-        whole.high,
-        whole.high_inclusive,
-        entity,
-        prefix=whole.prefix,
-        branches=tests.branches(index.keys) if used else (),
-        descending=descending,
-        missing=used if wanted.nulls and not present and not whole.given else 0,
-        ordered=True,
-        rows=leaf.rows,
-    )
-    return scan, provided if used else 0
+    present = IsNull(property_at(leaf.variable, index.keys[0]), negated=True) in tests.tests
+    scan = p.IndexRange(leaf.input, leaf.variable, label, index.keys, entity=tests.entity, **whole)
+    if not used:
+        return scan, 0
+    missing = used if wanted.nulls and not present and not scan.given else 0
+    scan = replace(scan, branches=_branches(tests, index.keys), missing=missing, rows=leaf.rows)
+    return replace(scan, ordered=True, descending=descending), provided
 
 
-def _may_replace(
-    leaf: p.Plan,
-    scan: p.IndexRange,
-    index: IndexUse,
-    tests: _Tests,
-    wanted: Wanted,
-    statistics: Statistics,
-) -> bool:
-    """Whether ``scan`` gives no rows that ``leaf`` would have removed, and is worth taking."""
-    asked = dict(zip(scan.keys, scan.equal, strict=False))
-    if isinstance(leaf, p.IndexSeek):
-        return not leaf.unique and asked.keys() >= set(leaf.keys)
-    if isinstance(leaf, p.IndexRange):
-        length = len(leaf.equal)
-        bounded = len(leaf.given) > length
-        return (
-            not leaf.ordered
-            and asked.keys() >= set(leaf.keys[:length])
-            and (not bounded or scan.keys[len(scan.equal)] == leaf.keys[length])
-            and (leaf.prefix is None or scan.prefix == leaf.prefix)
-        )
-    if wanted.distinct and (
-        not wanted.limited or index.size > _DISTINCT_ENTRIES_MAX * index.distinct
-    ):
+def _asks_as_much(scan: p.IndexRange, leaf: p.IndexRange | p.IndexSeek) -> bool:
+    """Whether ``scan`` gives no rows that a lookup would have removed."""
+    if not {*ensured_by(scan)} >= {*ensured_by(leaf)}:
         return False
+    if isinstance(leaf, p.IndexSeek):
+        return not leaf.unique
+    is_same_key = scan.keys[len(scan.equal)] == leaf.keys[len(leaf.equal)]
+    return not leaf.ordered and (is_same_key or leaf.given == leaf.equal)
+
+
+def _beats_sorting(
+    scan: p.IndexRange, index: IndexUse, tests: Conditions, wanted: Wanted, statistics: Statistics
+) -> bool:
+    """Whether ``scan`` is worth taking in place of a plain one."""
     if not wanted.limited:
-        return bool(scan.given) or all(isinstance(t, (HasLabels, IsNull)) for t in tests.predicates)
-    others = tests.equal().keys() - asked.keys()
+        keeps_most = all(isinstance(test, (HasLabels, IsNull)) for test in wanted.filters)
+        return not wanted.distinct and (bool(scan.given) or keeps_most)
+    if wanted.distinct and index.size > _DISTINCT_ENTRIES_MAX * index.distinct:
+        return False
+    others = tests.equal.keys() - scan.keys[: len(scan.equal)]
     return all(statistics.few_values(scan.entity, scan.label, key) for key in others)

@@ -16,10 +16,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.aggregates import (
-    decomposed,
-    takes_weights,
-)
+from rayft.graph.cypher.algebra.aggregates import decomposed, takes_weights
 from rayft.graph.cypher.syntax import Expression, Variable
 
 __all__ = ["in_two_steps"]

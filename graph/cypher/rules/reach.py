@@ -20,9 +20,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.aggregates import (
-    heeds_duplicates,
-)
+from rayft.graph.cypher.algebra.aggregates import heeds_duplicates
 from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
 from rayft.graph.cypher.plan.walk import with_children
 from rayft.graph.cypher.syntax import PathMode

@@ -27,9 +27,7 @@ from math import prod
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.aggregates import (
-    heeds_duplicates,
-)
+from rayft.graph.cypher.algebra.aggregates import heeds_duplicates
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import is_random, is_row_wise, steps
 from rayft.graph.cypher.algebra.properties import sorts

@@ -22,10 +22,11 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import subject_of, value_below
 from rayft.graph.cypher.algebra.effects import asserts, has_state, writes
 from rayft.graph.cypher.algebra.properties import drops_no_rows, key_of
 from rayft.graph.cypher.plan.walk import chain_of, stacked
-from rayft.graph.cypher.rules.top import limited, subject_of, value_below
+from rayft.graph.cypher.rules.top import limited
 from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Parameter, Variable
 
 __all__ = ["top_below_joins"]

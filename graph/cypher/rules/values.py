@@ -15,32 +15,20 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan import AllNodesScan, Filter, NodeLabelScan, Plan
-from rayft.graph.cypher.syntax import Binary, Expression, Parameter, Property, Variable
+from rayft.graph.cypher.plan.walk import stacked
+from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
+from rayft.graph.cypher.syntax import Parameter, Property, Variable
 
 __all__ = ["by_value"]
 
 
 def by_value(plan: Plan) -> Plan:
     """``Filter(n.key = $value)`` over a scan of ``n``, through other filters, gives it the hint."""
-    if not isinstance(plan, Filter) or not isinstance(plan.predicate, Binary):
-        return plan
-    test = plan.predicate
-    for left, right in ((test.left, test.right), (test.right, test.left)):
-        if (
-            test.operator == "="
-            and isinstance(left, Property)
-            and isinstance(left.subject, Variable)
-            and isinstance(right, Parameter)
-        ):
-            hint = left.key, right
-            return replace(plan, input=_hinted(plan.input, left.subject.name, hint))
-    return plan
-
-
-def _hinted(plan: Plan, variable: str, hint: tuple[str, Expression]) -> Plan:
-    if isinstance(plan, Filter):
-        return replace(plan, input=_hinted(plan.input, variable, hint))
-    if isinstance(plan, (AllNodesScan, NodeLabelScan)) and plan.variable == variable:
-        return plan if plan.equal is not None else replace(plan, equal=hint)
+    for sides in equal_sides(plan.predicate) if isinstance(plan, Filter) else ():
+        scan, filters = below_run(plan, Filter)
+        match sides if isinstance(scan, (AllNodesScan, NodeLabelScan)) and not scan.equal else ():
+            case Property(Variable(scan.variable), key), Parameter() as value:
+                return stacked(filters, replace(scan, equal=(key, value)))
     return plan

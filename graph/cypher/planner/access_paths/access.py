@@ -1,143 +1,160 @@
-"""Access paths: how the nodes of one pattern variable can be found, and how many there will be.
+"""Access paths: how the entities of one pattern variable can be found, and how many there will be.
 
-The one with the fewest expected rows is taken: by id, by an index
-(``planner/access_paths/indexes.py``), by label, all nodes. A predicate that the path answers
-exactly is *consumed*; where it may give too much (``elementId``) the predicate stays as a filter.
+The one with the fewest expected rows is taken: by id, by an index (``indexes.py``), by label, all
+nodes. A predicate that the path answers exactly is *consumed*; where it may give too much
+(``elementId``) the predicate stays as a filter.
+
+``n:A|B`` is the union of the best way to an ``A`` and the best way to a ``B``: with an index on
+either, two lookups. So is ``[r:A|B]`` with an index on either type, and an OR of predicates
+(``disjunctions.py``). ``n:$(names)`` and ``name IN labels(n)`` are looked up when the names are
+known.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from math import prod
+from collections.abc import Iterator, Set
+from dataclasses import replace
+from functools import partial
+from operator import attrgetter
 
-from rayft.graph.cypher.plan import (
-    HIDDEN,
-    AllNodesScan,
-    Argument,
-    DynamicTypeScan,
-    IdSeek,
-    NodeLabelScan,
-)
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.types import RELATIONSHIP, call
+from rayft.graph.cypher.planner.access_paths.conditions import Conditions
+from rayft.graph.cypher.planner.access_paths.disjunctions import union_of, with_disjunctions
 from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, AccessPath, index_paths
 from rayft.graph.cypher.planner.access_paths.predicates import members_of
 from rayft.graph.cypher.planner.context import Statistics
-from rayft.graph.cypher.planner.labels import label_share
-from rayft.graph.cypher.planner.matching.pattern_graph import Edge, named_types
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Expression,
-    FunctionCall,
-    HasLabels,
-    IsNull,
-    IsTyped,
-    LabelName,
-    ListComprehension,
-    ListLiteral,
-    Literal,
-    MatchesLabels,
-    Parameter,
-    TypeName,
-    Unary,
-    ValueType,
-    Variable,
-)
+from rayft.graph.cypher.planner.labels import label_share, label_test, labels_in, named_by
+from rayft.graph.cypher.planner.matching.estimates import Estimates
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, named_types
+from rayft.graph.cypher.syntax.label_logic import alternatives, names_of
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
-from rayft.graph.values.vector import Kind
+from rayft.graph.storage.base.nested_values import is_path
 
-__all__ = ["AccessPath", "best_access", "relationship_access", "selectivity"]
+__all__ = ["either_end", "node_access", "relationship_access"]
 
 
-def best_access(
-    variable: str,
-    labels: set[str],
-    predicates: list[Expression],
-    bound: set[str],
-    statistics: Statistics,
-) -> AccessPath:
-    """The access path with the fewest expected rows."""
-    usable = [p for p in predicates if variable in free_variables(p) and not has_pattern(p)]
-    paths = [*_by_id(variable, usable, bound)]
-    scans = []
+# Plans for more alternatives than this are no better than a scan of all nodes with a filter.
+_ALTERNATIVES_MAX = 16
+_ROWS = attrgetter("rows")
+
+
+def node_access(wanted: Conditions, labels: Set[str], statistics: Statistics) -> AccessPath:
+    """The access path with the fewest expected rows to a node that has ``labels``."""
+    paths = [_by_labels(wanted, labels, statistics)]
+    for test in wanted.tests:
+        paths += *_dynamic(wanted, test, statistics), *_any_label(wanted, test, statistics)
+
+    def branch(tests: list[s.Expression]) -> AccessPath:
+        named = {*labels, *labels_in(tests, wanted.variable)}
+        return node_access(wanted.given(tests), named, statistics)
+
+    best = min(paths, key=_ROWS)
+    return with_disjunctions(wanted, best, branch) or best
+
+
+def _by_labels(wanted: Conditions, labels: Set[str], statistics: Statistics) -> AccessPath:
+    variable, paths, scans = wanted.variable, [*_by_id(wanted)], []
     for label in sorted(labels):
-        alone = HasLabels(Variable(variable), (label,))
-        tests = tuple(test for test in usable if test == alone)
-        paths += index_paths(variable, "node", label, usable, bound, statistics, tests)
-        scan = NodeLabelScan(Argument(), variable, label)
+        alone = s.HasLabels(s.Variable(variable), (label,))
+        tests = tuple(test for test in wanted.tests if test == alone)
+        lookups = index_paths(wanted, label, statistics)
+        paths += [replace(path, consumed=path.consumed + tests) for path in lookups]
+        scan = p.NodeLabelScan(p.Argument(), variable, label)
         scans.append(AccessPath(variable, float(statistics.label_count(label)), False, tests, scan))
     if not paths and not scans:
-        return AccessPath(variable, statistics.nodes, False, (), AllNodesScan(Argument(), variable))
+        everything = p.AllNodesScan(p.Argument(), variable)
+        return AccessPath(variable, statistics.nodes, False, (), everything)
     # A label without nodes is no reason to scan it: the statement itself may fill it.
     return min(paths + scans, key=lambda path: path.rows if path.seek else max(path.rows, 1.0))
 
 
 def relationship_access(
-    edge: Edge, predicates: list[Expression], bound: set[str], statistics: Statistics
+    edge: Edge, bound: Set[str], statistics: Statistics, tests: list[s.Expression]
 ) -> AccessPath | None:
     """The best way to the relationships of a pattern by id, index or a named type, if any."""
-    if edge.many or edge.search or edge.left == edge.right:
+    if edge.many or edge.search or edge.left == edge.right or not tests:
         return None
-    name = edge.variable
-    usable = [p for p in predicates if name in free_variables(p) and not has_pattern(p)]
-    if not usable:
-        return None
-    paths = [*_by_id(name, usable, bound, Kind.RELATIONSHIP)]
-    if len(edge.types) == 1:
-        paths += index_paths(name, "relationship", edge.types[0], usable, bound, statistics)
-    is_apart = bound.isdisjoint((edge.left, edge.right))  # a node finds one of its types at once
-    if not paths and is_apart and (named := named_types(edge, usable, bound)) is not None:
-        scan = DynamicTypeScan(Argument(), name, named.names, named.every)
+    wanted = Conditions(edge.variable, tests, bound, RELATIONSHIP)
+    paths = [*_by_id(wanted)]
+    if 0 < len(edge.types) <= _ALTERNATIVES_MAX:
+        ways = [[*index_paths(wanted, name, statistics)] for name in dict.fromkeys(edge.types)]
+        if all(ways):
+            parts = [min(each, key=_ROWS) for each in ways]
+            paths.append(union_of(parts) if len(parts) > 1 else parts[0])
+    is_apart = bound.isdisjoint(edge.ends)  # a node finds one of its types at once
+    if not paths and is_apart and (named := named_types(edge, tests, bound)) is not None:
+        scan = p.DynamicTypeScan(p.Argument(), edge.variable, named.names, named.every)
         rows = max(statistics.relationships * label_share(named, statistics), IN_ROWS)
-        return AccessPath(name, rows, True, (), scan, Kind.RELATIONSHIP)
-    return min(paths, key=lambda path: path.rows, default=None)
+        paths.append(AccessPath(edge.variable, rows, True, (), scan, RELATIONSHIP))
+    branch = partial(relationship_access, edge, bound, statistics)
+    return with_disjunctions(wanted, min(paths, key=_ROWS, default=None), branch)
 
 
-def _by_id(
-    variable: str, predicates: list[Expression], bound: set[str], kind: Kind = Kind.NODE
-) -> Iterator[AccessPath]:
-    entity = "node" if kind is Kind.NODE else "relationship"
-    for predicate in predicates:
-        if not isinstance(predicate, Binary) or predicate.operator not in ("=", "IN"):
+def either_end(
+    edge: Edge, graph: PatternGraph, bound: Set[str], estimates: Estimates
+) -> AccessPath | None:
+    """The way to a relationship for an OR about both of its ends: ``a.id = 1 OR b.id = 1``."""
+    name, ends = edge.variable, edge.ends
+    tests = [each.expression for each in graph.predicates if each.variables.issuperset(ends)]
+    if edge.many or edge.searched or ends[0] == ends[1] or not bound.isdisjoint(ends) or not tests:
+        return None
+
+    def from_end(end: str, given: list[s.Expression]) -> AccessPath:
+        start = node_access(Conditions(end, given, bound), graph.labels[end], estimates.statistics)
+        rows, nodes = start.rows * estimates.fan_out(edge, end), start.on(p.Argument())
+        step = p.Expand(nodes, end, name, None, edge.types, edge.direction_from(end), rows=rows)
+        return AccessPath(name, rows, start.seek, (), p.Distinct(step, (name,)), RELATIONSHIP)
+
+    def branch(given: list[s.Expression]) -> AccessPath:
+        return min((from_end(end, given) for end in ends), key=lambda way: (not way.seek, way.rows))
+
+    return with_disjunctions(Conditions(name, tests, bound), None, branch)
+
+
+def _by_id(wanted: Conditions) -> Iterator[AccessPath]:
+    """The access paths for ``=`` and ``IN`` of the variable's id, or of the variable itself."""
+    own, entity = s.Variable(wanted.variable), wanted.entity
+    for subject, key, operator, value, test in wanted.comparisons:
+        if key is not None or operator not in ("=", "IN"):
             continue
-        sides = [(predicate.left, predicate.right)]
-        if predicate.operator == "=":
-            sides.append((predicate.right, predicate.left))
-        for call, value in sides:
-            if call == Variable(variable) and free_variables(value) <= bound:
-                yield _by_identity(variable, value, kind, many=predicate.operator == "IN")
-            if not (isinstance(call, FunctionCall) and call.arguments == (Variable(variable),)):
-                continue
-            if call.name not in ("id", "elementid") or not free_variables(value) <= bound:
-                continue
-            many = predicate.operator == "IN"
-            exact = call.name == "id" and not many
-            rows = IN_ROWS if many else 0.9
-            seek = IdSeek(Argument(), variable, value, many, entity)
-            yield AccessPath(variable, rows, True, (predicate,) if exact else (), seek, kind)
+        many, is_id = operator == "IN", subject == call("id", own)
+        rows = IN_ROWS if many else 1.0 if subject == own else 0.9
+        if subject == own:
+            member = s.Variable(f"{p.HIDDEN}member")
+            fits = s.IsTyped(member, s.ValueType((s.TypeName(entity.upper()),)), False)
+            source = members_of(value) if many else s.ListLiteral((value,))
+            value, many = s.ListComprehension(member.name, source, fits, call("id", member)), True
+        elif not is_id and subject != call("elementid", own):
+            continue
+        seek = p.IdSeek(p.Argument(), own.name, value, many, entity)
+        yield AccessPath(own.name, rows, True, (test,) if is_id and not many else (), seek, entity)
 
 
-def _by_identity(variable: str, value: Expression, kind: Kind, *, many: bool) -> AccessPath:
-    """The access path for ``variable = value`` or ``variable IN value``, by the entities' ids."""
-    entity = "node" if kind is Kind.NODE else "relationship"
-    member = Variable(f"{HIDDEN}member")
-    fits = IsTyped(operand=member, type=ValueType((TypeName(entity.upper()),)), negated=False)
-    source = members_of(value) if many else ListLiteral((value,))
-    ids = ListComprehension(member.name, source, fits, FunctionCall("id", (member,)))
-    seek = IdSeek(Argument(), variable, ids, True, entity)
-    return AccessPath(variable, IN_ROWS if many else 1.0, True, (), seek, kind)
+def _any_label(wanted: Conditions, test: s.Expression, counts: Statistics) -> Iterator[AccessPath]:
+    """The union for a test that a node has all labels of one of several sets."""
+    named = None if isinstance(test, s.HasLabels) else label_test(test)
+    if named is None or named[0] != wanted.variable or has_pattern(test):
+        return
+    if not 2 <= len(sets := alternatives(named[1]) or ()) <= _ALTERNATIVES_MAX:
+        return
+    parts = [min((_by_labels(wanted, {a}, counts) for a in each), key=_ROWS) for each in sets]
+    if all(hasattr(part.leaf, "label") for part in parts):
+        union = union_of(parts)
+        consumed = (*union.consumed, test) if names_of(named[1], "|") else union.consumed
+        # One part may look up a value of the rows so far while another scans: then it needs them.
+        yield replace(union, seek=union.seek or union.needs(wanted.known), consumed=consumed)
 
 
-def selectivity(predicate: Expression, statistics: Statistics) -> float:
-    """The share of rows that is expected to pass: rules of thumb, no histograms."""
-    if isinstance(predicate, HasLabels):
-        return prod(label_share(LabelName(name), statistics) for name in predicate.labels)
-    if isinstance(predicate, MatchesLabels):
-        return label_share(predicate.test, statistics)
-    if isinstance(predicate, Unary) and predicate.operator == "NOT":
-        return 1.0 - selectivity(predicate.operand, statistics) * 0.99
-    if isinstance(predicate, IsNull):
-        return 0.9 if predicate.negated else 0.1
-    if isinstance(predicate, Binary):
-        return {"=": 0.1, "IN": 0.2, "<>": 0.9, "OR": 0.6}.get(predicate.operator, 0.3)
-    if isinstance(predicate, (Literal, Parameter)):
-        return 1.0
-    return 0.3
+def _dynamic(wanted: Conditions, test: s.Expression, counts: Statistics) -> Iterator[AccessPath]:
+    named = named_by(test, s.Variable(wanted.variable))
+    if named is not None and wanted.knows(named):
+        equal = tuple(
+            (k, each.value) for k, each in reversed(wanted.equal.items()) if not is_path(k)
+        )
+        scan = p.DynamicLabelScan(p.Argument(), wanted.variable, named.names, named.every, equal)
+        # Nothing is known of the labels; an index is likely where properties are asked for.
+        rows = counts.nodes * (0.01 if equal else 0.1)
+        consumed = (test,) if isinstance(test, s.MatchesLabels) else ()
+        yield AccessPath(wanted.variable, rows, bool(free_variables(scan)), consumed, scan)

@@ -7,17 +7,17 @@ OR: that way runs only where the branch is true. The OR itself stays as a filter
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Sequence, Set
 from dataclasses import replace
 
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter, Plan
-from rayft.graph.cypher.planner.access_paths.indexes import AccessPath, property_of
+from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter
+from rayft.graph.cypher.plan.walk import walk
+from rayft.graph.cypher.planner.access_paths.conditions import Conditions
+from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.planner.access_paths.predicates import disjuncts
-from rayft.graph.cypher.syntax import Binary, Expression
+from rayft.graph.cypher.syntax import Expression
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
-from rayft.graph.values.vector import Kind
 
 __all__ = ["union_of", "with_disjunctions"]
 
@@ -37,40 +37,29 @@ Access = Callable[[list[Expression]], AccessPath | None]
 def union_of(parts: Sequence[AccessPath]) -> AccessPath:
     """The access path that unites ``parts``. It answers the predicates that all of them do."""
     first = parts[0]
-    entity = "node" if first.kind is Kind.NODE else "relationship"
     leaves = tuple(part.on(Argument()) for part in parts)
     # Unions may be nested, and each needs a column of its own.
-    row = f"{HIDDEN}row{first.variable}{max(map(_nesting, leaves))}"
-    union = AccessUnion(Argument(), first.variable, leaves, row, entity)
-    consumed = tuple(
-        each
-        for each in first.consumed
-        if all(any(each is used for used in part.consumed) for part in parts)
-    )
+    row = f"{HIDDEN}row{first.variable}{sum(len(walk(leaf)) for leaf in leaves)}"
+    union = AccessUnion(Argument(), first.variable, leaves, row, first.entity)
+    consumed = tuple(test for test in first.consumed if all(part.answers(test) for part in parts))
     rows, seek = sum(part.rows for part in parts), all(part.seek for part in parts)
-    return AccessPath(first.variable, rows, seek, consumed, union, first.kind)
-
-
-def _nesting(leaf: Plan) -> int:
-    return 1 + max(map(_nesting, leaf.parts)) if isinstance(leaf, AccessUnion) else 0
+    return AccessPath(first.variable, rows, seek, consumed, union, first.entity)
 
 
 def with_disjunctions(
-    variable: str,
-    best: AccessPath | None,
-    predicates: list[Expression],
-    bound: set[str],
-    access: Access,
+    wanted: Conditions, best: AccessPath | None, access: Access
 ) -> AccessPath | None:
-    """``best``, or a union for an OR among ``predicates`` if that is expected to find less."""
-    others = [each for each in predicates if len(disjuncts(each)) == 1]
+    """``best``, or a union for an OR among the predicates if that is expected to find less."""
+    others = [each for each in wanted.tests if len(disjuncts(each)) == 1]
     guarded: list[tuple[list[AccessPath], list[Expression]]] = []
-    for predicate in predicates:
+    for predicate in wanted.tests:
         branches = disjuncts(predicate)
-        if not 2 <= len(branches) <= _BRANCHES_MAX or _pages_by_key(variable, branches):
+        if not 2 <= len(branches) <= _BRANCHES_MAX:
             continue
-        guards = [each for each in branches if _is_guard(each, bound)]
-        asked = [each for each in branches if not any(each is guard for guard in guards)]
+        if _pages_by_key([wanted.given(conjuncts(each)) for each in branches]):
+            continue
+        guards = [each for each in branches if wanted.knows(each) and not is_random(each)]
+        asked = [each for each in branches if each not in guards]
         ways = [access([*conjuncts(branch), *others]) for branch in asked]
         lookups = [way for way in ways if way is not None and way.seek]
         if not lookups or len(lookups) < len(asked):
@@ -85,16 +74,12 @@ def with_disjunctions(
     # The most selective lookups come last, so that their guards are tested first.
     for lookups, guards in sorted(guarded, key=lambda each: -union_of(each[0]).rows):
         if best is not None:
-            best = _with_guards(best, lookups, guards, bound)
+            best = _with_guards(best, lookups, guards, wanted.known)
     return best
 
 
-def _is_guard(branch: Expression, bound: set[str]) -> bool:
-    return free_variables(branch) <= bound and not has_pattern(branch) and not is_random(branch)
-
-
 def _with_guards(
-    usual: AccessPath, lookups: list[AccessPath], guards: list[Expression], bound: set[str]
+    usual: AccessPath, lookups: list[AccessPath], guards: list[Expression], bound: Set[str]
 ) -> AccessPath:
     """The lookups, and the ``usual`` way where a guard is true; or that alone, if it is as good."""
     if sum(lookup.rows for lookup in lookups) > usual.rows * _GUARDED_SHARE_MAX or len(guards) > 1:
@@ -105,21 +90,10 @@ def _with_guards(
     return usual if not usual.seek and union.needs(bound) else union
 
 
-def _pages_by_key(variable: str, branches: list[Expression]) -> bool:
+def _pages_by_key(branches: list[Conditions]) -> bool:
     """Whether an OR is like ``n.a > $a OR (n.a = $a AND n.b > $b)``: one range of an index."""
-    tests = [conjuncts(branch) for branch in branches]
-    if all(len(each) == 1 for each in tests):
-        return False
-    for operators in ((">", ">="), ("<", "<=")):
-        bounded = [_compared(variable, each, operators) for each in tests]
-        equal = [_compared(variable, each, ("=",)) for each in tests]
-        everywhere = set.intersection(*map(set.union, bounded, equal))
-        if any(everywhere & keys for keys in bounded):
-            return True
-    return False
-
-
-def _compared(variable: str, tests: Sequence[Expression], operators: tuple[str, ...]) -> set[str]:
-    """The keys of the variable's properties that stand before one of the operators."""
-    left = [test.left for test in tests if isinstance(test, Binary) and test.operator in operators]
-    return {key for each in left if (key := property_of(variable, each)) is not None}
+    return any(len(each.tests) > 1 for each in branches) and any(
+        all(each.on(key, "=", operator[0], f"{operator[0]}=") for each in branches)
+        for key, operator in {(c.key, c.operator) for each in branches for c in each.comparisons}
+        if key is not None and operator in ("<", "<=", ">", ">=")
+    )

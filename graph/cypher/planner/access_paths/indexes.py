@@ -14,53 +14,29 @@ filters. Relationships found by an index get their ends from ``BoundRelationship
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Set
+from collections.abc import Iterator, Set
+from copy import copy
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import takewhile
-from typing import Any
+from typing import Any, NamedTuple
 
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.plan import (
-    HIDDEN,
-    AccessUnion,
-    Apply,
-    Argument,
-    IndexArea,
-    IndexIn,
-    IndexRange,
-    IndexSearch,
-    IndexSeek,
-    Plan,
-    Unwind,
-)
+from rayft.graph.cypher.algebra.types import NODE
+from rayft.graph.cypher.plan import AccessUnion, Apply, Plan
 from rayft.graph.cypher.plan.walk import chain_of, stacked
-from rayft.graph.cypher.planner.access_paths.predicates import links_of, members_of
+from rayft.graph.cypher.planner.access_paths.conditions import Compared, Conditions, property_of
+from rayft.graph.cypher.planner.access_paths.predicates import members_of
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Expression,
-    FunctionCall,
-    Property,
-    Variable,
-)
+from rayft.graph.cypher.syntax import Expression
 from rayft.graph.cypher.syntax.variables import free_variables
-from rayft.graph.storage.base.nested_values import is_path, joined_path
-from rayft.graph.values.vector import Kind
 
-__all__ = [
-    "IN_ROWS",
-    "AccessPath",
-    "bounds",
-    "comparisons",
-    "equalities",
-    "index_paths",
-    "property_of",
-]
+__all__ = ["IN_ROWS", "AccessPath", "index_paths"]
 
 IN_ROWS = 5.0  # members expected of a list whose length is not known
-_FLIPPED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 _WIDER = 1.01  # of two indexes that find the same, the narrower one or a range index is taken
+_BOUNDED_SHARES = (1.0, 0.3, 0.1)  # of a range, by the number of its bounds
 _AREA_SHARE = 0.05  # of all points, expected in an area
 _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # share that is expected
 
@@ -69,8 +45,7 @@ _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # share t
 class AccessPath:
     """A leaf plan that can be put on any input. ``seek``: it finds rows without a scan.
 
-    ``leaf`` stands on an ``Argument``. ``kind`` is what the variable holds then: nodes or
-    relationships.
+    ``leaf`` stands on an ``Argument``.
     """
 
     variable: str
@@ -78,7 +53,7 @@ class AccessPath:
     seek: bool
     consumed: tuple[Expression, ...]
     leaf: Plan
-    kind: Kind = Kind.NODE
+    entity: str = NODE
 
     def on(self, plan: Plan) -> Plan:
         *first, last = chain_of(self.leaf)[1:]
@@ -86,7 +61,10 @@ class AccessPath:
         found: Plan = replace(last, input=below, rows=max(plan.rows, 1.0) * self.rows)
         return found
 
-    def needs(self, bound: set[str]) -> bool:
+    def answers(self, test: s.Expression) -> bool:
+        return any(test is each for each in self.consumed)
+
+    def needs(self, bound: Set[str]) -> bool:
         """Whether what it finds may differ between rows with the variables ``bound``."""
         leaf = self.leaf
         named = not bound.isdisjoint(free_variables(leaf))
@@ -94,219 +72,84 @@ class AccessPath:
         return named or any(isinstance(part, Apply) for part in parts) or is_random(leaf)
 
 
-@dataclass(frozen=True)
-class _Wanted:
-    """One index, and the predicates on ``variable`` that it might answer.
+def index_paths(wanted: Conditions, label: str, statistics: Statistics) -> Iterator[AccessPath]:
+    """All access paths through the indexes on one label or relationship type."""
+    indexes = statistics.indexes(wanted.entity, label)
+    for index in indexes:
+        lookup = _Lookup(wanted, label, index, indexes)
+        yield from lookup.by_range() if index.kind == "range" else lookup.by_search()
 
-    ``tests``: predicates that ask for the label alone, which each way through the index answers.
-    """
 
-    variable: str
-    entity: str
+class _Lookup(NamedTuple):
+    """One index, and the conditions that it might answer."""
+
+    wanted: Conditions
     label: str
-    index: IndexUse
-    predicates: list[Expression]
-    bound: set[str]
-    tests: tuple[Expression, ...]
+    used: IndexUse
     indexes: tuple[IndexUse, ...]  # all on the label
 
-    def rows_of(self, length: int) -> float:
-        """Entries for one value of the first keys; an index on just these knows that best."""
-        first = self.index.keys[:length]
-        exact = [each for each in self.indexes if (each.keys, each.kind) == (first, "range")]
-        return exact[0].rows_of() * _WIDER if exact else self.index.rows_of(length)
-
-    def path(
-        self, step: Callable[..., Plan], rows: float, *consumed: Expression, **given: Any
-    ) -> AccessPath:
+    def _path(self, step: Any, rows: float, *consumed: s.Expression, **given: Any) -> AccessPath:
         """The way through a kind of ``step``, which is ``given`` its other fields."""
-        leaf = step(Argument(), self.variable, self.label, entity=self.entity, **given)
-        kind = Kind.NODE if self.entity == "node" else Kind.RELATIONSHIP
-        return AccessPath(self.variable, rows, True, (*consumed, *self.tests), leaf, kind)
+        variable, entity = self.wanted.variable, self.wanted.entity
+        leaf = step(p.Argument(), variable, self.label, entity=entity, **given)
+        return AccessPath(variable, rows, True, consumed, leaf, entity)
 
-    def compared(self, key: str, *operators: str) -> list[Binary]:
-        return comparisons(self.variable, key, operators, self.predicates, self.bound)
+    def by_range(self) -> Iterator[AccessPath]:
+        """Equality of the first properties, if any, and a range or a list for the next one."""
+        wanted, index, keys = self.wanted, self.used, self.used.keys
+        part = wanted.range(keys)
+        length = len(values := part["equal"])
+        tests = [wanted.equal[key].test for key in keys[:length]]
+        if length == len(keys):
+            seek = partial(p.IndexSeek, unique=index.unique)
+            yield self._path(seek, index.rows_of(), *tests, keys=keys, values=values)
+            return
+        share = _BOUNDED_SHARES[len(part.keys() & {"low", "high"})]
+        if "prefix" in part:
+            share = _SEARCHES["STARTS_WITH"]
+            tests += [wanted.on(keys[0], "STARTS_WITH")[0].test] if len(keys) == 1 else []
+        if length or share < 1:
+            # An index on just the first keys knows best how many entries they have.
+            exact = [i for i in self.indexes if (i.keys, i.kind) == (keys[:length], "range")]
+            rows = exact[0].rows_of() * _WIDER if exact else index.rows_of(length)
+            yield self._path(p.IndexRange, max(rows * share, 1.0), *tests, keys=keys, **part)
+        for listed in wanted.on(keys[length], "IN")[:1]:
+            yield from self._by_list(keys[length], listed)
 
-    def key_of(self, expression: Expression) -> str | None:
-        return property_of(self.variable, expression)
+    def _by_list(self, key: str, listed: Compared) -> Iterator[AccessPath]:
+        """In an index of several properties, ``key IN list`` is an equality for each member."""
+        if len(self.used.keys) == 1:
+            rows = IN_ROWS * max(self.used.rows_of(), 1.0)
+            yield self._path(p.IndexIn, rows, listed.test, key=key, values=listed.value)
+            return
+        name, wanted = f"{p.HIDDEN}{self.wanted.variable}.{key}", copy(self.wanted)
+        wanted.equal = {**wanted.equal, key: listed._replace(value=s.Variable(name))}
+        members = p.Unwind(p.Argument(), members_of(listed.value), name, rows=IN_ROWS)
+        *_, each = self._replace(wanted=wanted).by_range()
+        yield replace(each, rows=each.rows * IN_ROWS, leaf=each.on(members))
 
-    def known(self, value: Expression) -> bool:
-        return free_variables(value) <= self.bound
-
-
-def property_of(variable: str, expression: Expression) -> str | None:
-    """The key or path, if the expression is a property of the variable or a part of one."""
-    keys: list[str] = []
-    while isinstance(expression, Property) and not is_path(expression.key):
-        keys.insert(0, expression.key)
-        expression = expression.subject
-    return joined_path(keys) if keys and expression == Variable(variable) else None
-
-
-def index_paths(
-    variable: str,
-    entity: str,
-    label: str,
-    predicates: list[Expression],
-    bound: set[str],
-    statistics: Statistics,
-    tests: tuple[Expression, ...] = (),
-) -> Iterator[AccessPath]:
-    """All access paths through the indexes on one label or relationship type.
-
-    Args:
-        entity: ``node`` or ``relationship``.
-        bound: variables whose values are known beforehand.
-        tests: predicates that ask for the label and nothing else.
-    """
-    equal = dict(equalities(variable, predicates, bound))
-    indexes = statistics.indexes(entity, label)
-    for index in indexes:
-        wanted = _Wanted(variable, entity, label, index, predicates, bound, tests, indexes)
-        yield from _searches(wanted, equal)
-        yield from _areas(wanted)
-        if index.kind != "range":
-            continue
-        if all(key in equal for key in index.keys):
-            yield _seek(wanted, equal)
-            continue
-        yield from _ranges(wanted, equal)
-        if len(index.keys) == 1:
-            yield from _lists(wanted)
-        else:
-            yield from _for_each_member(wanted, equal)
+    def by_search(self) -> Iterator[AccessPath]:
+        """The ways through a text or point index."""
+        wanted, index, key = self.wanted, self.used, self.used.keys[0]
+        search = partial(self._path, p.IndexSearch, key=key, kind=index.kind)
+        for each in wanted.on(key, *_SEARCHES) if index.kind == "text" else ():
+            rows = max(index.size * _SEARCHES[each.operator], 1.0) * _WIDER
+            comparison = each.operator.replace("_", " ")
+            yield search(rows, each.test, comparison=comparison, value=each.value)
+        if key in wanted.equal:
+            # The index does not know all values, so the predicate is tested again.
+            yield search(index.rows_of() * _WIDER, comparison="=", value=wanted.equal[key].value)
+        for shape, point, values in _areas(wanted) if index.kind == "point" else ():
+            if property_of(wanted.variable, point) == key and wanted.knows(values):
+                rows = max(index.size * _AREA_SHARE, 1.0)
+                yield self._path(p.IndexArea, rows, key=key, shape=shape, values=values)
 
 
-Equalities = dict[str, tuple[Expression, Expression]]
-
-
-def equalities(
-    variable: str, predicates: list[Expression], bound: set[str]
-) -> Iterator[tuple[str, tuple[Expression, Expression]]]:
-    """Yield key and (value, predicate) for each ``variable.key = value`` with a known value."""
-    for predicate in predicates:
-        if not (isinstance(predicate, Binary) and predicate.operator == "="):
-            continue
-        for left, right in (
-            (predicate.left, predicate.right),
-            (predicate.right, predicate.left),
-        ):
-            key = property_of(variable, left)
-            if key is not None and free_variables(right) <= bound:
-                yield key, (right, predicate)
-                break
-
-
-def comparisons(
-    variable: str, key: str, operators: Container[str], tests: list[Expression], bound: Set[str]
-) -> list[Binary]:
-    """The tests ``variable.key operator value`` with a known value."""
-    found = (test for test in tests if isinstance(test, Binary) and test.operator in operators)
-    return [
-        t
-        for t in found
-        if property_of(variable, t.left) == key and free_variables(t.right) <= bound
-    ]
-
-
-def _seek(wanted: _Wanted, equal: Equalities) -> AccessPath:
-    index = wanted.index
-    values, tests = zip(*[equal[key] for key in index.keys], strict=True)
-    return wanted.path(
-        IndexSeek, index.rows_of(), *tests, keys=index.keys, values=values, unique=index.unique
-    )
-
-
-def _lists(wanted: _Wanted) -> Iterator[AccessPath]:
-    key, rows = wanted.index.keys[0], IN_ROWS * max(wanted.index.rows_of(), 1.0)
-    for test in wanted.compared(key, "IN"):
-        yield wanted.path(IndexIn, rows, test, key=key, values=test.right)
-
-
-def _for_each_member(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
-    """In an index of several properties, ``key IN list`` is an equality for each member."""
-    lists = {key: test for key in wanted.index.keys for test in wanted.compared(key, "IN")[:1]}
-    first = takewhile(lambda key: key in equal or key in lists, wanted.index.keys)
-    members = {key: f"{HIDDEN}{wanted.variable}.{key}" for key in first if key not in equal}
-    if not members:
-        return
-    equal = {**equal, **{key: (Variable(name), lists[key]) for key, name in members.items()}}
-    whole = all(key in equal for key in wanted.index.keys)
-    plan: Plan = Argument()
-    for key, name in members.items():
-        plan = Unwind(plan, members_of(lists[key].right), name, rows=plan.rows * IN_ROWS)
-    for each in [_seek(wanted, equal)] if whole else _ranges(wanted, equal):
-        yield replace(each, rows=each.rows * plan.rows, leaf=each.on(plan))
-
-
-def _searches(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
-    index = wanted.index
-    if len(index.keys) > 1:
-        return
-    key = index.keys[0]
-    search = partial(wanted.path, IndexSearch, key=key, kind=index.kind)
-    for test in wanted.compared(key, *_SEARCHES):
-        rows = max(index.size * _SEARCHES[test.operator], 1.0)
-        if index.kind == "text":
-            comparison = test.operator.replace("_", " ")
-            yield search(rows * _WIDER, test, comparison=comparison, value=test.right)
-        elif (index.kind, test.operator) == ("range", "STARTS_WITH"):
-            yield wanted.path(IndexRange, rows, test, keys=index.keys, prefix=test.right)
-    if index.kind != "range" and key in equal:
-        # The index does not know all values, so the predicate is tested again.
-        yield search(index.rows_of() * _WIDER, comparison="=", value=equal[key][0])
-
-
-def _areas(wanted: _Wanted) -> Iterator[AccessPath]:
-    """The access paths of a point index for ``point.distance`` and ``point.withinBBox``."""
-    index = wanted.index
-    if index.kind != "point":
-        return
-    for predicate in wanted.predicates:
-        call, far = predicate, None
-        if isinstance(predicate, Binary) and predicate.operator in _FLIPPED:
-            call, far = predicate.left, predicate.right
-            if predicate.operator in (">", ">="):
-                call, far = far, call
-        if not isinstance(call, FunctionCall):
-            continue
-        values = list(call.arguments)
-        if far is not None and call.name in ("point.distance", "distance") and len(values) == 2:
-            if wanted.key_of(values[0]) is None:
-                values.reverse()
-            values.append(far)
-        elif far is not None or call.name != "point.withinbbox" or len(values) != 3:
-            continue
-        if wanted.key_of(values[0]) == index.keys[0] and all(map(wanted.known, values[1:])):
-            shape = "box" if far is None else "distance"
-            rows, given = max(index.size * _AREA_SHARE, 1.0), tuple(values[1:])
-            yield wanted.path(IndexArea, rows, key=index.keys[0], shape=shape, values=given)
-
-
-def _ranges(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
-    """Equality of the first properties, if any, and a range of the one after them, if there is."""
-    keys = wanted.index.keys
-    length = next(number for number, key in enumerate(keys) if key not in equal)
-    ends = bounds(wanted.variable, keys[length], wanted.predicates, wanted.bound)
-    share = 1.0 if not ends else 0.1 if {"low", "high"} <= ends.keys() else 0.3
-    if not ends and len(keys) > 1 and (starts := wanted.compared(keys[length], "STARTS_WITH")):
-        ends, share = {"prefix": starts[0].right}, _SEARCHES["STARTS_WITH"]
-    if ends or length:
-        values = tuple(equal[key][0] for key in keys[:length])
-        tests = [equal[key][1] for key in keys[:length]]
-        rows = max(wanted.rows_of(length) * share, 1.0)
-        yield wanted.path(IndexRange, rows, *tests, keys=keys, equal=values, **ends)
-
-
-def bounds(variable: str, key: str, tests: list[Expression], bound: Set[str]) -> dict[str, Any]:
-    """The first lower and upper bound that tests give a property, as fields of a ``KeyRange``."""
-    links: list[Expression] = []
-    for test in tests:
-        for link in links_of(test):
-            if isinstance(link, Binary) and link.operator in _FLIPPED:
-                links += link, Binary(_FLIPPED[link.operator], link.right, link.left)
-    found: dict[str, Any] = {}
-    for each in reversed(comparisons(variable, key, _FLIPPED, links, bound)):
-        side = "low" if each.operator[0] == ">" else "high"
-        found |= {side: each.right, f"{side}_inclusive": each.operator[-1] == "="}
-    return found
+def _areas(wanted: Conditions) -> Iterator[tuple[str, s.Expression, tuple[s.Expression, ...]]]:
+    """The shape, the point and the other values of each area in which a point must lie."""
+    for each in (*wanted.comparisons, *wanted.tests):
+        match each:
+            case s.FunctionCall("point.withinbbox", (point, low, high)):
+                yield "box", point, (low, high)
+            case Compared(s.FunctionCall("point.distance" | "distance", (a, b)), _, "<" | "<="):
+                yield from (("distance", a, (b, each.value)), ("distance", b, (a, each.value)))

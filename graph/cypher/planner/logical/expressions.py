@@ -27,6 +27,7 @@ from rayft.graph.cypher.algebra.types import (
     type_of,
 )
 from rayft.graph.cypher.planner.logical.names import mentioned, substituted
+from rayft.graph.cypher.planner.matching.pattern_graph import ANY_NODE, repetition
 from rayft.graph.cypher.syntax.trees import bound_variables, conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,
@@ -50,7 +51,6 @@ _BEGINNINGS = frozenset(
         s.RelationshipPattern,
     )
 )
-_ANYONE = s.NodePattern(None, (), None)
 
 
 def simplified(operation: Operation, *, unrolls: bool) -> Any:
@@ -140,12 +140,8 @@ def _unrolled(path: s.PathPattern) -> s.PathPattern | None:
     for at, step in enumerate(path.relationships):
         if step.hops is None or not (times := step.hops[0]) or times != step.hops[1]:
             continue
-        if isinstance(step, s.QuantifiedPath):
-            once = step.path
-        else:
-            single = replace(step, hops=None, quantified=False)
-            once = s.PathPattern(None, (_ANYONE, _ANYONE), (single,))
-        is_short = times <= _UNROLLED_HOPS_MAX and once.nodes[0] == once.nodes[-1] == _ANYONE
+        once = repetition(step)[0]
+        is_short = times <= _UNROLLED_HOPS_MAX and once.nodes[0] == once.nodes[-1] == ANY_NODE
         if is_short and not mentioned(once) and is_total_match((once,), None, {}):
             nodes = (*path.nodes[: at + 1], *(once.nodes[1:] * times)[:-1], *path.nodes[at + 1 :])
             before, after = path.relationships[:at], path.relationships[at + 1 :]

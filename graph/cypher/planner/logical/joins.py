@@ -21,12 +21,7 @@ from rayft.graph.cypher.algebra.relations import (
     projecting,
     relation_behind,
 )
-from rayft.graph.cypher.algebra.types import (
-    NODE,
-    is_total_match,
-    pattern_types,
-    type_of,
-)
+from rayft.graph.cypher.algebra.types import NODE, is_total_match, pattern_types, type_of
 from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, substituted
 from rayft.graph.cypher.planner.matching.matches import may_join
 from rayft.graph.cypher.syntax.trees import conjuncts

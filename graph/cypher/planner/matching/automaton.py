@@ -12,13 +12,12 @@ from dataclasses import replace
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, Transition
 from rayft.graph.cypher.planner.context import Scope
-from rayft.graph.cypher.planner.matching.pattern_graph import node_tests, step_test
+from rayft.graph.cypher.planner.matching.pattern_graph import own_tests, repetition, step_test
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
     NodePattern,
     PathPattern,
-    QuantifiedPath,
     RelationshipPattern,
     Variable,
 )
@@ -34,7 +33,6 @@ __all__ = ["automaton_of"]
 
 # Each repetition that a lower bound demands takes states of its own, up to so many.
 _COPIES_MAX = 4
-_ANY_NODE = NodePattern(None, (), None)
 
 
 def automaton_of(pattern: PathPattern, scope: Scope) -> tuple[Transition, ...]:
@@ -58,14 +56,13 @@ class _Builder:
             if place == len(path.relationships):
                 return
             step = path.relationships[place]
-            if isinstance(step, QuantifiedPath):
-                self._repeated(step.path, step.hops[0])
-            elif step.hops is None:
-                self._relationship(step, (node, path.nodes[place + 1]), path.where)
+            once, least, _ = repetition(step)
+            if isinstance(step, RelationshipPattern) and step.hops is None:
+                names = {node.variable: FROM, path.nodes[place + 1].variable: STEP}
+                test = self._local([step_test(once), path.where], names | {step.variable: EDGE})
+                self._next(Transition(0, 0, step.direction, step.types, test))
             else:
-                once = PathPattern(None, (_ANY_NODE, _ANY_NODE), (replace(step, hops=None),))
-                least = 1 if step.hops[0] is None else step.hops[0]
-                self._repeated(once, 0 if step.search else least)
+                self._repeated(once, 0 if getattr(step, "search", None) else least)
 
     def _repeated(self, path: PathPattern, least: int) -> None:
         before = self.state
@@ -79,22 +76,12 @@ class _Builder:
             self.transitions.append(Transition(before, after))
 
     def _node(self, node: NodePattern, where: Expression | None) -> None:
-        tests = [*node_tests(node, STEP), where]
+        tests = [*own_tests(node, STEP), where]
         if node.variable in self.scope:
             tests.append(Binary("=", Variable(STEP), Variable(node.variable)))
         test = self._local(tests, {node.variable: STEP})
         if test is not None:
             self._next(Transition(0, 0, test=test))
-
-    def _relationship(
-        self,
-        step: RelationshipPattern,
-        ends: tuple[NodePattern, NodePattern],
-        where: Expression | None,
-    ) -> None:
-        names = {ends[0].variable: FROM, ends[1].variable: STEP, step.variable: EDGE}
-        test = self._local([step_test(step, typed=False), where], names)
-        self._next(Transition(0, 0, step.direction, step.types, test))
 
     def _local(
         self, tests: list[Expression | None], names: dict[str | None, str]

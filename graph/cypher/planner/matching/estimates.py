@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from math import prod
 
-from rayft.graph.cypher.planner.access_paths.access import selectivity
-from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, property_of
+from rayft.graph.cypher.algebra.columns import subject_of
+from rayft.graph.cypher.planner.access_paths.conditions import equal_sides, property_of
+from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS
 from rayft.graph.cypher.planner.context import Statistics, Way
+from rayft.graph.cypher.planner.labels import label_share
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, flipped
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -14,9 +18,13 @@ from rayft.graph.cypher.syntax import (
     Expression,
     HasLabels,
     IsNull,
+    LabelName,
     ListLiteral,
+    Literal,
+    MatchesLabels,
     Parameter,
     Property,
+    Unary,
     Variable,
 )
 
@@ -34,15 +42,13 @@ _SHARE_MIN = 0.001
 _SAMPLED_MIN = 100
 
 
+@dataclass(slots=True)
 class Estimates:
     """Estimates for the variables of one pattern. ``labels``: what each node must have."""
 
-    __slots__ = ("labels", "statistics", "types")
-
-    def __init__(self, statistics: Statistics, labels: Mapping[str, Collection[str]]) -> None:
-        self.statistics = statistics
-        self.labels = labels
-        self.types: dict[str, tuple[str, ...]] = {}  # of the relationships
+    statistics: Statistics
+    labels: Mapping[str, Collection[str]]
+    types: dict[str, tuple[str, ...]] = field(default_factory=dict)  # of the relationships
 
     def label(self, name: str) -> str | None:
         """The label that says most about a node."""
@@ -57,17 +63,19 @@ class Estimates:
 
     def way(self, edge: Edge, source: str) -> Way:
         """How the other end of an edge is reached from ``source``."""
-        direction = edge.direction if source == edge.left else flipped(edge.direction)
-        return self.label(source), edge.types, SIDES[direction]
+        return self.label(source), edge.types, SIDES[edge.direction_from(source)]
 
     def reached_over(self, edge: Edge, source: str, reached: Reached) -> dict[str, Way]:
         """The ways to all nodes, once an edge is followed.
 
         Its source, too, then comes in as many rows as it has such relationships.
         """
-        target = edge.right if source == edge.left else edge.left
-        back = {} if edge.many else {source: self.way(edge, target)}
-        return {**back, **reached, target: self.way(edge, source)}
+        back = {} if edge.many else {source: self.way(edge, edge.other(source))}
+        return {**back, **reached, edge.other(source): self.way(edge, source)}
+
+    def branching(self, edge: Edge, source: str) -> float:
+        """The degree of the nodes within a path, which have such relationships for certain."""
+        return self.statistics.degree(None, *self.way(edge, source)[1:])
 
     def fan_out(self, edge: Edge, source: str, reached: Reached | None = None) -> float:
         """Rows for each row when the edge is followed from ``source``, which may be ``reached``."""
@@ -77,14 +85,13 @@ class Estimates:
         if not edge.many:
             return degree
         hops = edge.maximum if edge.maximum is not None else edge.minimum + 4
-        # Paths go on from those nodes only that have such relationships.
-        later = max(self.statistics.degree(None, *self.way(edge, source)[1:]), 1.1)
+        later = max(self.branching(edge, source), 1.1)
         first = max(degree, 1.1) if hops else 1.0
         return float(min(first * later ** max(min(hops, _HOPS_MAX) - 1, 0), _ROWS_MAX))
 
     def reach(self, edge: Edge, source: str) -> float:
         """The nodes that a search along the edge is expected to reach from ``source``."""
-        later = self.statistics.degree(None, *self.way(edge, source)[1:])
+        later = self.branching(edge, source)
         hops = _SEARCH_HOPS_MAX if edge.maximum is None else min(edge.maximum, _SEARCH_HOPS_MAX)
         first = max(self.statistics.degree(*self.way(edge, source)), 1.0)
         most = min(self.statistics.nodes, self.statistics.relationships_of(edge.types))
@@ -95,16 +102,13 @@ class Estimates:
         count = self.statistics.relationships_of(edge.types)
         # Otherwise most of them belong to a few hubs, which the sample has missed.
         explained = self.fan_out(edge, source) * self.nodes(source) >= count / 2
-        single = self.statistics.degree(None, *self.way(edge, source)[1:]) <= 1
+        single = self.branching(edge, source) <= 1
         return single and explained and count >= _SAMPLED_MIN and not edge.many
 
     def narrows_back(self, edge: Edge) -> bool:
         """Whether paths branch less from the right end, as they do towards the root of a tree."""
-        ahead, back = (
-            self.statistics.degree(None, edge.types, SIDES[direction])
-            for direction in (edge.direction, flipped(edge.direction))
-        )
-        return back < ahead and not edge.forwards
+        back = self.statistics.degree(None, edge.types, SIDES[flipped(edge.direction)])
+        return back < self.branching(edge, edge.left) and not edge.forwards
 
     def closing(self, edge: Edge) -> float:
         """Relationships expected between two nodes that are both bound."""
@@ -112,18 +116,40 @@ class Estimates:
 
     def share(self, predicate: Expression, reached: Reached) -> float:
         """The share of rows that a predicate lets through."""
-        if isinstance(predicate, HasLabels) and isinstance(predicate.subject, Variable):
-            way = reached.get(predicate.subject.name)
-            if way is not None:
-                share = 1.0
-                for label in predicate.labels:
-                    share *= self.statistics.share(*way, label)
-                return share
-        if isinstance(predicate, Binary) and predicate.operator == "=":
-            distinct = max(self._distinct(predicate.left), self._distinct(predicate.right))
-            if distinct:
+        match predicate:
+            case HasLabels(Variable(name), labels) if name in reached:
+                return prod(self.statistics.share(*reached[name], label) for label in labels)
+            case Binary("=") if distinct := self._distinct(predicate):
                 return 1.0 / distinct
-        return self._sampled_share(predicate, reached) or selectivity(predicate, self.statistics)
+        return self._sampled_share(predicate, reached) or self._guessed_share(predicate)
+
+    def join_share(self, keys: Iterable[Expression], rows: float) -> float:
+        """The share of pairs that pass equalities between two sides, one of ``rows`` rows."""
+        return 1 / prod(self._distinct(key) or max(float(rows**0.5), 1.0) for key in keys)
+
+    def _distinct(self, equality: Expression) -> float:
+        """How many values an indexed property on either side has; 0 if that is not known."""
+        found = [0.0]
+        for value, _ in equal_sides(equality):
+            for label in self.labels.get(name := subject_of(value) or "", ()):
+                keys, indexes = (property_of(name, value),), self.statistics.indexes("node", label)
+                found += [index.distinct for index in indexes if index.keys == keys]
+        return max(found)
+
+    def _guessed_share(self, predicate: Expression) -> float:
+        """The share that passes by rules of thumb."""
+        match predicate:
+            case HasLabels(_, labels):
+                return prod(label_share(LabelName(name), self.statistics) for name in labels)
+            case MatchesLabels(_, test):
+                return label_share(test, self.statistics)
+            case Unary("NOT", operand):
+                return 1.0 - self._guessed_share(operand) * 0.99
+            case IsNull(_, negated):
+                return 0.9 if negated else 0.1
+            case Binary(operator):
+                return {"=": 0.1, "IN": 0.2, "<>": 0.9, "OR": 0.6}.get(operator, 0.3)
+        return 1.0 if isinstance(predicate, (Literal, Parameter)) else 0.3
 
     def _sampled_share(self, predicate: Expression, reached: Reached) -> float | None:
         """The share that passes a test of a property, by a sample of its values."""
@@ -144,10 +170,8 @@ class Estimates:
         if not isinstance(value, Property) or not isinstance(value.subject, Variable):
             return None
         name, statistics = value.subject.name, self.statistics
-        if (
-            len(types := self.types.get(name, ())) == 1
-            and statistics.type_count(types[0]) >= _SAMPLED_MIN
-        ):
+        types = self.types.get(name, ())
+        if len(types) == 1 and statistics.type_count(types[0]) >= _SAMPLED_MIN:
             # A pattern of one relationship has no order that would be worth this sample.
             is_alone = len(self.types) == 1
             return None if is_alone else statistics.values("relationship", types[0], value.key)
@@ -156,23 +180,3 @@ class Estimates:
         present, distinct = statistics.values("node", label := self.label(name), value.key)
         # A node that a relationship has led to is probably of the kind that has the property.
         return 1.0 if label is None and name in reached else present, distinct
-
-    def join_share(self, keys: Iterable[Expression], rows: float) -> float:
-        """The share of pairs that pass equalities between two sides, one of ``rows`` rows."""
-        share = 1.0
-        for key in keys:
-            assert isinstance(key, Binary)
-            distinct = max(self._distinct(key.left), self._distinct(key.right))
-            share /= distinct or max(rows**0.5, 1.0)
-        return share
-
-    def _distinct(self, value: Expression) -> float:
-        """How many values an indexed property has; 0 if that is not known."""
-        found = 0.0
-        for name, labels in self.labels.items():
-            key = property_of(name, value)
-            for label in labels if key is not None else ():
-                for index in self.statistics.indexes("node", label):
-                    if index.keys == (key,):
-                        found = max(found, index.distinct)
-        return found

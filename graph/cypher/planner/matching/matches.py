@@ -7,21 +7,12 @@ are made before the third tests them.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Iterable, Sequence, Set
 from typing import Any
 
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.types import is_total_match, pattern_types
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Clause,
-    Expression,
-    FunctionCall,
-    Match,
-    PathPattern,
-    RelationshipPattern,
-    Unary,
-)
+from rayft.graph.cypher.syntax import Binary, Clause, Expression, FunctionCall, Match, PathPattern
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
@@ -43,33 +34,25 @@ def together(clauses: Iterable[Clause], *, with_searches: bool = True) -> list[S
 
 
 def apart_from_rows(
-    clause: Match, names: Container[str], rows: float
+    clause: Match, names: Set[str], rows: float
 ) -> tuple[list[Expression], list[Expression]] | None:
     """The conditions of a MATCH whose paths can be found once for all of ``rows`` before it.
 
     They are those for the search, and those for later, which use ``names``: the variables of the
     rows. None: it searches no paths, or the rows say where to search.
     """
-
-    def uses_rows(part: object) -> bool:
-        return any(name in names for name in free_variables(part))
-
-    if not any(map(_searches, clause.patterns)) or uses_rows(clause.patterns):
+    if not any(map(_searches, clause.patterns)) or free_variables(clause.patterns) & names:
         return None
-    later = [each for each in conjuncts(clause.where) if uses_rows(each)]
+    later = [each for each in conjuncts(clause.where) if free_variables(each) & names]
     # The conditions of shortestPath decide which path is the shortest.
     if later and any(path.shortest is not None for path in clause.patterns):
         return None
-    narrowing = [each for each in later if not _keeps_most(each)]
+    narrowing = [each for each in later if getattr(each, "operator", "") not in ("<>", "NOT")]
     if narrowing and not (len(narrowing) == 1 and _is_bound(narrowing[0]) and rows >= _MANY_ROWS):
         return None
     if is_random((clause.patterns, clause.where)):
         return None
-    return [each for each in conjuncts(clause.where) if not uses_rows(each)], later
-
-
-def _keeps_most(condition: Expression) -> bool:
-    return isinstance(condition, (Binary, Unary)) and condition.operator in ("<>", "NOT")
+    return [each for each in conjuncts(clause.where) if each not in later], later
 
 
 def _is_bound(condition: Expression) -> bool:
@@ -97,8 +80,8 @@ def _joins(group: list[Clause], clause: Clause, with_searches: bool) -> bool:
         return False
     names = free_variables(tuple(match.patterns for match in before))
     again = free_variables(clause.patterns) & names
-    relationships = {step.variable for match in before for step in _steps(match.patterns)}
-    return bool(again) and not again & relationships
+    steps = {step.variable for match in before for path in match.patterns for step in path.singles}
+    return bool(again) and not again & steps
 
 
 def must_stay_apart(matches: Sequence[Match]) -> bool:
@@ -112,25 +95,11 @@ def must_stay_apart(matches: Sequence[Match]) -> bool:
 
 def may_join(match: Match) -> bool:
     """Whether a MATCH is not optional, and has only unnamed paths of a bounded length."""
-    return not match.optional and all(
-        path.variable is None
-        and path.shortest is None
-        and path.selector is None
-        and path.mode is None
-        and all(
-            isinstance(step, RelationshipPattern)
-            and (
-                step.hops is None
-                or (
-                    step.hops[1]
-                    and not (step.search or step.filter or step.where or step.properties)
-                )
-            )
-            for step in path.relationships
-        )
-        for path in match.patterns
-    )
-
-
-def _steps(patterns: tuple[PathPattern, ...]) -> list[Any]:
-    return [step for path in patterns for step in path.relationships]
+    for path in match.patterns:
+        is_special = path.variable or path.shortest or path.selector or path.mode
+        if is_special or path.singles != path.relationships:
+            return False
+        for r in path.singles:
+            if r.hops and (not r.hops[1] or r.search or r.filter or r.where or r.properties):
+                return False
+    return not match.optional

@@ -9,10 +9,10 @@ sum of the rows that its steps make. A relationship whose two ends are bound is 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Sequence
+from collections.abc import Set
 
 from rayft.graph.cypher.planner.matching.estimates import Estimates, Reached
-from rayft.graph.cypher.planner.matching.pattern_graph import Edge, Predicate
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph
 
 __all__ = ["best_order"]
 
@@ -23,11 +23,7 @@ _EDGES_MAX = 12
 
 
 def best_order(
-    edges: Sequence[Edge],
-    bound: frozenset[str],
-    predicates: Sequence[Predicate],
-    estimates: Estimates,
-    reached: Reached,
+    graph: PatternGraph, edges: list[Edge], known: Set[str], estimates: Estimates, reached: Reached
 ) -> tuple[float, list[Edge]]:
     """The least cost for each row so far, and the order that has it.
 
@@ -38,7 +34,7 @@ def best_order(
         return 0.0, []
     count = 0
     # Cost, a number to compare before the rest, rows, what is bound, how it was reached, the order.
-    heap: list[_State] = [(0.0, count, 1.0, bound, reached, ())]
+    heap: list[_State] = [(0.0, count, 1.0, frozenset(known), reached, ())]
     seen: set[frozenset[str]] = set()
     while True:
         cost, _, rows, bound, reached, order = heapq.heappop(heap)
@@ -49,31 +45,20 @@ def best_order(
         if not open_edges or len(seen) > _STATES_MAX:
             return cost, list(order)
         for edge in open_edges:
-            source, target = (edge.left, edge.right) if edge.left in bound else _turned(edge)
-            closed = [
-                other
-                for other in edges
-                if other is not edge
-                and target in (other.left, other.right)
-                and {other.left, other.right} <= bound | {target}
-            ]
+            source, target = edge.ends if edge.left in bound else edge.ends[::-1]
+            closed = [e for e in edges if e is not edge and {*e.ends} - bound == {target}]
             after = bound | {target, edge.variable, *(other.variable for other in closed)}
             way = estimates.reached_over(edge, source, reached)
             made = rows * estimates.fan_out(edge, source, reached)
             spent, left = cost + rows + made, made
-            for predicate in predicates:
+            for predicate in graph.predicates:
                 if predicate.variables <= after and not predicate.variables <= bound:
                     left *= estimates.share(predicate.expression, way)
             for other in closed:
-                ends = other.left, other.right
-                spent += left * min(estimates.fan_out(other, end) for end in ends)
+                spent += left * min(estimates.fan_out(other, end) for end in other.ends)
                 left *= estimates.closing(other)
             count += 1
             heapq.heappush(heap, (spent, count, left, after, way, (*order, edge)))
 
 
 _State = tuple[float, int, float, frozenset[str], Reached, tuple[Edge, ...]]
-
-
-def _turned(edge: Edge) -> tuple[str, str]:
-    return edge.right, edge.left

@@ -12,10 +12,10 @@ from __future__ import annotations
 from dataclasses import replace
 from math import inf
 
-from rayft.graph.cypher.plan import Argument, Plan, Repeat, SelectPaths, ShortestPath
+from rayft.graph.cypher.plan import Argument, Plan, SelectPaths
 from rayft.graph.cypher.planner.context import PlannerContext, Scope
 from rayft.graph.cypher.planner.matching.automaton import automaton_of
-from rayft.graph.cypher.planner.matching.pattern_graph import Edge, judged_by_steps
+from rayft.graph.cypher.planner.matching.pattern_graph import judged_by_steps, repetition
 from rayft.graph.cypher.syntax import (
     Binary,
     Direction,
@@ -28,9 +28,8 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, free_variables, has_pattern
-from rayft.graph.values.vector import Kind
 
-__all__ = ["finds_ends_first", "plan_selected", "repeat_plan", "repeated_edge", "search_plan"]
+__all__ = ["any_steps", "finds_ends_first", "plan_selected"]
 
 
 def finds_ends_first(pattern: PathPattern, where: Expression | None, scope: Scope) -> bool:
@@ -38,9 +37,8 @@ def finds_ends_first(pattern: PathPattern, where: Expression | None, scope: Scop
     assert pattern.selector is not None
     if not is_one_search(pattern):
         return True
-    hops = pattern.relationships[0].hops
-    assert hops is not None
-    is_plain = pattern.selector.count == Literal(1) and (hops[0] or 0) <= 1
+    _, least, _ = repetition(pattern.relationships[0])
+    is_plain = pattern.selector.count == Literal(1) and least <= 1
     inside = free_variables(pattern.relationships) | {pattern.variable}
     reads_path = any(name not in scope for name in free_variables(pattern.nodes) & inside)
     return not is_plain and not reads_path and _has_open_end(pattern, where, scope)
@@ -56,24 +54,17 @@ def _has_open_end(pattern: PathPattern, where: Expression | None, scope: Scope) 
     )
 
 
-def _any_steps(pattern: PathPattern) -> RelationshipPattern:
+def any_steps(pattern: PathPattern) -> RelationshipPattern:
     """One relationship of variable length that connects at least the ends of a path."""
-    singles: list[RelationshipPattern] = []
-    longest: float = 0
-    for step in pattern.relationships:
-        once = step.path.singles if isinstance(step, QuantifiedPath) else (step,)
-        times = 1 if step.hops is None else step.hops[1]
-        singles += once
-        longest += inf if times is None else times * len(once)
-    types = {name for single in singles for name in single.types}
+    parts = [*map(repetition, pattern.relationships)]
+    singles = [single for once, _, _ in parts for single in once.singles]
+    longest = sum(inf if most is None else most * len(once.singles) for once, _, most in parts)
+    is_typed = all(single.types for single in singles)
+    types = sorted({name for single in singles for name in single.types if is_typed})
     directions = {single.direction for single in singles}
-    return RelationshipPattern(
-        None,
-        tuple(sorted(types)) if all(single.types for single in singles) else (),
-        directions.pop() if len(directions) == 1 else Direction.BOTH,
-        None,
-        (0, None if longest == inf else int(longest)),
-    )
+    direction = directions.pop() if len(directions) == 1 else Direction.BOTH
+    hops = 0, None if longest == inf else int(longest)
+    return RelationshipPattern(None, tuple(types), direction, None, hops)
 
 
 def is_one_search(pattern: PathPattern) -> bool:
@@ -88,175 +79,48 @@ def is_one_search(pattern: PathPattern) -> bool:
     return step.hops is not None and step.search is None and not has_pattern(step)
 
 
-def repeated_edge(context: PlannerContext, step: QuantifiedPath, left: str, right: str) -> Edge:
-    """A quantified path that takes a plan of its own for each repetition."""
-    path = context.named(step.path)
-    types = {name for single in path.singles for name in single.types}
-    if any(not single.types for single in path.singles):
-        types = set()
-    edge = Edge(context.fresh("r"), left, right, tuple(sorted(types)), Direction.BOTH, step.hops)
-    edge.group = replace(step, path=path)
-    return edge
-
-
-def search_plan(
-    plan: Plan, edge: Edge, bound: tuple[bool, bool], distinct: tuple[str, ...], rows: float
-) -> Plan:
-    """The plan of an edge of which some paths are wanted and not all."""
-    selector = edge.selector
-    return ShortestPath(
-        plan,
-        edge.left,
-        edge.right,
-        edge.variable,
-        edge.path,
-        edge.types,
-        edge.direction,
-        edge.minimum,
-        edge.maximum,
-        bound,
-        edge.every,
-        edge.test,
-        edge.weight,
-        edge.totals[0] if edge.totals else None,
-        distinct,
-        None if selector is None else selector.count,
-        rows=rows,
-    )
-
-
-def repeat_plan(
-    context: PlannerContext,
-    plan: Plan,
-    edge: Edge,
-    outer: Scope,
-    bound: tuple[bool, bool],
-    distinct: tuple[str, ...],
-    rows: float,
-) -> Plan:
-    """The plan of a repeated path, walked from an end that is bound; ``outer``: as the clause
-    found it."""
-    assert edge.group is not None
-    path, reverse = edge.group.path, not bound[0]
-    nodes = [str(node.variable) for node in path.nodes]
-    begin, end = (nodes[-1], nodes[0]) if reverse else (nodes[0], nodes[-1])
-    row = context.fresh("row")
-    scope: Scope = {**outer, row: None, begin: Kind.NODE}
-    inner, _ = context.plan_pattern(context, Argument(), (path,), None, scope)
-    return Repeat(
-        plan,
-        inner,
-        row,
-        edge.right if reverse else edge.left,
-        edge.left if reverse else edge.right,
-        begin,
-        end,
-        tuple(str(single.variable) for single in path.singles),
-        edge.lists,
-        edge.variable,
-        edge.minimum,
-        edge.maximum,
-        all(bound),
-        reverse,
-        distinct,
-        edge.mode,
-        rows=rows,
-    )
-
-
 def plan_selected(
-    context: PlannerContext,
-    plan: Plan,
-    pattern: PathPattern,
-    where: Expression | None,
-    scope: Scope,
-    search: str | None = None,
+    context: PlannerContext, plan: Plan, path: PathPattern, where: Expression | None, scope: Scope
 ) -> tuple[Plan, Scope]:
     """Plan a path with a selector, and a predicate, on top of a plan.
 
-    ``search``: the kind of ``shortestPath`` that may find the path at once.
+    If the path is also a ``shortestPath``, that search is tried first.
     """
-    assert pattern.selector is not None
-    first, last = _named(context, pattern.nodes[0]), _named(context, pattern.nodes[-1])
-    if len(pattern.nodes) == 1:
-        last = first
-    ends = {first.variable, last.variable}
-    inside = {name for name in (*free_variables(pattern), pattern.variable) if name not in scope}
-    alone = [c for c in conjuncts(where) if not (free_variables(c) & inside) - ends]
-    rest = [c for c in conjuncts(where) if not any(c is done for done in alone)]
-    nodes: tuple[PathPattern, ...] = PathPattern(None, (first,), ()), PathPattern(None, (last,), ())
-    if first.variable != last.variable and _has_open_end(pattern, where, scope):
-        nodes = (PathPattern(None, (first, last), (_any_steps(pattern),), shortest="one"),)
-    plan, scope = context.plan_pattern(context, plan, nodes, all_of(alone), scope)
-
-    bare = [NodePattern(first.variable, (), None), NodePattern(last.variable, (), None)]
-    if search is None and is_one_search(pattern):
-        between = replace(pattern, nodes=tuple(bare))
+    assert path.selector is not None
+    nodes = [replace(node, variable=node.variable or context.fresh("n")) for node in path.nodes]
+    first, last = nodes[0], nodes[-1]
+    ends = str(first.variable), str(last.variable)
+    inside = {*free_variables(path), path.variable}.difference(scope, ends)
+    alone = [c for c in conjuncts(where) if not free_variables(c) & inside]
+    rest = [c for c in conjuncts(where) if free_variables(c) & inside]
+    finding = tuple(PathPattern(None, (end,), ()) for end in (first, last))
+    if ends[0] != ends[1] and _has_open_end(path, where, scope):
+        finding = (PathPattern(None, (first, last), (any_steps(path),), shortest="one"),)
+    plan, scope = context.plan_pattern(context, plan, finding, all_of(alone), scope)
+    nodes[0], nodes[-1] = (NodePattern(end, (), None) for end in ends)
+    between = replace(path, nodes=tuple(nodes))
+    if is_one_search(path):
         return context.plan_pattern(context, plan, (between,), all_of(rest), scope)
-    path, row = pattern.variable or context.fresh("p"), context.fresh("row")
-    inner_pattern = replace(
-        pattern,
-        variable=path,
-        nodes=(bare[0], *pattern.nodes[1:-1], bare[1]) if pattern.relationships else (bare[0],),
-        selector=None,
-        where=None,
-    )
-    inner, found = context.plan_pattern(
-        context, Argument(), (inner_pattern,), pattern.where, {**scope, row: None}
-    )
-    quick = None
-    if search is not None:
-        quick, known = context.plan_pattern(
-            context,
-            Argument(),
-            (replace(inner_pattern, shortest=search),),
-            None,
-            {**scope, row: None},
-        )
-        quick = context.filtered(quick, conjuncts(pattern.where), known)
-        found = {name: kind for name, kind in found.items() if name in known}
-    names = tuple(name for name in found if name not in scope and name != row)
-    selector = pattern.selector
-    plan = SelectPaths(
-        plan,
-        inner,
-        row,
-        path,
-        selector.count,
-        selector.groups,
-        names,
-        _repeated_parts(pattern),
-        quick,
-        (str(first.variable), str(last.variable)),
-        automaton_of(pattern, scope),
-        rows=plan.rows,
-    )
-    scope = {**scope, **{name: found[name] for name in names}}
-    return context.filtered(plan, rest, scope), scope
+    name, row = path.variable or context.fresh("p"), context.fresh("row")
+    between, seen = replace(between, variable=name, selector=None, where=None), {**scope, row: None}
+    listed, quick = replace(between, shortest=None), None
+    inner, found = context.plan_pattern(context, Argument(), (listed,), path.where, seen)
+    if path.shortest is not None:
+        quick, known = context.plan_pattern(context, Argument(), (between,), None, seen)
+        quick = context.filtered(quick, conjuncts(path.where), known)
+        found = {each: kind for each, kind in found.items() if each in known}
+    new = {each: kind for each, kind in found.items() if each not in seen}
+    count, groups, parts = path.selector.count, path.selector.groups, _repeated_parts(path)
+    plan = SelectPaths(plan, inner, row, name, count, groups, tuple(new), parts, quick, ends)
+    plan = replace(plan, automaton=automaton_of(path, scope), rows=plan.input.rows)
+    return context.filtered(plan, rest, scope | new), scope | new
 
 
 def _repeated_parts(pattern: PathPattern) -> tuple[tuple[int, int], ...]:
     """The lengths that ``SelectPaths`` reckons with."""
-    parts: list[tuple[int, int | None]] = []  # relationships of one repetition, least repetitions
-    for step in pattern.relationships:
-        if isinstance(step, QuantifiedPath):
-            parts.append((len(step.path.relationships), step.hops[0]))
-        elif step.hops is None or step.search is not None:
-            parts.append((1, None))
-        else:
-            parts.append((1, 1 if step.hops[0] is None else step.hops[0]))
-    lengths = [width * (1 if least is None else least) for width, least in parts]
     # A search is not limited, and may find a path without relationships.
-    lengths = [
-        0 if getattr(step, "search", None) is not None else length
-        for step, length in zip(pattern.relationships, lengths, strict=True)
-    ]
-    return tuple(
-        (width, sum(lengths) - length)
-        for (width, least), length in zip(parts, lengths, strict=True)
-        if least is not None
-    )
-
-
-def _named(context: PlannerContext, node: NodePattern) -> NodePattern:
-    return node if node.variable is not None else replace(node, variable=context.fresh("n"))
+    listed = [step for step in pattern.relationships if not getattr(step, "search", None)]
+    repeated = [repetition(step) for step in listed if step.hops is not None]
+    parts = [(len(once.singles), len(once.singles) * least) for once, least, _ in repeated]
+    total = len(listed) - len(parts) + sum(least for _, least in parts)
+    return tuple((width, total - least) for width, least in parts)

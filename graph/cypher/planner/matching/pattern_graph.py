@@ -2,10 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Set
+from dataclasses import dataclass, field, replace
+from typing import Any
 
-from rayft.graph.cypher.plan import EDGE, FROM, STEP, STEP_COLUMNS, WALKED, WEIGHT
+from rayft.graph.cypher.plan import (
+    EDGE,
+    FROM,
+    STEP,
+    STEP_COLUMNS,
+    WALKED,
+    WEIGHT,
+    BuildPath,
+    StepNodes,
+)
+from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.labels import label_test, named_by
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -14,7 +25,6 @@ from rayft.graph.cypher.syntax import (
     Expression,
     HasLabels,
     Lambda,
-    Literal,
     MapLiteral,
     MatchesLabels,
     NodePattern,
@@ -28,41 +38,38 @@ from rayft.graph.cypher.syntax import (
     Variable,
 )
 from rayft.graph.cypher.syntax.label_logic import allowed_types
-from rayft.graph.cypher.syntax.trees import PATTERNS
 from rayft.graph.cypher.syntax.variables import (
     all_of,
-    descendants,
     free_variables,
     has_pattern,
     rename_variables,
 )
 
 __all__ = [
+    "ANY_NODE",
     "Edge",
     "PatternGraph",
     "Predicate",
-    "asks_of_step",
     "flipped",
     "join_key",
     "judged_by_steps",
     "named_types",
     "narrows",
-    "node_tests",
+    "of_step",
+    "own_tests",
+    "repetition",
     "step_test",
 ]
 
-_FLIPPED = {
-    Direction.OUT: Direction.IN,
-    Direction.IN: Direction.OUT,
-    Direction.BOTH: Direction.BOTH,
-}
+ANY_NODE = NodePattern(None, (), None)
+_FLIPPED = {Direction.OUT: Direction.IN, Direction.IN: Direction.OUT}
 
 
 def flipped(direction: Direction) -> Direction:
-    return _FLIPPED[direction]
+    return _FLIPPED.get(direction, direction)
 
 
-@dataclass
+@dataclass(eq=False)
 class Edge:
     """A relationship of the pattern graph. ``many``: variable length."""
 
@@ -71,13 +78,17 @@ class Edge:
     right: str
     types: tuple[str, ...]
     direction: Direction
-    hops: tuple[int | None, int | None] | None
+    many: bool = False
+    minimum: int = 1
+    maximum: int | None = 1
     # What each step of several must satisfy; see ``plan.searches``.
     test: Expression | None = None
+    weight: Expression | None = None
     search: PathSearch | None = None
     path: str | None = None
     # What is repeated, if it is more than a relationship whose steps a test can judge.
-    group: QuantifiedPath | None = None
+    group: PathPattern | None = None
+    lists: tuple[str, ...] = ()  # the variables of that, which are lists outside of it
     selector: PathSelector | None = None
     mode: PathMode | None = None
     pair_test: Expression | None = None  # see ``plan.VariableExpand``
@@ -89,39 +100,14 @@ class Edge:
         return self.left, self.variable, self.right
 
     @property
-    def many(self) -> bool:
-        return self.hops is not None
+    def ends(self) -> tuple[str, str]:
+        return self.left, self.right
 
-    @property
-    def minimum(self) -> int:
-        if self.hops is None or self.hops[0] is None:
-            return 1
-        return self.hops[0]
+    def other(self, end: str) -> str:
+        return self.right if end == self.left else self.left
 
-    @property
-    def maximum(self) -> int | None:
-        return 1 if self.hops is None else self.hops[1]
-
-    @property
-    def totals(self) -> tuple[str, ...]:
-        """The variable that takes the weight of a path, if there is one."""
-        total = None if self.search is None else self.search.total
-        return () if total is None else (total,)
-
-    @property
-    def lists(self) -> tuple[str, ...]:
-        """Variables of a repeated path, which are lists outside of it."""
-        if self.group is None:
-            return ()
-        path = self.group.path
-        names = [node.variable for node in path.nodes] + [s.variable for s in path.singles]
-        return tuple(dict.fromkeys(name for name in names if name is not None))
-
-    @property
-    def weight(self) -> Expression | None:
-        """The weight of a step, in terms of ``plan.searches``."""
-        weight = None if self.search is None else self.search.weight
-        return None if weight is None else _applied(weight)
+    def direction_from(self, end: str) -> Direction:
+        return self.direction if end == self.left else flipped(self.direction)
 
     @property
     def needs(self) -> frozenset[str]:
@@ -142,21 +128,6 @@ class Edge:
         """Whether some paths are wanted and not all."""
         return self.search is not None or self.selector is not None
 
-    @property
-    def one_ended(self) -> bool:
-        """Whether a search may go out from one end to all nodes."""
-        if self.selector is None:
-            return True
-        # The k-th shortest path must be looked for between two nodes.
-        return self.selector.count == Literal(1) and self.minimum <= 1
-
-    @property
-    def every(self) -> bool:
-        """Whether all paths that are as good as the best are wanted."""
-        if self.selector is not None:
-            return self.selector.groups
-        return self.search is not None and self.search.kind in ("all", "all lightest")
-
     def overlaps(self, other: Edge) -> bool:
         """Whether one relationship could match both, and must not."""
         if self.mode is PathMode.WALK or self.clause != other.clause:
@@ -164,55 +135,45 @@ class Edge:
         return not self.types or not other.types or bool(set(self.types) & set(other.types))
 
 
-def _applied(function: Lambda) -> Expression:
+def of_step(function: Lambda) -> Expression:
     """The body, with the columns of a step for its variables."""
     names = dict(zip(function.variables, STEP_COLUMNS, strict=False))
     body: Expression = rename_variables(function.body, names)
     return body
 
 
-def step_test(
-    pattern: RelationshipPattern, typed: bool, around: PathPattern | None = None
-) -> Expression | None:
-    """What a relationship pattern of several hops asks of each of its steps.
-
-    ``typed``: the types that may be walked say all of the pattern's type expression. ``around``:
-    the quantified path that the relationship stands in.
-    """
-    tests: list[Expression] = []
-    names: dict[str, str] = {}
-    if around is not None:
-        for node, column in zip(around.nodes, (FROM, STEP), strict=True):
-            tests += node_tests(node, column)
-            if node.variable is not None:
-                names[node.variable] = column
-        tests += [] if around.where is None else [around.where]
-    if pattern.variable is not None:
-        names[pattern.variable] = EDGE
-    if pattern.test is not None and not typed:
-        tests.append(MatchesLabels(Variable(EDGE), pattern.test))
-    if isinstance(pattern.properties, MapLiteral):
-        for key, value in pattern.properties.items:
-            tests.append(Binary("=", Property(Variable(EDGE), key), value))
-    if pattern.where is not None:
-        tests.append(pattern.where)
-    if pattern.filter is not None:
-        tests.append(_applied(pattern.filter))
-    test = all_of(tests)
-    return rename_variables(test, names) if names else test
+def step_test(path: PathPattern) -> Expression | None:
+    """What a repeated path of one relationship asks of each step."""
+    parts: list[Any] = [*path.nodes, *path.relationships]
+    columns = [*zip(parts, (FROM, STEP, EDGE), strict=True)]
+    left, right, own = (own_tests(part, column) for part, column in columns)
+    test = all_of(filter(None, (*left, *right, path.where, *own)))
+    return test and rename_variables(test, {part.variable: column for part, column in columns})
 
 
-def node_tests(node: NodePattern, column: str) -> Iterator[Expression]:
-    """What a node pattern asks of the node in a column."""
-    if node.labels:
-        yield HasLabels(Variable(column), node.labels)
-    if node.test is not None:
-        yield MatchesLabels(Variable(column), node.test)
-    if isinstance(node.properties, MapLiteral):
-        for key, value in node.properties.items:
-            yield Binary("=", Property(Variable(column), key), value)
-    if node.where is not None:
-        yield node.where
+def own_tests(part: NodePattern | RelationshipPattern, column: str) -> Iterator[Expression]:
+    """What the pattern of a node or relationship asks of the one in a column, but for types."""
+    if isinstance(part, NodePattern) and part.labels:
+        yield HasLabels(Variable(column), part.labels, position=part.position)
+    if part.test is not None:
+        yield MatchesLabels(Variable(column), part.test, position=part.position)
+    if part.properties is not None:
+        assert isinstance(part.properties, MapLiteral), "the analysis refuses a parameter"
+        for key, value in part.properties.items:
+            yield Binary("=", Property(Variable(column), key), value, position=value.position)
+    if part.where is not None:
+        yield part.where
+    if isinstance(part, RelationshipPattern) and part.filter is not None:
+        yield of_step(part.filter)
+
+
+def repetition(step: RelationshipPattern | QuantifiedPath) -> tuple[PathPattern, int, int | None]:
+    """Any step of a path as a path that is repeated, with the least and the most times."""
+    if isinstance(step, QuantifiedPath):
+        return step.path, *step.hops
+    least, most = step.hops or (1, 1)
+    once = replace(step, hops=None, quantified=False) if step.hops else step
+    return PathPattern(None, (ANY_NODE, ANY_NODE), (once,)), 1 if least is None else least, most
 
 
 def judged_by_steps(path: PathPattern) -> bool:
@@ -224,20 +185,12 @@ def judged_by_steps(path: PathPattern) -> bool:
     return first.variable is None or first.variable != last.variable
 
 
-def asks_of_step(test: Expression) -> bool:
-    """Whether a pattern or subquery in the test of a step is about the step itself."""
-    found = [node for node in descendants(test) if isinstance(node, PATTERNS)]
-    return bool(free_variables(tuple(found)) & set(STEP_COLUMNS))
-
-
 def narrows(predicate: Expression, edges: list[Edge]) -> bool:
     """Whether the predicate only names types of a relationship, which then walks no others."""
-    named = label_test(predicate)
-    if named is None:
+    if (named := label_test(predicate)) is None:
         return False
-    variable, test = named
-    edge = next((e for e in edges if e.variable == variable), None)
-    allowed, exact = allowed_types(test)
+    edge = next((e for e in edges if e.variable == named[0]), None)
+    allowed, exact = allowed_types(named[1])
     if edge is None or edge.many or edge.searched or not allowed:
         return False
     types = tuple(name for name in allowed if not edge.types or name in edge.types)
@@ -245,27 +198,18 @@ def narrows(predicate: Expression, edges: list[Edge]) -> bool:
     return exact and bool(types)
 
 
-def named_types(edge: Edge, tests: list[Expression], bound: set[str]) -> DynamicLabels | None:
+def named_types(edge: Edge, tests: list[Expression], bound: Set[str]) -> DynamicLabels | None:
     """The types that a test allows by a value of the ``bound`` variables, if the edge has none."""
-    subject = Variable(edge.variable)
-    for test in () if edge.types else tests:
-        found = named_by(test, subject)
-        if found is not None and free_variables(found) <= bound:
-            return found
-    return None
+    found = (named_by(test, Variable(edge.variable)) for test in tests if not edge.types)
+    return next((each for each in found if each and free_variables(each) <= bound), None)
 
 
-def join_key(
-    test: Expression, bound: set[str], alone: set[str]
-) -> tuple[Expression, Expression] | None:
-    """(left, right) if a predicate is an equality between what is bound and some of ``alone``."""
-    if not (isinstance(test, Binary) and test.operator == "=") or has_pattern(test):
-        return None
-    for left, right in ((test.left, test.right), (test.right, test.left)):
-        left_free, right_free = free_variables(left), free_variables(right)
-        if left_free and left_free <= bound and right_free and right_free <= alone:
-            return left, right
-    return None
+def join_key(test: Expression, bound: Set[str], alone: Set[str]) -> tuple[Expression, ...]:
+    """The sides of an equality between what is bound and some of ``alone``; otherwise none."""
+    for left, right in equal_sides(test):
+        if set() < free_variables(left) <= bound and set() < free_variables(right) <= alone:
+            return () if has_pattern(test) else (left, right)
+    return ()
 
 
 @dataclass
@@ -281,10 +225,9 @@ class PatternGraph:
     nodes: list[str] = field(default_factory=list)
     labels: dict[str, set[str]] = field(default_factory=dict)
     edges: list[Edge] = field(default_factory=list)
-    paths: list[tuple[str, tuple[str, ...], tuple[str, ...]]] = field(default_factory=list)
-    # Lists of the nodes at which the steps of a path begin and end: path, name, name.
-    lists: list[tuple[str, str | None, str | None]] = field(default_factory=list)
-    acyclic: set[str] = field(default_factory=set)  # paths
+    # The steps that make paths and lists of their nodes, until the columns for them are bound.
+    paths: list[BuildPath] = field(default_factory=list)
+    lists: list[StepNodes] = field(default_factory=list)
     predicates: list[Predicate] = field(default_factory=list)
 
     def about(self, name: str) -> list[Expression]:
@@ -305,28 +248,24 @@ class PatternGraph:
             stack += touching.pop(name, ())
         return found
 
-    def join_keys(self, bound: set[str], names: set[str]) -> list[Predicate]:
+    def join_keys(self, bound: set[str], names: set[str]) -> list[Expression]:
         """The equalities between what is bound and ``names``."""
-        linking = [p for p in self.predicates if len(p.variables) > 1 and p.variables & names]
-        return [p for p in linking if join_key(p.expression, bound, names) is not None]
+        linking = [t for t in self.predicates if len(t.variables) > 1 and t.variables & names]
+        return [t.expression for t in linking if join_key(t.expression, bound, names)]
 
     def split_off(self, names: set[str]) -> PatternGraph:
         """Remove the edges among ``names`` and the predicates on these alone, as a graph.
 
         Predicates with patterns stay: they are expensive, and fewer rows may be left for them.
         """
-        own = [p for p in self.predicates if p.variables <= names and not has_pattern(p.expression)]
-        part = PatternGraph(
-            nodes=[name for name in self.nodes if name in names],
-            labels=self.labels,
-            edges=[edge for edge in self.edges if edge.variable in names],
-            predicates=own,
-        )
+        own = [t for t in self.predicates if t.variables <= names and not has_pattern(t.expression)]
+        edges = [edge for edge in self.edges if edge.variable in names]
         self.edges = [edge for edge in self.edges if edge.variable not in names]
-        self.discard(p.expression for p in own)
-        return part
+        self.discard(t.expression for t in own)
+        nodes = [name for name in self.nodes if name in names]
+        return PatternGraph(nodes, self.labels, edges, predicates=own)
 
     def discard(self, answered: Iterable[Expression]) -> None:
         """Remove these very predicates."""
         gone = set(map(id, answered))
-        self.predicates = [p for p in self.predicates if id(p.expression) not in gone]
+        self.predicates = [t for t in self.predicates if id(t.expression) not in gone]

@@ -14,15 +14,21 @@ join if an equality links it to what is bound, by a product if not.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import replace
+from functools import partial
+from itertools import filterfalse
 from math import prod
+from typing import Any
 
-from rayft.graph.cypher.algebra.columns import columns_of
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import bound_by, columns_of, read_for
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.algebra.properties import repeats_no_rows
+from rayft.graph.cypher.algebra.properties import below_run, repeats_no_rows
+from rayft.graph.cypher.algebra.types import NODE, pattern_types
 from rayft.graph.cypher.plan import (
     EDGE,
+    STEP_COLUMNS,
     AccessUnion,
     Aggregation,
     AllNodesScan,
@@ -41,45 +47,46 @@ from rayft.graph.cypher.plan import (
     Plan,
     Project,
     RelationshipScan,
+    Repeat,
+    ShortestPath,
     StepNodes,
     Unwind,
     VariableExpand,
 )
-from rayft.graph.cypher.planner.access_paths.access import AccessPath
-from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, equalities
-from rayft.graph.cypher.planner.access_paths.predicates import factors, members_of
-from rayft.graph.cypher.planner.access_paths.unions import (
-    best_relationship_start,
-    best_start,
+from rayft.graph.cypher.planner.access_paths.access import (
     either_end,
+    node_access,
+    relationship_access,
 )
-from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope
+from rayft.graph.cypher.planner.access_paths.conditions import Conditions
+from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, AccessPath
+from rayft.graph.cypher.planner.access_paths.predicates import factors, members_of
+from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, named_in_patterns
 from rayft.graph.cypher.planner.labels import label_conjuncts
 from rayft.graph.cypher.planner.matching.estimates import SIDES, Estimates
-from rayft.graph.cypher.planner.matching.growing_paths import prune_while_growing
 from rayft.graph.cypher.planner.matching.order import best_order
-from rayft.graph.cypher.planner.matching.paths import (
-    finds_ends_first,
-    plan_selected,
-    repeat_plan,
-    repeated_edge,
-    search_plan,
-)
+from rayft.graph.cypher.planner.matching.paths import any_steps, finds_ends_first, plan_selected
 from rayft.graph.cypher.planner.matching.pattern_graph import (
     Edge,
     PatternGraph,
     Predicate,
-    asks_of_step,
     flipped,
     join_key,
     judged_by_steps,
     named_types,
     narrows,
+    of_step,
+    own_tests,
+    repetition,
     step_test,
 )
 from rayft.graph.cypher.planner.matching.semi_joins import through_pattern
-from rayft.graph.cypher.planner.matching.shortest import filtered_search, with_tests_inside
-from rayft.graph.cypher.planner.matching.step_predicates import length_bound, move_into_steps
+from rayft.graph.cypher.planner.matching.shortest import Patterns, plan_shortest
+from rayft.graph.cypher.planner.matching.step_predicates import (
+    length_bound,
+    move_into_steps,
+    prune_while_growing,
+)
 from rayft.graph.cypher.syntax import (
     Binary,
     Comparison,
@@ -88,16 +95,13 @@ from rayft.graph.cypher.syntax import (
     FunctionCall,
     HasLabels,
     IsNull,
-    MapLiteral,
-    MatchesLabels,
+    Literal,
     NodePattern,
     PathMode,
     PathPattern,
     PathSearch,
-    Property,
     QuantifiedPath,
     Quantifier,
-    RelationshipPattern,
     Unary,
     Variable,
 )
@@ -107,7 +111,7 @@ from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.values.vector import Kind
 
-__all__ = ["PatternSolver", "plan_matches", "plan_pattern"]
+__all__ = ["PatternSolver", "plan_pattern"]
 
 # Nodes and relationships seen from one end in the time that a search between two nodes takes.
 _SEARCH_ENTRIES = 10_000
@@ -165,7 +169,7 @@ class PatternSolver:
 
     # ----------------------------------------------------------------- building the graph
 
-    def add(self, patterns: tuple[PathPattern, ...], where: Expression | None) -> None:
+    def _add(self, patterns: tuple[PathPattern, ...], where: Expression | None) -> None:
         """Add the patterns and the predicate of a MATCH to the pattern graph."""
         self.clauses += 1
         for name in free_variables((patterns, where)):
@@ -173,12 +177,8 @@ class PatternSolver:
                 self.graph.labels.setdefault(name, set(self.context.labels.get(name, ())))
         for pattern in patterns:
             self._add_path(pattern)
-        names = set(self.graph.nodes) | {e.variable for e in self.graph.edges} | self.bound
-        names |= {path[0] for path in self.graph.paths}
-        names |= {edge.path for edge in self.graph.edges if edge.path is not None}
-        names |= {name for edge in self.graph.edges for name in (*edge.totals, *edge.lists)}
-        names |= {name for _, *both in self.graph.lists for name in both if name is not None}
-        self.names = frozenset(names)
+        edges = [edge.variable for edge in self.graph.edges]
+        self.names = self.names.union(self.graph.nodes, edges, self.bound, pattern_types(patterns))
         for predicate in (*self.inside, where):
             for conjunct in (conjuncts if self.context.as_written else factors)(predicate):
                 for expression in label_conjuncts(conjunct):
@@ -200,139 +200,84 @@ class PatternSolver:
             known = self.graph.labels.setdefault(expression.subject.name, set())
             known.update(expression.labels)
 
-    def _add_path(self, pattern: PathPattern) -> None:
-        nodes = [self._add_node(node) for node in pattern.nodes]
-        edges: list[str] = []
-        if pattern.where is not None:
-            self.inside.append(pattern.where)
-        for position, step in enumerate(pattern.relationships):
-            left, right = nodes[position], nodes[position + 1]
-            if isinstance(step, QuantifiedPath):
-                inner = replace(step.path, mode=pattern.mode)
-                edge = self._repeated(replace(step, path=inner), left, right)
-            else:
-                edge = self._edge(step, left, right, searched=pattern.shortest is not None)
-            if pattern.shortest is not None:
-                edge.search = PathSearch(pattern.shortest)
-            edge.selector = pattern.selector
-            edge.mode = pattern.mode
-            edge.clause = self.clauses
-            self.graph.edges.append(edge)
-            self.estimates.types[edge.variable] = edge.types
-            edges.append(edge.variable)
-        variable = pattern.variable
-        if pattern.mode is PathMode.ACYCLIC:
-            variable = variable or self.context.fresh("p")
-            self.graph.acyclic.add(variable)
-        if variable is None:
-            return
-        if len(edges) == 1 and edge.searched:
-            # The search has the path at hand.
-            edge.path = variable
-        else:
-            self.graph.paths.append((variable, tuple(nodes), tuple(edges)))
+    def _add_path(self, path: PathPattern) -> None:
+        nodes = tuple(map(self._add_node, path.nodes))
+        self.inside += conjuncts(path.where)
+        edges = [*map(partial(self._edge, path), path.relationships, nodes, nodes[1:])]
+        self.graph.edges += edges
+        self.estimates.types |= {edge.variable: edge.types for edge in edges}
+        is_acyclic = path.mode is PathMode.ACYCLIC
+        name = path.variable or (self.context.fresh("p") if is_acyclic else None)
+        if len(edges) == 1 and edges[0].searched:  # the search has the path at hand
+            edges[0].path = name
+        elif name is not None:
+            steps = tuple(edge.variable for edge in edges)
+            self.graph.paths.append(BuildPath(Argument(), name, nodes, steps, is_acyclic))
 
     def _add_node(self, node: NodePattern) -> str:
         name = node.variable or self.context.fresh("n")
         if name not in self.graph.nodes:
             self.graph.nodes.append(name)
-        labels = self.graph.labels.setdefault(name, set())
-        if node.labels:
-            labels.update(node.labels)
-            test = HasLabels(Variable(name), node.labels, position=node.position)
-            self.graph.predicates.append(Predicate(test, frozenset((name,))))
-        if node.test is not None:
-            subject = Variable(name)
-            self.inside.append(MatchesLabels(subject, node.test, position=node.position))
-        if node.where is not None:
-            self.inside.append(node.where)
-        self._add_properties(name, node.properties)
+        self.graph.labels.setdefault(name, set()).update(node.labels)
+        tests = own_tests(node, name)
+        if node.labels:  # the labels of all nodes come before the other tests
+            self.graph.predicates.append(Predicate(next(tests), frozenset((name,))))
+        self.inside += tests
         return name
 
-    def _add_properties(self, name: str, properties: Expression | None) -> None:
-        if properties is None:
-            return
-        if not isinstance(properties, MapLiteral):
-            raise CypherSemanticError(
-                "Parameter maps cannot be used in MATCH patterns (use a literal map instead,"
-                ' e.g. "{id: $param.id}")',
-                detail="InvalidParameterUse",
-            )
-        for key, value in properties.items:
-            self.inside.append(
-                Binary("=", Property(Variable(name), key), value, position=value.position)
-            )
-
-    def _repeated(self, step: QuantifiedPath, left: str, right: str) -> Edge:
-        """A quantified path: a relationship of variable length if steps can be judged alone."""
-        if not judged_by_steps(step.path):
-            return repeated_edge(self.context, step, left, right)
-        edge = self._edge(replace(step.path.singles[0], hops=step.hops), left, right, step.path)
-        begins, ends = (node.variable for node in step.path.nodes)
+    def _edge(self, path: PathPattern, step: Any, left: str, right: str) -> Edge:
+        """A quantified path becomes a relationship of variable length if steps can be judged."""
+        once, least, most = repetition(step)
+        is_quantified = isinstance(step, QuantifiedPath) or step.quantified
+        is_group = is_quantified and not judged_by_steps(once)
+        single = any_steps(once) if is_group else once.singles[0]
+        name = single.variable or self.context.fresh("r")
+        edge = Edge(name, left, right, single.types, single.direction, bool(step.hops), least, most)
+        edge.selector, edge.mode, edge.clause = path.selector, path.mode, self.clauses
+        edge.search = PathSearch(path.shortest) if path.shortest else single.search
+        edge.weight = of_step(edge.search.weight) if edge.search and edge.search.weight else None
+        if is_group:
+            edge.group = self.context.named(replace(once, mode=path.mode))
+            edge.lists, edge.direction = tuple(pattern_types((edge.group,))), Direction.BOTH
+            return edge
+        if single.test is not None:
+            allowed, is_exact = allowed_types(single.test)
+            edge.types = allowed or ()
+            single = replace(single, test=None) if is_exact and allowed != () else single
+        if edge.many or edge.search:
+            edge.test = step_test(replace(once, relationships=(single,)))
+        else:
+            self.inside += own_tests(single, name)
+        begins, ends = (node.variable for node in once.nodes)
         if begins is not None or ends is not None:
             hidden = self.context.fresh("p")
-            self.graph.paths.append((hidden, (left, right), (edge.variable,)))
-            self.graph.lists.append((hidden, begins, ends))
-        return edge
-
-    def _edge(
-        self,
-        pattern: RelationshipPattern,
-        left: str,
-        right: str,
-        around: PathPattern | None = None,
-        *,
-        searched: bool = False,
-    ) -> Edge:
-        if pattern.quantified and has_pattern(pattern):
-            anyone = NodePattern(None, (), None)
-            plain = replace(pattern, hops=None, quantified=False)
-            assert pattern.hops is not None
-            hops = (pattern.hops[0] or 0, pattern.hops[1])
-            path = PathPattern(None, (anyone, anyone), (plain,))
-            return self._repeated(QuantifiedPath(path, hops), left, right)
-        name = pattern.variable or self.context.fresh("r")
-        edge = Edge(name, left, right, pattern.types, pattern.direction, pattern.hops)
-        exact = True
-        if pattern.test is not None:
-            allowed, exact = allowed_types(pattern.test)
-            edge.types = allowed or ()
-            exact = exact and allowed != ()
-        if pattern.hops is not None or searched:
-            edge.test = step_test(pattern, exact, around)
-            edge.search = pattern.search
-            return edge
-        self._add_properties(name, pattern.properties)
-        if pattern.where is not None:
-            self.inside.append(pattern.where)
-        if not exact:
-            assert pattern.test is not None
-            subject = Variable(name)
-            self.inside.append(MatchesLabels(subject, pattern.test, position=pattern.position))
+            self.graph.paths.append(BuildPath(Argument(), hidden, edge.ends, (name,)))
+            self.graph.lists.append(StepNodes(Argument(), hidden, begins, ends))
         return edge
 
     # ----------------------------------------------------------------- solving
 
-    def solve(self) -> tuple[Plan, Scope]:
+    def solve(self, *matches: s.Match) -> tuple[Plan, Scope]:
+        """Plan some MATCH clauses together, with what the graph has already."""
+        for match in matches:
+            self._add(match.patterns, match.where)
         self._coerce_bound()
         while True:
             self._build_paths()
             self._filter_bound()
             start = self._lookup_first()
-            edge = self._next_edge() if start is None else None
-            if edge is not None:
+            if start is None and (edge := self._next_edge()):
                 self._follow(edge)
-                continue
-            start = start or self._next_start()
-            if start is None:
+            elif start := start or self._next_start():
+                self._begin(start)
+            else:
                 break
-            self._begin(start)
         if self.graph.edges:
             raise CypherSemanticError(
                 "The filters of paths in this pattern refer to one another's variables: "
                 "put them into MATCH clauses of their own"
             )
-        assert not self.graph.predicates, "unsolved pattern"
+        assert not self.graph.predicates and not (matches and self.deferred), "unsolved pattern"
         self.context.labels.update(self.graph.labels)
         for name in {*self.graph.nodes}.difference(self.outer):
             self.context.reached.pop(name, None)
@@ -379,24 +324,19 @@ class PatternSolver:
         self.plan = Filter(self.plan, lifted, rows=rows)
 
     def _build_paths(self) -> None:
-        waiting = []
-        for path in self.graph.paths:
-            name, nodes, edges = path
-            ready = all(n in self.bound for n in nodes)
-            if ready and not any(e.variable in edges for e in self.graph.edges):
-                once = name in self.graph.acyclic
-                self.plan = BuildPath(self.plan, name, nodes, edges, once, rows=self.plan.rows)
-                self._bind(name, Kind.OBJECT)
-            else:
-                waiting.append(path)
-        self.graph.paths = waiting
-        for hidden, begins, ends in self.graph.lists:
-            if hidden in self.bound:
-                self.plan = StepNodes(self.plan, hidden, begins, ends, rows=self.plan.rows)
-                for variable in (begins, ends):
-                    if variable is not None:
-                        self._bind(variable, Kind.OBJECT)
-        self.graph.lists = [lists for lists in self.graph.lists if lists[0] not in self.bound]
+        waiting: Any
+        for waiting in (self.graph.paths, self.graph.lists):
+            for step in [*waiting]:
+                found = self.bound.difference(edge.variable for edge in self.graph.edges)
+                if read_for(step, bound_by(step)) <= found:
+                    waiting.remove(step)
+                    self._put(step, self.plan.rows)
+
+    def _put(self, step: Any, rows: float, kind: Kind = Kind.OBJECT) -> None:
+        """Put a step on the plan. What it binds are nodes of the pattern, or else of ``kind``."""
+        self.plan = replace(step, input=self.plan, rows=rows)
+        for name in sorted(bound_by(step), key=lambda name: (name in self.graph.nodes, name)):
+            self._bind(name, Kind.NODE if name in self.graph.nodes else kind)
 
     def _bind(self, name: str, kind: Kind) -> None:
         self.bound.add(name)
@@ -409,37 +349,22 @@ class PatternSolver:
     # ----------------------------------------------------------------- edges
 
     def _next_edge(self) -> Edge | None:
-        best: tuple[float, int] | None = None
-        for position, edge in enumerate(self.graph.edges):
-            cost = self._edge_cost(edge)
-            if cost is not None and (best is None or cost < best[0]):
-                best = (cost, position)
-        if best is None:
-            return None
-        edge = self.graph.edges[best[1]]
-        if best[0] >= 0 and not edge.searched:
-            edge = self._ordered(edge)
-        self.graph.edges = [e for e in self.graph.edges if e is not edge]
-        return edge
-
-    def _ordered(self, cheapest: Edge) -> Edge:
-        """The edge to follow next from a bound node to a new one."""
-        if not self.order:
-            edges = self._free_edges()
-            if len(edges) == 1 or not any(edge is cheapest for edge in edges):
-                return cheapest
-            predicates = self.graph.predicates
-            bound = frozenset(self.bound)
-            _, self.order = best_order(edges, bound, predicates, self.estimates, self.reached)
-        return self.order.pop(0) if self.order else cheapest
+        costs = {e: cost for e in self.graph.edges if (cost := self._edge_cost(e)) is not None}
+        edge = min(costs, key=costs.__getitem__, default=None)
+        if edge is None or costs[edge] < 0 or edge.searched:
+            return edge
+        if not self.order and len(edges := self._free_edges()) > 1 and edge in edges:
+            _, self.order = best_order(self.graph, edges, self.bound, self.estimates, self.reached)
+        return self.order.pop(0) if self.order else edge
 
     def _free_edges(self) -> list[Edge]:
         """Edges that can be followed from either end at any time."""
-        return [
-            edge
-            for edge in self.graph.edges
-            if not edge.searched and edge.needs <= self.bound and not edge.forwards
-        ]
+        listed = (edge for edge in self.graph.edges if not edge.searched)
+        return [edge for edge in listed if edge.needs <= self.bound and not edge.forwards]
+
+    def _source(self, edge: Edge) -> str:
+        """An end that is bound, the left one if both are."""
+        return edge.left if edge.left in self.bound else edge.right
 
     def _edge_cost(self, edge: Edge) -> float | None:
         """Expected rows for each row so far, or ``None`` if the edge cannot be followed yet."""
@@ -453,78 +378,66 @@ class PatternSolver:
             return None
         if edge.searched:
             # After everything else: it costs more than any other step.
-            first = left != right and (not edge.one_ended or self._worth_finding(edge))
+            first = left != right and self._worth_finding(edge)
             return None if first else 1e18
         if left and right:
             return _BETWEEN if not edge.many else _PATHS_BETWEEN
-        return self.estimates.fan_out(edge, edge.left if left else edge.right)
+        return self.estimates.fan_out(edge, self._source(edge))
 
     def _worth_finding(self, edge: Edge) -> bool:
         """Whether the free end of a search has so few nodes that they should be found first.
 
         A search from one end sees all that can be reached; one between two nodes sees little.
         """
-        statistics = self.context.statistics
-        free = edge.right if edge.left in self.bound else edge.left
+        if edge.selector and (edge.selector.count != Literal(1) or edge.minimum > 1):
+            return True  # the k-th shortest path must be looked for between two nodes
+        statistics, free = self.context.statistics, edge.other(self._source(edge))
         size = statistics.nodes + statistics.relationships
-        access = self._or_through_pattern(self._access(free))
+        access = self._best_way(free)
         if access.rows <= 1 + size / _SEARCH_ENTRIES:
             return True
-        tests = equalities(free, self.graph.about(free), self.bound)
+        keys = Conditions(free, self.graph.about(free), self.bound).equal
         label = self.estimates.label(free)
-        named = any(not statistics.few_values("node", label, key) for key, _ in tests)
+        named = any(not statistics.few_values("node", label, key) for key in keys)
         if not named and (edge.weight is not None or edge.forwards):
             return False  # such rows do not search together
-        reached = self.estimates.reach(edge, edge.left if free == edge.right else edge.right)
+        reached = self.estimates.reach(edge, self._source(edge))
         rows = 1.0 if self._is_one_row() else max(self.plan.rows, _OUTER_ROWS)
         ends = 1.0 if named else self._kept(access)
         return ends * _PAIR_NODES + access.rows / _SCANNED_NODES / rows <= reached
 
     def _follow(self, edge: Edge) -> None:
-        distinct = tuple(e.variable for e in self.solved if e.overlaps(edge))
+        self.graph.edges = [other for other in self.graph.edges if other is not edge]
         if has_pattern((edge.test, edge.weight)):
             self._lift_steps(edge)
+        bound = edge.left in self.bound, edge.right in self.bound
+        # The fields that the kinds of steps have in common.
+        given: dict[str, Any] = {"minimum": edge.minimum, "maximum": edge.maximum}
         if edge.variable in self.bound:
-            self._follow_bound(edge)
-            self._differ(edge)
-        elif edge.searched:
-            self._search(edge, distinct)
-        elif edge.group is not None:
-            self._repeat(edge, distinct)
+            self._follow_bound(edge, bound, given)
         else:
-            self._expand(edge, distinct)
+            given["distinct_from"] = tuple(e.variable for e in self.solved if e.overlaps(edge))
+            follow = self._search if edge.searched else self._repeat if edge.group else self._expand
+            follow(edge, bound, given)
         self.solved.append(edge)
-        for name in (edge.left, edge.right):
-            if name not in self.bound:
-                self._bind(name, Kind.NODE)
 
     def _lift_steps(self, edge: Edge) -> None:
         """``COUNT { }`` and the like in what steps must satisfy are computed before, for a row."""
-        if edge.test is None or has_pattern(edge.weight) or asks_of_step(edge.test):
+        if has_pattern(edge.weight) or named_in_patterns(edge.test) & {*STEP_COLUMNS}:
             raise CypherSemanticError(
                 "A pattern or subquery about the steps of a path cannot stand inside the path:"
                 " write a condition after it, such as WHERE all(x IN relationships(p) WHERE ...)"
             )
         self.plan, edge.test = self.context.lift(self.plan, edge.test, self.scope)
 
-    def _follow_bound(self, edge: Edge) -> None:
-        self.plan = BoundRelationship(
-            self.plan,
-            edge.variable,
-            edge.left,
-            edge.right,
-            edge.left in self.bound,
-            edge.right in self.bound,
-            edge.types,
-            edge.direction,
-            edge.many,
-            edge.minimum,
-            edge.maximum,
-            rows=self.plan.rows,
-        )
+    def _follow_bound(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
+        given |= {"types": edge.types, "direction": edge.direction, "many": edge.many}
+        step = BoundRelationship(self.plan, edge.variable, *edge.ends, *bound, **given)
+        self._put(step, self.plan.rows)
         if edge.test is not None:
             # A list that is bound already: what each step must satisfy is asked of its elements.
             self._filter(Quantifier("all", EDGE, Variable(edge.variable), edge.test))
+        self._differ(edge)
 
     def _differ(self, edge: Edge) -> None:
         """Add predicates that an edge's relationship differs from those that are bound already."""
@@ -542,73 +455,52 @@ class PatternSolver:
                     test = Quantifier("all", EDGE, Variable(edge.variable), test)
                 self.plan = Filter(self.plan, test, rows=self.plan.rows)
 
-    def _search(self, edge: Edge, distinct: tuple[str, ...]) -> None:
-        bound = edge.left in self.bound, edge.right in self.bound
-        rows = self.plan.rows * (1.0 if all(bound) else self.context.statistics.nodes)
-        self.plan = search_plan(self.plan, edge, bound, distinct, rows)
-        self._bind(edge.variable, Kind.OBJECT)
-        if edge.path is not None:
-            self._bind(edge.path, Kind.OBJECT)
-        for total in edge.totals:
-            self._bind(total, PLAIN)
+    def _search(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
+        """Follow an edge of which some paths are wanted and not all."""
+        given |= {"direction": edge.direction, "bound": bound, "test": edge.test}
+        if search := edge.search:
+            given |= {"every": "all" in search.kind, "weight": edge.weight, "total": search.total}
+        if edge.selector is not None:
+            given |= {"every": edge.selector.groups, "count": edge.selector.count}
+        step = ShortestPath(self.plan, *edge.ends, edge.variable, edge.path, edge.types, **given)
+        self._put(step, self.plan.rows * (1.0 if all(bound) else self.context.statistics.nodes))
+        if step.total is not None:
+            self.scope[step.total] = PLAIN
 
-    def _repeat(self, edge: Edge, distinct: tuple[str, ...]) -> None:
-        bound = edge.left in self.bound, edge.right in self.bound
-        begin = edge.left if bound[0] else edge.right
-        rows = self.plan.rows * self.estimates.fan_out(edge, begin)
-        outer = {**self.outer, **{name: self.scope[name] for name in edge.needs & self.bound}}
-        self.plan = repeat_plan(self.context, self.plan, edge, outer, bound, distinct, rows)
-        for name in (edge.variable, *edge.lists):
-            self._bind(name, Kind.OBJECT)
+    def _repeat(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
+        """Follow a quantified path that takes a plan of its own for each repetition."""
+        assert edge.group is not None
+        context, near, row = self.context, self._source(edge), self.context.fresh("row")
+        begin, *_, end = (str(node.variable) for node in edge.group.nodes[:: 1 if bound[0] else -1])
+        scope = self.outer | {name: self.scope[name] for name in edge.needs & self.bound}
+        scope |= {row: None, begin: Kind.NODE}
+        inner, _ = plan_pattern(context, Argument(), (edge.group,), None, scope)
+        steps = tuple(str(single.variable) for single in edge.group.singles)
+        given |= {"into": all(bound), "reverse": not bound[0], "mode": edge.mode}
+        given |= {"lists": edge.lists, "relationships": edge.variable}
+        step = Repeat(self.plan, inner, row, near, edge.other(near), begin, end, steps, **given)
+        self._put(step, self.plan.rows * self.estimates.fan_out(edge, near))
 
-    def _expand(self, edge: Edge, distinct: tuple[str, ...]) -> None:
-        reverse = edge.left not in self.bound
+    def _expand(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
+        source, into, estimates = self._source(edge), all(bound), self.estimates
+        is_back = not bound[0]
         if edge.many:
             move_into_steps(self.graph, edge, (*self.graph.edges, *self.solved), self.bound)
             prune_while_growing(self.graph, edge, self.bound)
             self._filter_bound()
-            reverse = reverse or (edge.right in self.bound and self.estimates.narrows_back(edge))
-        source, target = (edge.right, edge.left) if reverse else (edge.left, edge.right)
-        direction = flipped(edge.direction) if reverse else edge.direction
-        into = target in self.bound
-        if into:
-            rows = self.plan.rows * self.estimates.closing(edge)
+            is_back |= into and estimates.narrows_back(edge)
+            given |= {"reverse": is_back, "test": edge.test, "pair_test": edge.pair_test}
+            given |= {"mode": edge.mode, "longest": length_bound(self.graph, edge)}
         else:
-            rows = self.plan.rows * self.estimates.fan_out(edge, source, self.reached)
-            self.reached = self.estimates.reached_over(edge, source, self.reached)
-        if edge.many:
-            self.plan = VariableExpand(
-                self.plan,
-                source,
-                edge.variable,
-                target,
-                edge.types,
-                direction,
-                edge.minimum,
-                edge.maximum,
-                into,
-                reverse,
-                edge.test,
-                distinct,
-                mode=edge.mode,
-                pair_test=edge.pair_test,
-                longest=length_bound(self.graph, edge),
-                rows=rows,
-            )
-        else:
-            self.plan = Expand(
-                self.plan,
-                source,
-                edge.variable,
-                target,
-                edge.types,
-                direction,
-                into,
-                distinct,
-                None if into else named_types(edge, self.graph.about(edge.variable), self.bound),
-                rows=rows,
-            )
-        self._bind(edge.variable, Kind.OBJECT if edge.many else Kind.RELATIONSHIP)
+            names = None if into else named_types(edge, self.graph.about(edge.variable), self.bound)
+            given = {"distinct_from": given["distinct_from"], "names": names}
+        share = estimates.closing(edge) if into else estimates.fan_out(edge, source, self.reached)
+        self.reached = self.reached if into else estimates.reached_over(edge, source, self.reached)
+        parts = edge.parts[::-1] if is_back else edge.parts
+        direction = flipped(edge.direction) if is_back else edge.direction
+        make, kind = (VariableExpand, Kind.OBJECT) if edge.many else (Expand, Kind.RELATIONSHIP)
+        step = make(self.plan, *parts, edge.types, direction, into=into, **given)
+        self._put(step, self.plan.rows * share, kind)
 
     # ----------------------------------------------------------------- starts
 
@@ -619,12 +511,9 @@ class PatternSolver:
             return None
         ahead = self.graph.component(name for edge in edges for name in edge.parts)
         lookups = [path for path in self._starts(ahead) if path.seek]
-        if not lookups:
+        if not lookups or any(self.estimates.leads_to_one(e, self._source(e)) for e in edges):
             return None
         best = min(lookups, key=lambda path: path.rows)
-        ways = [(edge, edge.left if edge.left in self.bound else edge.right) for edge in edges]
-        if any(self.estimates.leads_to_one(*way) for way in ways):
-            return None
         # Averages do not tell whether a bound node is a hub, and one lookup costs next to nothing.
         if best.rows <= _SINGLE_ROWS:
             return best
@@ -638,7 +527,7 @@ class PatternSolver:
         best = (ranked := sorted(starts, key=self._rows_of))[:_STARTS_MAX]
         few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
         # A long scan pays if its predicates leave few rows to go on from.
-        tested = [path for path in ranked[len(few) :] if self._is_tested(path.variable)]
+        tested = [w for w in ranked[len(few) :] if {*map(type, self._own_tests(w))} - {HasLabels}]
         if tested and self.graph.edges and len(starts) <= _COMPARED_MAX:
             narrowest = min(tested, key=self._kept)
             is_narrow = self._kept(narrowest) * _ALIKE < narrowest.rows
@@ -646,17 +535,12 @@ class PatternSolver:
                 few.append(narrowest)
         return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
 
-    def _is_tested(self, name: str) -> bool:
-        """Whether a predicate asks more of a variable alone than labels."""
-        own = (each.expression for each in self.graph.predicates if each.variables == {name})
-        return not all(isinstance(test, HasLabels) for test in own)
-
     def _rows_of(self, start: AccessPath) -> float:
         """The rows that a start makes for each row so far, by a hash join if it has keys."""
         keys = self.graph.join_keys(self.bound, {start.variable})
         if not keys or start.needs(self.bound):
             return start.rows
-        share = self.estimates.join_share((key.expression for key in keys), start.rows)
+        share = self.estimates.join_share(keys, start.rows)
         return start.rows * min(share + 1 / self._outer_rows(), 1.0)
 
     def _outer_rows(self) -> float:
@@ -669,19 +553,18 @@ class PatternSolver:
         edges = [edge for edge in self.graph.edges if edge.variable in unbound]
         for name in nodes:
             if name not in self.ways:
-                self.ways[name] = [self._or_through_pattern(self._access(name))]
+                self.ways[name] = [self._best_way(name)]
         for edge in edges:
             if edge.variable not in self.ways:
                 predicates, statistics = self.graph.about(edge.variable), self.context.statistics
-                own = best_relationship_start(edge, predicates, self.bound, statistics)
-                ways = (own, either_end(edge, self.graph, self.bound, statistics))
+                own = relationship_access(edge, self.bound, statistics, predicates)
+                ways = (own, either_end(edge, self.graph, self.bound, self.estimates))
                 self.ways[edge.variable] = [way for way in ways if way is not None]
         return [way for name in (*nodes, *(e.variable for e in edges)) for way in self.ways[name]]
 
-    def _or_through_pattern(self, best: AccessPath) -> AccessPath:
-        """A way to the same node through a pattern that it must be in, if that is far better."""
-        name = best.variable
-        labels = self.graph.labels.get(name, set())
+    def _best_way(self, name: str) -> AccessPath:
+        """The way to a node; through a pattern that it must be in, if that is far better."""
+        best, labels = self._access(name, self.bound), self.graph.labels[name]
         for predicate in self.graph.predicates:
             if best.rows > _SEMI_JOIN_GAIN and predicate.variables - self.bound == {name}:
                 scope = {each: self.scope[each] for each in sorted(predicate.variables - {name})}
@@ -699,49 +582,38 @@ class PatternSolver:
             if edge.variable == start.variable:
                 found |= {edge.left, edge.right}
             elif start.variable in edge.parts and {edge.left, edge.right} - self.bound == found:
-                cost += kept * min(self.estimates.fan_out(edge, end) for end in edge.parts[::2])
+                cost += kept * min(self.estimates.fan_out(edge, end) for end in edge.ends)
                 kept *= self.estimates.closing(edge)
         return cost + kept * self._cost_of(self.bound | found)
 
     def _cost_of(self, bound: set[str]) -> float:
         """The cost, for one row, of following all edges that can be reached from ``bound``."""
-        edges, predicates = self._free_edges(), self.graph.predicates
-        return best_order(edges, frozenset(bound), predicates, self.estimates, self.reached)[0]
+        return best_order(self.graph, self._free_edges(), bound, self.estimates, self.reached)[0]
+
+    def _own_tests(self, start: AccessPath) -> list[Expression]:
+        return [t.expression for t in self.graph.predicates if t.variables == {start.variable}]
 
     def _kept(self, start: AccessPath) -> float:
         """Rows that remain of a start after the predicates that it does not answer itself."""
-        kept = start.rows
-        for predicate in self.graph.predicates:
-            consumed = any(predicate.expression is used for used in start.consumed)
-            if predicate.variables == {start.variable} and not consumed:
-                kept *= self.estimates.share(predicate.expression, {})
-        return kept
+        tests = filterfalse(start.answers, self._own_tests(start))
+        return prod((self.estimates.share(test, {}) for test in tests), start=start.rows)
 
-    def _access(self, name: str, bound: set[str] | None = None) -> AccessPath:
-        """The best access path to a node, given the variables ``bound`` or all bound ones."""
-        return best_start(
-            name,
-            self.graph.labels.get(name, set()),
-            self.graph.about(name),
-            self.bound if bound is None else bound,
-            self.context.statistics,
-        )
+    def _access(self, name: str, bound: set[str]) -> AccessPath:
+        """The best access path to a node, given the variables ``bound``."""
+        wanted = Conditions(name, self.graph.about(name), bound)
+        return node_access(wanted, self.graph.labels[name], self.context.statistics)
 
     def _begin(self, start: AccessPath) -> None:
         self.order = []  # it was made for other bound nodes
-        if isinstance(self.plan, Argument) and not self.outer:
-            scan = self._relationship_scan(start)
-            if scan is not None:
-                self._scan_relationships(scan, start.rows)
-                return
+        is_first = isinstance(self.plan, Argument) and not self.outer
+        if is_first and (scan := self._relationship_scan(start)):
+            self._scan_relationships(scan, start.rows)
+        elif not is_first and (apart := self._apart(start)):
+            self._join(apart)
         else:
-            apart = self._apart(start)
-            if apart:
-                self._join(apart)
-                return
-        self.plan = start.on(self.plan)
-        self.graph.discard(start.consumed)
-        self._bind(start.variable, start.kind)
+            self.plan = start.on(self.plan)
+            self.graph.discard(start.consumed)
+            self._bind(start.variable, Kind.NODE if start.entity == NODE else Kind.RELATIONSHIP)
 
     def _relationship_scan(self, start: AccessPath) -> Edge | None:
         """An edge from whose relationships it is better to begin than from a node."""
@@ -752,9 +624,7 @@ class PatternSolver:
         best: Edge | None = None
         fewest = float("inf")
         for edge in self.graph.edges:
-            if edge.many or edge.searched or edge.variable in self.bound:
-                continue
-            if edge.left in self.bound or edge.right in self.bound or edge.left == edge.right:
+            if edge.many or edge.searched or edge.left == edge.right:
                 continue
             if statistics.dangling:
                 return edge
@@ -776,24 +646,14 @@ class PatternSolver:
         return best
 
     def _scan_relationships(self, edge: Edge, nodes: float) -> None:
-        rows = self.context.statistics.relationships_of(edge.types)
-        self.plan = RelationshipScan(
-            self.plan,
-            edge.variable,
-            edge.left,
-            edge.right,
-            edge.types,
-            edge.direction,
-            0.0 if self.context.statistics.dangling else nodes,
-            rows=rows * (2 if edge.direction is Direction.BOTH else 1),
-        )
-        self.graph.edges = [e for e in self.graph.edges if e is not edge]
+        counts = self.context.statistics
+        rows = counts.relationships_of(edge.types) * (1 + (edge.direction is Direction.BOTH))
+        scan = RelationshipScan(self.plan, edge.variable, *edge.ends, edge.types, edge.direction)
+        self._put(replace(scan, nodes=0.0 if counts.dangling else nodes), rows, Kind.RELATIONSHIP)
+        self.graph.edges.remove(edge)
         self.solved.append(edge)
-        self.reached[edge.left] = None, edge.types, SIDES[flipped(edge.direction)]
-        self.reached[edge.right] = None, edge.types, SIDES[edge.direction]
-        self._bind(edge.variable, Kind.RELATIONSHIP)
-        self._bind(edge.left, Kind.NODE)
-        self._bind(edge.right, Kind.NODE)
+        for end in edge.ends:
+            self.reached[edge.other(end)] = None, edge.types, SIDES[edge.direction_from(end)]
 
     # ----------------------------------------------------------------- joins
 
@@ -805,12 +665,13 @@ class PatternSolver:
         if self._is_one_row():
             return set()
         whole = self.graph.component(alone)
-        own_keys = start.kind is Kind.NODE and self.graph.join_keys(self.bound, alone)
+        own_keys = start.entity == NODE and self.graph.join_keys(self.bound, alone)
         if not own_keys and self._joins_whole(whole):
             return whole
         if not start.seek:
-            return alone if own_keys or not _is_total(self.plan) else set()
-        if start.kind is not Kind.NODE or start.rows <= _SINGLE_ROWS:
+            last, _ = below_run(self.plan, Extend, Project)  # an aggregation may give one row
+            return alone if own_keys or not isinstance(last, Aggregation) or last.keys else set()
+        if start.entity != NODE or start.rows <= _SINGLE_ROWS:
             return set()
         if own_keys:
             return alone
@@ -819,15 +680,13 @@ class PatternSolver:
 
     def _cheaper_joined(self, lookup: AccessPath) -> bool:
         """Whether a lookup for each row finds so much more than a hash join would give."""
-        if lookup.kind is not Kind.NODE or lookup.rows <= _SINGLE_ROWS:
-            return False
         keys = self.graph.join_keys(self.bound, {lookup.variable})
-        if not keys:
+        if not keys or lookup.entity != NODE or lookup.rows <= _SINGLE_ROWS:
             return False
         once = self._access(lookup.variable, set())
         rows, kept = self._outer_rows(), self._kept(once)
         nodes = self.estimates.nodes(lookup.variable)
-        others = [k.expression for k in keys if not any(k.expression is c for c in lookup.consumed)]
+        others = [*filterfalse(lookup.answers, keys)]
         share = self.estimates.join_share(others, nodes)
         share *= lookup.rows / nodes if len(others) < len(keys) else 1.0
         return _CLEARLY * (once.rows + kept * (_HASHED + rows * share)) < rows * lookup.rows
@@ -856,10 +715,10 @@ class PatternSolver:
         right, found = part.solve()
         if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
             self._unwind_membership(names)
-        links = [key.expression for key in self.graph.join_keys(self.bound, names)]
+        links = self.graph.join_keys(self.bound, names)
         self.graph.discard(links)
         if links:
-            keys = [key for test in links if (key := join_key(test, self.bound, names))]
+            keys = [join_key(test, self.bound, names) for test in links]
             share = self.estimates.join_share(links, right.rows)
             rows = self.plan.rows * max(right.rows * share, 1.0)
             left_keys, right_keys = zip(*keys, strict=True)
@@ -887,30 +746,13 @@ class PatternSolver:
                 return
 
 
-def _is_total(plan: Plan) -> bool:
-    """Whether a plan ends with an aggregation without keys, which gives one row."""
-    while isinstance(plan, (Extend, Project)):
-        plan = plan.input
-    return isinstance(plan, Aggregation) and not plan.keys
-
-
 def plan_pattern(
-    context: PlannerContext,
-    plan: Plan,
-    patterns: tuple[PathPattern, ...],
-    where: Expression | None,
-    scope: Scope,
+    context: PlannerContext, plan: Plan, patterns: Patterns, where: Expression | None, scope: Scope
 ) -> tuple[Plan, Scope]:
     """Plan ``patterns`` with a predicate on top of ``plan``, whose columns are ``scope``."""
-    if where is not None and any(pattern.shortest is not None for pattern in patterns):
-        patterns, where = with_tests_inside(context, patterns, where)
-        filtered = filtered_search(patterns, where)
-        if filtered is not None:
-            if filtered.others:
-                plan, scope = plan_pattern(context, plan, filtered.others, filtered.before, scope)
-            return plan_selected(
-                context, plan, filtered.path, filtered.after, scope, filtered.search
-            )
+    has_search = any(pattern.shortest for pattern in patterns)
+    if where and has_search and (found := plan_shortest(context, plan, patterns, where, scope)):
+        return found
     if len(patterns) > 1 and any(pattern.selector is not None for pattern in patterns):
         # Allowed where relationships may repeat: then the paths are found one after the other.
         for pattern in patterns[:-1]:
@@ -918,19 +760,4 @@ def plan_pattern(
         patterns = patterns[-1:]
     if patterns[0].selector is not None and finds_ends_first(patterns[0], where, scope):
         return plan_selected(context, plan, patterns[0], where, scope)
-    return plan_matches(context, plan, ((patterns, where),), scope)
-
-
-def plan_matches(
-    context: PlannerContext,
-    plan: Plan,
-    matches: Iterable[tuple[tuple[PathPattern, ...], Expression | None]],
-    scope: Scope,
-) -> tuple[Plan, Scope]:
-    """Plan the patterns and predicates of one or more MATCH clauses together."""
-    solver = PatternSolver(context, plan, scope)
-    for patterns, where in matches:
-        solver.add(patterns, where)
-    solved = solver.solve()
-    assert not solver.deferred, "all variables are bound in the end"
-    return solved
+    return PatternSolver(context, plan, scope).solve(s.Match(patterns, where, False))

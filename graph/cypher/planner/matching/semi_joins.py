@@ -16,7 +16,8 @@ from operator import itemgetter
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter
 from rayft.graph.cypher.plan.walk import walk
-from rayft.graph.cypher.planner.access_paths.access import best_access
+from rayft.graph.cypher.planner.access_paths.access import node_access
+from rayft.graph.cypher.planner.access_paths.conditions import Conditions
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.planner.access_paths.predicates import disjuncts, factors
@@ -24,7 +25,6 @@ from rayft.graph.cypher.planner.context import PlannerContext, Scope
 from rayft.graph.cypher.syntax import (
     Expression,
     HasLabels,
-    PathPattern,
     PatternComprehension,
     PatternPredicate,
     Quantifier,
@@ -48,31 +48,32 @@ def through_pattern(
     ``scope``: the other variables of the predicate, which are bound.
     """
     branches = disjuncts(predicate)
-    if len(branches) > _BRANCHES_MAX:
+    if len(branches) > _BRANCHES_MAX or not has_pattern(predicate) or is_random(predicate):
         return None
     if len(branches) == 1:
         return _through_one(context, variable, labels, predicate, scope)
     ways: list[tuple[AccessPath, float]] = []
-    for branch in branches if has_pattern(predicate) and not is_random(predicate) else ():
+    for branch in branches:
         tests = factors(branch)
-        own = best_access(variable, labels, tests, set(scope), context.statistics)
+        own = node_access(Conditions(variable, tests, set(scope)), labels, context.statistics)
         found = [_through_one(context, variable, labels, test, scope) for test in tests]
         known = [way for way in (*found, (own, own.rows) if own.seek else None) if way is not None]
         if not known:
             return None
         ways.append(min(known, key=itemgetter(1)))
-    if not ways:
-        return None
     return replace(union_of([way for way, _ in ways]), consumed=()), sum(map(itemgetter(1), ways))
 
 
 def _through_one(
     context: PlannerContext, variable: str, labels: set[str], predicate: Expression, scope: Scope
 ) -> tuple[AccessPath, float] | None:
-    required = _required(predicate)
-    if required is None or context.in_semi_join or is_random(predicate):
-        return None
-    patterns, where = required
+    match predicate if not context.in_semi_join else None:
+        case PatternPredicate(patterns, where):
+            pass
+        case Quantifier("any" | "single", _, PatternComprehension(pattern, where)):
+            patterns = (pattern,)
+        case _:
+            return None
     if any(path.selector is not None or path.shortest is not None for path in patterns):
         return None
     if all(node.variable != variable for path in patterns for node in path.nodes):
@@ -90,14 +91,3 @@ def _through_one(
     applied = Apply(Argument(), found, context.fresh("row"), tuple(scope), names)
     work = sum(step.rows for step in walk(inner) if not isinstance(step, Filter))
     return AccessPath(variable, inner.rows, True, (), applied), work
-
-
-def _required(predicate: Expression) -> tuple[tuple[PathPattern, ...], Expression | None] | None:
-    """The patterns, with their condition, that have a match wherever the predicate is true."""
-    if isinstance(predicate, PatternPredicate):
-        return predicate.patterns, predicate.where
-    if isinstance(predicate, Quantifier) and predicate.quantifier in ("any", "single"):
-        listed = predicate.source
-        if isinstance(listed, PatternComprehension):
-            return (listed.pattern,), listed.predicate
-    return None

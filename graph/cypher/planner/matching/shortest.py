@@ -9,9 +9,10 @@ which the plain search is tried first: its path often passes, and other ways are
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import NamedTuple
 
-from rayft.graph.cypher.planner.context import PlannerContext
+from rayft.graph.cypher.plan import Plan
+from rayft.graph.cypher.planner.context import PlannerContext, Scope
+from rayft.graph.cypher.planner.matching.paths import plan_selected
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
@@ -26,42 +27,40 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.trees import conjuncts, judges_each, names_of_path
 from rayft.graph.cypher.syntax.variables import all_of, free_variables, rename_variables
 
-__all__ = ["Filtered", "filtered_search", "with_tests_inside"]
+__all__ = ["Patterns", "plan_shortest"]
 
 Patterns = tuple[PathPattern, ...]
 
 
-class Filtered(NamedTuple):
-    """A shortest path with a predicate, split from the other patterns of its MATCH.
-
-    ``others`` are found first, with the predicate ``before``; then ``path``, with ``after``.
-
-    ``search``: the kind of ``shortestPath`` that it was.
-    """
-
-    others: Patterns
-    before: Expression | None
-    path: PathPattern
-    after: Expression | None
-    search: str
-
-
-def with_tests_inside(
-    context: PlannerContext, patterns: Patterns, where: Expression | None
-) -> tuple[Patterns, Expression | None]:
-    """The patterns with predicates such as ``all(r IN relationships(p) WHERE ...)`` as tests."""
-    found = list(patterns)
-    left: list[Expression] = []
+def plan_shortest(
+    context: PlannerContext, plan: Plan, patterns: Patterns, where: Expression, scope: Scope
+) -> tuple[Plan, Scope] | None:
+    """Plan patterns if a predicate is about a shortest path among them."""
+    found, left = list(patterns), list[Expression]()
     for predicate in conjuncts(where):
         for place, pattern in enumerate(found):
-            changed = _tested(context, pattern, predicate)
-            if changed is not None:
-                found[place], start = changed
-                left.extend(start)
+            if (changed := _tested(context, pattern, predicate)) is not None:
+                found[place], left = changed[0], left + changed[1]
                 break
         else:
             left.append(predicate)
-    return tuple(found), all_of(left)
+    if found != list(patterns):
+        return context.plan_pattern(context, plan, tuple(found), all_of(left), scope)
+    for path in reversed(patterns):
+        inside = [c for c in left if path.shortest and free_variables(c) & names_of_path(path)]
+        if not inside:
+            continue
+        rest = [c for c in left if c not in inside]
+        if others := tuple(other for other in patterns if other is not path):
+            mine = free_variables(path) - free_variables(others)
+            before = all_of(c for c in rest if not free_variables(c) & mine)
+            plan, scope = context.plan_pattern(context, plan, others, before, scope)
+            rest = [c for c in rest if free_variables(c) & mine]
+        selector = PathSelector(Literal(1), path.shortest == "all")
+        steps = tuple(r if r.hops else replace(r, hops=(1, 1)) for r in path.relationships)
+        path = replace(path, selector=selector, relationships=steps, where=all_of(inside))
+        return plan_selected(context, plan, path, all_of(rest), scope)
+    return None
 
 
 def _tested(
@@ -86,36 +85,6 @@ def _tested(
     pattern = replace(pattern, relationships=(replace(step, filter=Lambda(names, body)),))
     if judged == "relationships":
         return pattern, []
-    first = pattern.nodes[0]
-    if first.variable is None:
-        first = replace(first, variable=context.fresh("n"))
-        pattern = replace(pattern, nodes=(first, *pattern.nodes[1:]))
-    return pattern, [rename_variables(test, {name: str(first.variable)})]
-
-
-def filtered_search(patterns: Patterns, where: Expression | None) -> Filtered | None:
-    """The last shortest path on which a predicate is left, apart from the other patterns."""
-    predicates = conjuncts(where)
-    for pattern in reversed(patterns):
-        if pattern.shortest is None:
-            continue
-        inside = [c for c in predicates if free_variables(c) & names_of_path(pattern)]
-        if not inside:
-            continue
-        rest = [c for c in predicates if not any(c is taken for taken in inside)]
-        others = tuple(other for other in patterns if other is not pattern)
-        mine = free_variables(pattern) - free_variables(others)
-        before = [c for c in rest if others and not free_variables(c) & mine]
-        after = [c for c in rest if not any(c is done for done in before)]
-        selector = PathSelector(Literal(1), pattern.shortest == "all")
-        steps = tuple(
-            replace(step, hops=(1, 1))
-            if isinstance(step, RelationshipPattern) and step.hops is None
-            else step
-            for step in pattern.relationships
-        )
-        path = replace(
-            pattern, shortest=None, selector=selector, relationships=steps, where=all_of(inside)
-        )
-        return Filtered(others, all_of(before), path, all_of(after), pattern.shortest)
-    return None
+    first = pattern.nodes[0].variable or context.fresh("n")
+    nodes = replace(pattern.nodes[0], variable=first), *pattern.nodes[1:]
+    return replace(pattern, nodes=nodes), [rename_variables(test, {name: first})]

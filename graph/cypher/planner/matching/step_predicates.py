@@ -3,19 +3,29 @@
 With ``WHERE all(r IN relationships(p) WHERE r.open)`` no trail is followed beyond a relationship
 that fails. And the predicate no longer needs the path, so ``rules/reach.py`` may apply. In the same
 way ``WHERE length(p) <= $depth`` ends the trails, since a pattern's bounds cannot be parameters.
+
+``all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)`` fails for every path of which a part
+fails. So each new step is tested with the one before it. The list may hold the relationships or the
+nodes of the path, or a value of each. ``allReduce`` is tested on the path so far in the same way.
+
+The predicate stays unless those tests say all of it, as they do for the pairs of one repeated step.
+It also stays if it may fail, since only a path that matches may raise an error.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any
 
-from rayft.graph.cypher.algebra.effects import is_random_condition
-from rayft.graph.cypher.plan import EDGE, FROM, STEP
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
+from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call, is_condition
+from rayft.graph.cypher.plan import EDGE, FROM, PREVIOUS, STEP, STEP_COLUMNS, WALKED
+from rayft.graph.cypher.planner.access_paths.conditions import readings
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, Predicate
 from rayft.graph.cypher.syntax import (
-    Binary,
     Expression,
-    FunctionCall,
     ListLiteral,
     Literal,
     Parameter,
@@ -23,14 +33,21 @@ from rayft.graph.cypher.syntax import (
     Unary,
     Variable,
 )
+from rayft.graph.cypher.syntax.trees import REDUCED_PAIR, bound_variables, conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,
     free_variables,
     has_pattern,
     rename_variables,
+    rewrite,
 )
 
-__all__ = ["length_bound", "move_into_steps"]
+__all__ = ["length_bound", "move_into_steps", "prune_while_growing"]
+# For each list along a path: the columns of two consecutive elements, and how many more elements it
+# has than the path has relationships.
+_Lists = dict[s.Expression, tuple[tuple[str, str], int]]
+_RELATIONSHIPS, _NODES = ((PREVIOUS, EDGE), 0), ((FROM, STEP), 1)
+_TYPES = {PREVIOUS: RELATIONSHIP, EDGE: RELATIONSHIP, FROM: NODE, STEP: NODE}
 
 
 def move_into_steps(
@@ -42,67 +59,151 @@ def move_into_steps(
     it asks of the path's other nodes or relationships takes its place.
     """
     repeated = {each.variable for each in (edge, *others) if each.many}
-    left: list[Predicate] = []
-    for predicate in graph.predicates:
+    for predicate in [*graph.predicates]:
         each = predicate.expression
         if not isinstance(each, Quantifier) or each.quantifier not in ("all", "none"):
-            left.append(predicate)
             continue
         needs = free_variables(each.predicate) - {each.variable}
-        found = _elements(graph, edge, each, repeated)
-        if found is None or not needs <= bound or has_pattern(each) or is_random_condition(each):
-            left.append(predicate)
+        found = _elements(graph, edge, repeated).get(each.source)
+        if found is None or not needs <= bound or not _may_move(each):
             continue
         column, parts, singles = found
         test = rename_variables(each.predicate, {each.variable: column})
         test = test if each.quantifier == "all" else Unary("NOT", test)
         edge.test = all_of([test] if edge.test is None else [edge.test, test])
         predicate.tested.add(edge.variable)
-        if not parts <= predicate.tested:
-            left.append(predicate)
-            continue
-        for name in singles:
-            one = ListLiteral((Variable(name),))
-            alone = Quantifier(each.quantifier, each.variable, one, each.predicate)
-            left.append(Predicate(alone, needs | {name}))
-    graph.predicates = left
+        if parts <= predicate.tested:
+            alone = {n: replace(each, source=ListLiteral((Variable(n),))) for n in singles}
+            at = graph.predicates.index(predicate)
+            graph.predicates[at : at + 1] = [Predicate(t, needs | {n}) for n, t in alone.items()]
+
+
+def _may_move(test: Expression) -> bool:
+    return not has_pattern(test) and not is_random_condition(test)
 
 
 def length_bound(graph: PatternGraph, edge: Edge) -> tuple[Expression, bool] | None:
     """A parameter that the length of ``edge`` must stay below, and whether it may be equal."""
-    lengths = [FunctionCall("size", (Variable(edge.variable),))]
-    paths = [name for name, _, edges in graph.paths if edge.variable in edges]
-    lengths += [FunctionCall("length", (Variable(name),)) for name in paths]
-    for predicate in graph.predicates:
-        test = predicate.expression
-        if not isinstance(test, Binary) or test.operator not in ("<", "<=", "="):
-            continue
-        if test.left in lengths and isinstance(test.right, (Literal, Parameter)):
-            return test.right, test.operator != "<"
+    paths = [path.variable for path in graph.paths if edge.variable in path.relationships]
+    lengths = [call("size", Variable(edge.variable))]
+    lengths += [call("length", Variable(name)) for name in paths]
+    for length, how, limit in (r for t in graph.predicates for r in readings(t.expression)):
+        if length in lengths and how in ("<", "<=", "=") and type(limit) in (Literal, Parameter):
+            return limit, how != "<"
     return None
 
 
-def _elements(
-    graph: PatternGraph, edge: Edge, each: Quantifier, repeated: set[str]
-) -> tuple[str, set[str], list[str]] | None:
-    """Where the elements of a quantifier's list come from, if some are steps of ``edge``.
+def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> dict[Expression, Any]:
+    """The lists of which some elements are steps of ``edge``.
 
-    Gives the column of a step that holds them, all edges of variable length that have some, and the
-    variables that hold the others.
+    Each has the column of a step that holds them, all edges of variable length that have some, and
+    the variables that hold the others.
     """
-    if each.source == Variable(edge.variable):
-        return EDGE, {edge.variable}, []
-    paths = {name: (nodes, edges) for name, nodes, edges in graph.paths if edge.variable in edges}
-    for path, *names in graph.lists:
-        for name, column in zip(names, (FROM, STEP), strict=True):
-            if path in paths and name is not None and each.source == Variable(name):
-                return column, {edge.variable}, []
-    for path, (nodes, edges) in paths.items():
-        parts = repeated.intersection(edges)
-        if each.source == FunctionCall("relationships", (Variable(path),)):
-            return EDGE, parts, [name for name in edges if name not in parts]
-        if each.source == FunctionCall("nodes", (Variable(path),)):
-            # A step has the node at its right end.
-            after = [node for node, name in zip(nodes[1:], edges, strict=True) if name not in parts]
-            return STEP, parts, [nodes[0], *after]
+    paths = {path.variable: path for path in graph.paths if edge.variable in path.relationships}
+    own: dict[Any, str] = {edge.variable: EDGE}
+    for lists in graph.lists:
+        own |= {lists.begins: FROM, lists.ends: STEP} if lists.path in paths else {}
+    found: dict[Any, Any] = {Variable(name): (own[name], {edge.variable}, []) for name in own}
+    for name, path in paths.items():
+        parts = repeated.intersection(steps := path.relationships)
+        # A step has the node at its right end.
+        singles = {step: path.nodes[at] for at, step in enumerate(steps, 1) if step not in parts}
+        found[call("relationships", Variable(name))] = EDGE, parts, [*singles]
+        found[call("nodes", Variable(name))] = STEP, parts, [path.nodes[0], *singles.values()]
+    return found
+
+
+def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> None:
+    """Add to the tests of ``edge`` what the graph's predicates imply for its parts."""
+    own: _Lists = {s.Variable(edge.variable): _RELATIONSHIPS}
+    paths = [own]
+    for path in graph.paths:
+        name = s.Variable(path.variable)
+        lists = {call("relationships", name): _RELATIONSHIPS, call("nodes", name): _NODES}
+        if path.relationships == (edge.variable,):
+            own |= lists
+        elif edge.variable in path.relationships:
+            paths.append(lists)
+    for each in [predicate.expression for predicate in graph.predicates]:
+        tests = [test for lists in paths for test in _pair_tests(each, lists)]
+        for test in tests or (_prefix_tests(each, own) if edge.left in bound else ()):
+            names = free_variables(test)
+            if names - {*STEP_COLUMNS} - bound or not _may_move(each) or asserts(each):
+                continue
+            is_total = is_condition(test, _TYPES) and WALKED not in names
+            test = test if is_total else s.Unary("TRY", test)
+            of_nodes, of_relationships = names & {FROM, STEP, WALKED}, names & {PREVIOUS, EDGE}
+            if of_relationships and not of_nodes:
+                edge.pair_test = all_of([*conjuncts(edge.pair_test), test])
+            elif of_nodes and not of_relationships:
+                edge.test = all_of([*conjuncts(edge.test), test])
+            if is_total and bool(of_nodes) != bool(of_relationships) and _pair_tests(each, own):
+                graph.discard([each])
+
+
+def _prefix_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
+    """An ``allReduce`` over one of the lists, as one over the path so far."""
+    match test:
+        case s.Index(s.Reduce(pair, first, name, source, body), place):
+            if pair == REDUCED_PAIR and source in lists:
+                function = "nodes" if lists[source] == _NODES else "relationships"
+                walked = call(function, s.Variable(WALKED))
+                return [s.Index(s.Reduce(pair, first, name, walked, body), place)]
+    return []
+
+
+def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
+    """What a quantifier over all places in the lists asks of each two consecutive elements."""
+    match test:
+        case s.Quantifier(
+            "all" | "none", name, s.FunctionCall("range", (s.Literal(int(low)), last))
+        ):
+            size, high = _shifted(last)
+            if (more := _beyond_length(size, lists)) is None:
+                return []
+        case _:
+            return []
+
+    def element(node: Any) -> Any:
+        if bound_variables(node):
+            return node
+        if not isinstance(node, s.Index) or (listed := _source(node.subject)) not in lists:
+            return None
+        (index, shift), (columns, extra) = _shifted(node.index), lists[listed]
+        # The range goes from the first pair to the last one.
+        if index != s.Variable(name) or low + shift not in (0, 1) or more + high - low != extra - 2:
+            return None
+        each, column = node.subject, columns[low + shift]
+        if isinstance(each, s.ListComprehension) and each.projection:
+            return rename_variables(each.projection, {each.variable: column})
+        return s.Variable(column)
+
+    found = rewrite(test.predicate, element)
+    if name in free_variables(found):
+        return []
+    return [found if test.quantifier == "all" else s.Unary("NOT", found)]
+
+
+def _shifted(value: s.Expression) -> tuple[s.Expression, int]:
+    """A value as another one and the integer that is added to it."""
+    match value:
+        case s.Binary("+" | "-" as sign, left, s.Literal(int(number))):
+            return left, number if sign == "+" else -number
+    return value, 0
+
+
+def _source(listed: s.Expression) -> s.Expression:
+    """The list of which a list has a value for each element."""
+    if isinstance(listed, s.ListComprehension) and listed.predicate is None:
+        return listed.source
+    return listed
+
+
+def _beyond_length(size: s.Expression, lists: _Lists) -> int | None:
+    """By how much a value exceeds the length of the path, if that is known."""
+    match size:
+        case s.FunctionCall("length", (path,)) if call("nodes", path) in lists:
+            return 0
+        case s.FunctionCall("size", (listed,)) if _source(listed) in lists:
+            return lists[_source(listed)][1]
     return None

@@ -1,0 +1,136 @@
+"""What some predicates say about one variable, in the terms in which it can be looked up.
+
+Each comparison is read once, from both of its sides. Lookups by id or index, ordered scans and the
+hints of plain scans all ask here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence, Set
+from functools import reduce
+from itertools import takewhile
+from typing import Any, NamedTuple
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.types import COMPARISONS, NODE
+from rayft.graph.cypher.syntax import Binary, Comparison, Expression, Property, Variable
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
+from rayft.graph.storage.base.nested_values import is_path, joined_path, path_keys
+
+__all__ = [
+    "Compared",
+    "Conditions",
+    "ensured_by",
+    "equal_sides",
+    "links_of",
+    "property_at",
+    "property_of",
+    "readings",
+]
+
+
+_MIRRORED = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+
+
+class Compared(NamedTuple):
+    """``subject operator value``, as ``test`` says it. ``key``: the property that is compared."""
+
+    subject: s.Expression
+    key: str | None
+    operator: str
+    value: s.Expression
+    test: s.Expression
+
+
+class Conditions:
+    """Predicates that all hold for a ``variable``, which is found when others are ``known``.
+
+    ``comparisons`` are those with a known value, and ``equal`` has the first equality of each key.
+    """
+
+    def __init__(
+        self, variable: str, tests: Sequence[s.Expression], known: Set[str], entity: str = NODE
+    ) -> None:
+        self.variable, self.tests, self.known, self.entity = variable, tests, known, entity
+        self.comparisons = [
+            Compared(left, property_of(variable, left), operator, right, link)
+            for test in tests
+            for link in links_of(test)
+            for left, operator, right in readings(link)
+            if self.knows(right)
+        ]
+        self.equal = {
+            each.key: each
+            for each in self.comparisons[::-1]
+            if each.key is not None and each.operator == "="
+        }
+
+    def given(self, tests: Sequence[s.Expression]) -> Conditions:
+        """The conditions of the same variable with other predicates."""
+        return Conditions(self.variable, tests, self.known, self.entity)
+
+    def knows(self, tree: Any) -> bool:
+        """Whether a value can be computed before the variable is found."""
+        return free_variables(tree) <= self.known and not has_pattern(tree)
+
+    def on(self, key: str, *operators: str) -> list[Compared]:
+        return [each for each in self.comparisons if each.key == key and each.operator in operators]
+
+    def range(self, keys: Sequence[str]) -> dict[str, Any]:
+        """The part that is left of an index on ``keys``, as the fields of a ``KeyRange``."""
+        equal = tuple(self.equal[key].value for key in takewhile(self.equal.__contains__, keys))
+        found: dict[str, Any] = {"equal": equal}
+        for key in keys[len(equal) :][:1]:
+            if starts := self.on(key, "STARTS_WITH"):
+                return found | {"prefix": starts[0].value}
+            for each in reversed(self.on(key, "<", "<=", ">", ">=")):
+                side = "low" if each.operator[0] == ">" else "high"
+                found |= {side: each.value, f"{side}_inclusive": each.operator[-1] == "="}
+        return found
+
+
+def readings(test: s.Expression) -> Iterator[tuple[s.Expression, str, s.Expression]]:
+    """A comparison as it is written, and from right to left if it can be read so."""
+    if isinstance(test, s.Binary) and test.operator in COMPARISONS:
+        yield test.left, test.operator, test.right
+        if test.operator in _MIRRORED:
+            yield test.right, _MIRRORED[test.operator], test.left
+
+
+def equal_sides(test: s.Expression) -> list[tuple[s.Expression, s.Expression]]:
+    """The sides of an equality in both orders; none for any other test."""
+    return [(left, right) for left, operator, right in readings(test) if operator == "="]
+
+
+def links_of(test: Expression) -> list[Expression]:
+    """The single comparisons of a chain such as ``a < b < c``; any other test as it is."""
+    if isinstance(test, Comparison):
+        return [*map(Binary, test.operators, test.operands, test.operands[1:])]
+    return [test]
+
+
+def property_of(variable: str, expression: Expression) -> str | None:
+    """The key or path, if the expression is a property of the variable or a part of one."""
+    keys: list[str] = []
+    while isinstance(expression, Property) and not is_path(expression.key):
+        keys.insert(0, expression.key)
+        expression = expression.subject
+    return joined_path(keys) if keys and expression == Variable(variable) else None
+
+
+def property_at(variable: str, key: str) -> s.Expression:
+    """The inverse of ``property_of``."""
+    whole: s.Expression = s.Variable(variable)
+    return reduce(s.Property, path_keys(key), whole)
+
+
+def ensured_by(step: Any) -> list[s.Expression]:
+    """Predicates that hold for all rows of a filter, or that a lookup has answered itself."""
+    if not isinstance(step, (p.IndexRange, p.IndexSeek)):
+        return conjuncts(step.predicate if isinstance(step, p.Filter) else None)
+    values = step.values if isinstance(step, p.IndexSeek) else step.equal
+    asked = [*(("=", value) for value in values), ("STARTS_WITH", getattr(step, "prefix", None))]
+    pairs = zip(step.keys, asked, strict=False)
+    return [s.Binary(how, property_at(step.variable, key), v) for key, (how, v) in pairs if v]
