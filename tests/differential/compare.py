@@ -37,7 +37,7 @@ from rayft.graph.cypher.rules import (
     memoize,
     separate_aggregates,
     stages,
-    top_below_joins,
+    top,
     unrolling,
 )
 from rayft.graph.cypher.statements import prepared
@@ -197,7 +197,7 @@ def always_memoizing() -> Iterator[None]:
         patch.multiple(memo_operator, _ROWS_MIN=0, _REPEATS_MIN=1),
         patch.object(context, "_MANY_ROWS", 0),
         patch.multiple(eager_aggregates, _FAN_OUT_MIN=0, _ROWS_MIN=0),
-        patch.object(top_below_joins, "_ROWS_MIN", 0),
+        patch.object(top, "_ROWS_MIN", 0),
     ):
         yield
 

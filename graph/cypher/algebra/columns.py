@@ -6,7 +6,7 @@ variables of its expressions. Everything else follows from that.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -22,6 +22,7 @@ __all__ = [
     "assigned_by",
     "bound_by",
     "columns_of",
+    "extended",
     "narrowed",
     "read_for",
     "subject_of",
@@ -248,3 +249,8 @@ def _member(whole: Expression | None, key: str) -> Expression | None:
     # The projection of null is null, whatever its items are.
     own = len(given) == 1 and isinstance(given[0], Property) and given[0].subject == whole.subject
     return given[0] if own else None
+
+
+def extended(plan: p.Plan, items: Mapping[str, Expression]) -> p.Plan:
+    """A plan with some more columns, or with none."""
+    return p.Extend(plan, tuple(items.items()), rows=plan.rows) if items else plan

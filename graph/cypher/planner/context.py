@@ -10,16 +10,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar, cast
+from typing import Any, NamedTuple, TypeVar, cast
 
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.algebra.types import ANY, NODE, RELATIONSHIP, Types
-from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Extend, Filter, Plan, RollUp, Unwind
+from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Filter, Plan, RollUp, Unwind
 from rayft.graph.cypher.planner.logical.arguments import by_values
+from rayft.graph.cypher.planner.logical.names import mentioned
+from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax import (
     Binary,
     Case,
     CollectSubquery,
-    CountSubquery,
     ExistsSubquery,
     Expression,
     FunctionCall,
@@ -56,6 +60,9 @@ from rayft.graph.values.vector import Kind
 __all__ = [
     "PLAIN",
     "IndexUse",
+    "Patterns",
+    "Planned",
+    "PlannedQuery",
     "PlannerContext",
     "Scope",
     "Statistics",
@@ -63,11 +70,15 @@ __all__ = [
     "as_existence",
     "is_plain",
     "named_in_patterns",
+    "united",
+    "visible",
 ]
 
 # What a variable holds: NODE, RELATIONSHIP, OBJECT (a path or a list of relationships), PLAIN, or
 # None (not known).
 Scope = dict[str, Kind | None]
+Planned = tuple[Plan, Scope]  # a plan, and the variables of its rows
+Patterns = tuple[PathPattern, ...]
 # How relationships are followed: the label of the nodes that they are followed from, their types,
 # and the direction.
 Way = tuple[str | None, tuple[str, ...], str]
@@ -82,11 +93,6 @@ _Tree = TypeVar("_Tree")
 # Among fewer rows, values do not repeat enough to be worth a column.
 _MANY_ROWS = 100
 _TYPES: dict[Kind | None, str] = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
-_MODES: dict[type, str] = {
-    ExistsSubquery: "exists",
-    CountSubquery: "count",
-    CollectSubquery: "collect",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,26 +140,43 @@ class Statistics:
     dangling: bool = False
 
     def relationships_of(self, types: tuple[str, ...]) -> float:
-        if not types:
-            return self.relationships
-        return float(sum(self.type_count(name) for name in types))
+        return float(sum(map(self.type_count, types))) if types else self.relationships
+
+
+class PlannedQuery(NamedTuple):
+    """A plan, the names of its result columns (none without RETURN), and all its variables."""
+
+    plan: Plan
+    fields: tuple[str, ...]
+    scope: Scope
+
+
+def united(query: Query, parts: list[PlannedQuery], *, in_order: bool = False) -> PlannedQuery:
+    """The UNION of a query's parts. ``in_order``: its rows follow those around a subquery."""
+    if len(parts) == 1:
+        return parts[0]
+    (_, names, kinds), rows = parts[0], sum(part.plan.rows for part in parts)
+    plan: Plan = p.Union(tuple(part.plan for part in parts), names, rows=rows)
+    plan = p.RowOrder(plan, rows=rows) if in_order else plan
+    if not query.union_all[0] and names:  # analysis refuses UNION beside UNION ALL
+        plan = p.Distinct(plan, names, rows=rows)
+    # Of a column it is known what all parts agree on.
+    scope = {n: kinds[n] if all(o.scope.get(n) is kinds[n] for o in parts) else None for n in names}
+    return PlannedQuery(plan, names, scope)
 
 
 @dataclass
 class PlannerContext:
     """One planning run: statistics and a source of fresh hidden names.
 
-    ``plan_pattern`` is set by the planner (pattern planning and lifting need one another): it
-    plans patterns with a predicate on top of a plan.
+    ``plan_pattern`` and ``plan_clauses`` are the functions of these names. They and the lifting of
+    patterns need one another.
     """
 
     statistics: Statistics
-    plan_pattern: Callable[
-        [PlannerContext, Plan, tuple[PathPattern, ...], Expression | None, Scope],
-        tuple[Plan, Scope],
-    ]
-    # Likewise for whole queries inside expressions (``EXISTS { MATCH ... WITH ... }``).
-    plan_subquery: Callable[[PlannerContext, Query, Scope], tuple[Plan, tuple[str, ...]]]
+    procedures: Procedures
+    plan_pattern: Callable[[PlannerContext, Plan, Patterns, Expression | None, Scope], Planned]
+    plan_clauses: Callable[[PlannerContext, tuple[s.Clause, ...], Scope, Scope], PlannedQuery]
     # What clauses before have said of variables: for estimates, as a name may be used again.
     labels: dict[str, set[str]] = field(default_factory=dict)
     # Whether a pattern is being planned as a way to one of its nodes (``matching/semi_joins.py``).
@@ -190,25 +213,25 @@ class PlannerContext:
     def filtered(self, plan: Plan, predicates: Iterable[Expression], scope: Scope) -> Plan:
         """``plan`` with a filter for each predicate; the estimate of its rows stays."""
         for predicate in predicates:
-            plan, test = self.lift(plan, predicate, scope)
-            plan = Filter(plan, test, rows=plan.rows)
+            plan = Filter(*self.lift(plan, predicate, scope), rows=plan.rows)
         return plan
 
     def lift(self, plan: Plan, tree: _Tree, scope: Scope) -> tuple[Plan, _Tree]:
         """A tree without patterns in its expressions, and the plan that computes those."""
         if not has_pattern(tree):
             return plan, tree
-        state = [plan]
 
         def visit(node: Any) -> Any:
+            nonlocal plan
             node = as_existence(node)
             if isinstance(node, Unary):
                 return replace(node, operand=rewrite(node.operand, visit))
             if isinstance(node, PATTERNS):
-                state[0], column = self._computed(state[0], node, scope)
+                plan, column = self._computed(plan, node, scope)
                 return column
             if isinstance(node, ListComprehension) and has_pattern(node):
-                return self._lift_comprehension(state, node, scope)
+                plan, column = self._unwound(plan, node, scope)
+                return column
             if isinstance(node, Quantifier) and has_pattern(node.predicate):
                 values = ListComprehension(node.variable, node.source, None, node.predicate)
                 name = self.fresh("x")
@@ -219,7 +242,7 @@ class PlannerContext:
             return None
 
         lifted = rewrite(tree, visit)
-        return state[0], lifted
+        return plan, lifted
 
     def _computed(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
         """The plan with a column for a pattern; one that needs no variable is computed once."""
@@ -227,7 +250,6 @@ class PlannerContext:
             plan, node, values = self.with_values(plan, node, scope)
             return self._roll_up(plan, node, scope | values)
         inner, column = self._roll_up(Argument(), node, {})
-        assert isinstance(column, Variable)
         names = ((column.name, int(Kind.OBJECT)),)
         return Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
 
@@ -236,65 +258,52 @@ class PlannerContext:
         if plan.rows < _MANY_ROWS:
             return plan, tree, {}
         tree, items = by_values(tree, self.types_of(seen), lambda _: Variable(self.fresh("v")))
-        extended = Extend(plan, tuple(items.items()), rows=plan.rows) if items else plan
-        return extended, tree, dict.fromkeys(items, PLAIN)
+        return extended(plan, items), tree, dict.fromkeys(items, PLAIN)
 
-    def _roll_up(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
-        row, name = self.fresh("row"), self.fresh("v")
-        if isinstance(node, (ExistsSubquery, CountSubquery, CollectSubquery)):
-            inner, columns = self.plan_subquery(self, node.query, scope)
-            mode = _MODES[type(node)]
-            collected = columns[0] if mode == "collect" else None
-            return RollUp(plan, inner, row, name, mode, collected, rows=plan.rows), Variable(name)
+    def _roll_up(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Variable]:
         if isinstance(node, PatternComprehension):
-            inner, inner_scope = self.plan_pattern(
-                self, Argument(), (node.pattern,), node.predicate, scope
-            )
-            inner, value = self.lift(inner, node.projection, inner_scope)
-            column = self.fresh("c")
-            inner = Extend(inner, ((column, value),), rows=inner.rows)
-            return RollUp(plan, inner, row, name, "collect", column, rows=plan.rows), Variable(name)
-        inner, _ = self.plan_pattern(self, Argument(), node.patterns, node.where, scope)
-        mode = "exists" if isinstance(node, PatternPredicate) else "count"
-        return RollUp(plan, inner, row, name, mode, rows=plan.rows), Variable(name)
+            found = self.plan_pattern(self, Argument(), (node.pattern,), node.predicate, scope)
+            return self._collected(plan, found, node.projection)
+        if isinstance(node, (PatternCount, PatternPredicate)):
+            inner, _ = self.plan_pattern(self, Argument(), node.patterns, node.where, scope)
+        else:
+            read = mentioned(node.query).union(visible(scope) if takes_all(node.query) else ())
+            seen = {name: kind for name, kind in scope.items() if name in read}
+            parts = [self.plan_clauses(self, part.clauses, seen, seen) for part in node.query.parts]
+            inner, columns, _ = united(node.query, parts)
+        if isinstance(node, CollectSubquery):
+            return self._column(plan, inner, "collect", columns[0])
+        is_test = isinstance(node, (ExistsSubquery, PatternPredicate))
+        return self._column(plan, inner, "exists" if is_test else "count")
 
-    def _lift_comprehension(
-        self, state: list[Plan], node: ListComprehension, scope: Scope
-    ) -> Expression:
+    def _column(self, plan: Plan, inner: Plan, *how: str) -> tuple[Plan, Variable]:
+        row, name = self.fresh("row"), self.fresh("v")
+        return RollUp(plan, inner, row, name, *how, rows=plan.rows), Variable(name)
+
+    def _collected(self, plan: Plan, rows: Planned, value: Expression) -> tuple[Plan, Variable]:
+        (inner, value), name = self.lift(rows[0], value, rows[1]), self.fresh("c")
+        return self._column(plan, extended(inner, {name: value}), "collect", name)
+
+    def _unwound(self, plan: Plan, node: ListComprehension, scope: Scope) -> tuple[Plan, Case]:
         """A list comprehension with a pattern inside: unwind, filter, and collect again."""
-        row, name, item = self.fresh("row"), self.fresh("v"), self.fresh("x")
-        state[0], source = self.lift(state[0], node.source, scope)
-        held = self.fresh("l")
-        state[0] = Extend(state[0], ((held, source),), rows=state[0].rows)
-        inner_scope: Scope = {**scope, item: None}
-        renamed = {node.variable: item}
-        inner: Plan = Unwind(Argument(), Variable(held), item, rows=10.0)
-        if node.predicate is not None:
-            predicate = rename_variables(node.predicate, renamed)
-            inner, predicate = self.lift(inner, predicate, inner_scope)
-            inner = Filter(inner, predicate, rows=5.0)
-        value: Expression = Variable(item)
-        if node.projection is not None:
-            value = rename_variables(node.projection, renamed)
-            inner, value = self.lift(inner, value, inner_scope)
-        column = self.fresh("c")
-        inner = Extend(inner, ((column, value),), rows=inner.rows)
-        state[0] = RollUp(state[0], inner, row, name, "collect", column, rows=state[0].rows)
-        missing = IsNull(Variable(held), negated=False)
-        return Case(None, ((missing, Literal(None)),), Variable(name))
+        plan, source = self.lift(plan, node.source, scope)
+        item, held = self.fresh("x"), Variable(self.fresh("l"))
+        test, value = rename_variables((node.predicate, node.projection), {node.variable: item})
+        inner: Plan = Unwind(Argument(), held, item, rows=10.0)
+        plan, scope = extended(plan, {held.name: source}), {**scope, item: None}
+        inner = Filter(*self.lift(inner, test, scope), rows=5.0) if test else inner
+        plan, listed = self._collected(plan, (inner, scope), value or Variable(item))
+        return plan, Case(None, ((IsNull(held, False), Literal(None)),), listed)
 
 
 def as_existence(node: Any) -> Any:
     """``COUNT { pattern } > 0`` and its like as EXISTS, which ends at the first match."""
-    if not isinstance(node, Binary) or not isinstance(node.right, Literal):
-        return node
-    count, bound = node.left, node.right.value
-    if not isinstance(count, PatternCount) or type(bound) is not int:
-        return node
-    exists = PatternPredicate(count.patterns, count.where, "subquery")
-    if (node.operator, bound) in ((">", 0), (">=", 1), ("<>", 0)):
-        return exists
-    return Unary("NOT", exists) if (node.operator, bound) == ("=", 0) else node
+    match node:
+        case Binary(operator, PatternCount(patterns, where), Literal(bound)) if type(bound) is int:
+            exists = PatternPredicate(patterns, where, "subquery")
+            if (operator, bound) in ((">", 0), (">=", 1), ("<>", 0), ("=", 0)):
+                return Unary("NOT", exists) if operator == "=" else exists
+    return node
 
 
 def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
@@ -345,3 +354,8 @@ def is_plain(expression: Any, scope: Scope) -> bool:
     if isinstance(expression, (ListComprehension, Quantifier, Reduce)):
         return all(scope.get(name) is PLAIN for name in free_variables(expression))
     return all(is_plain(part, scope) for part in nodes_below(expression))
+
+
+def visible(scope: Scope) -> list[str]:
+    """The variables that ``*`` means."""
+    return [name for name in scope if not name.startswith(HIDDEN)]

@@ -14,6 +14,7 @@ from collections.abc import Iterable
 from itertools import groupby
 
 from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan import UpdateItem
 from rayft.graph.cypher.planner.context import Scope
 from rayft.graph.cypher.syntax import (
@@ -62,10 +63,7 @@ def _update(base: Expression, changes: Expression, scope: Scope, *, must_exist: 
         keys.insert(0, Literal(base.key) if isinstance(base, Property) else base.index)
         base = base.subject
     path = ListLiteral(tuple(keys))
-    is_entity = isinstance(base, Variable) and scope.get(base.name) in (
-        Kind.NODE,
-        Kind.RELATIONSHIP,
-    )
-    owner = base if is_entity else FunctionCall("@owner", (base, path))
+    kind = scope.get(base.name) if isinstance(base, Variable) else None
+    owner = base if kind in (Kind.NODE, Kind.RELATIONSHIP) else call("@owner", base, path)
     value = FunctionCall("@changed", (base, path, changes, Literal(must_exist)))
     return UpdateItem("merge", owner, value=value)

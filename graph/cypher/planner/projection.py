@@ -8,16 +8,18 @@ one. An expression in ORDER BY that equals a projected expression means its colu
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, fields, replace
+from collections.abc import Callable, Iterable, Set
+from dataclasses import fields, replace
 from typing import Any
 
-from rayft.graph.cypher.algebra.relations import groups
+from rayft.graph.cypher.algebra.columns import extended
+from rayft.graph.cypher.algebra.effects import writes
+from rayft.graph.cypher.algebra.relations import Items, groups
 from rayft.graph.cypher.plan import (
+    HIDDEN,
     AggregateItem,
     Aggregation,
     Distinct,
-    Extend,
     Filter,
     Limit,
     Plan,
@@ -25,105 +27,63 @@ from rayft.graph.cypher.plan import (
     Recall,
     Sort,
 )
-from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, is_plain
-from rayft.graph.cypher.syntax import (
-    Expression,
-    FunctionCall,
-    Projection,
-    Query,
-    Return,
-    Variable,
-    With,
-    trees,
-)
+from rayft.graph.cypher.planner.context import PLAIN, Planned, PlannerContext, Scope, is_plain
+from rayft.graph.cypher.syntax import Expression, FunctionCall, Query, Return, Variable, With, trees
 from rayft.graph.cypher.syntax.trees import PATTERNS, conjuncts
-from rayft.graph.cypher.syntax.variables import Names, free_variables, rewrite
+from rayft.graph.cypher.syntax.variables import free_variables, rewrite
 
-__all__ = ["plan_projection"]
-
-Items = list[tuple[str, Expression]]
-
-
-@dataclass
-class _Clause:
-    """A projection while it is planned."""
-
-    context: PlannerContext
-    plan: Plan
-    scope: Scope  # of the plan so far
-    items: Items
-    order: list[tuple[Expression, bool]]
-    where: Expression | None
-    result: Scope
-
-    def read_later(self) -> Names:
-        """The variables that ORDER BY and WHERE read."""
-        return free_variables((*[e for e, _ in self.order], self.where))
+__all__ = ["plan_projection", "projected"]
 
 
 def plan_projection(
-    context: PlannerContext,
-    plan: Plan,
-    written: With | Return,
-    scope: Scope,
-    *,
-    writes: bool,
-    imported: Scope,
-) -> tuple[Plan, Scope]:
+    context: PlannerContext, plan: Plan, clause: With | Return, scope: Scope, imported: Scope
+) -> Planned:
     """The plan of WITH or RETURN on top of ``plan``.
 
-    ``writes``: a write clause came before. ``imported``: variables from around a subquery, which
-    ORDER BY and WHERE see whatever is projected.
+    ``imported``: variables from around a subquery, which stay in scope whatever is projected.
     """
-    projection, where = written.projection, getattr(written, "where", None)
-    last = isinstance(written, Return)
-    # ``RETURN *`` of a subquery means what is its own; EXISTS may have nothing of its own.
-    own = scope.keys() - imported.keys() if last else None
-    items = _items(projection, own or scope, ("@", " ") if last else ("@",))
-    names = [name for name, _ in items]
-    aggregates = groups(projection)
-    lost = scope.keys() - {*names, *imported} if aggregates or projection.distinct else set()
-    order = [(_with_columns(i.expression, items, lost), i.descending) for i in projection.order_by]
-    clause = _Clause(context, plan, scope, items, order, where, _result_scope(items, scope))
-    if where is not None:
-        clause.where = _with_columns(where, items, lost)
-    visible = _aggregate(clause, imported) if aggregates else _project(clause, projection.distinct)
-    if projection.distinct:
-        rows = max(clause.plan.rows * 0.5, 1.0)
-        clause.plan = Distinct(clause.plan, tuple(names), rows=rows)
-        visible = set(names)
-    if aggregates or projection.distinct:  # a hub no longer has more rows than any other node
-        context.reached = {n: way for n, way in context.reached.items() if n not in names}
-    visible |= _recall(clause, visible, imported)
-    clause.scope = {n: kind for n, kind in (scope | clause.result).items() if n in visible}
-    _sort(clause, visible)
-    _limit(clause, projection, writes=writes)
-    _where(clause)
-    if visible != set(names) or projection.order_by:
-        items_out = tuple((name, Variable(name)) for name in names)
-        clause.plan = Project(clause.plan, items_out, rows=clause.plan.rows)
-    return clause.plan, clause.result
-
-
-def _items(projection: Projection, scope: Iterable[str], hidden: tuple[str, ...]) -> Items:
-    """The items of a projection. ``*`` leaves out the names that begin with a ``hidden`` prefix."""
-    items: Items = []
-    if projection.star:
-        new = {item.name for item in projection.items}
-        names = (n for n in sorted(scope) if not n.startswith(hidden) and n not in new)
-        items.extend((n, Variable(n)) for n in names)
-    items.extend((item.name, item.expression) for item in projection.items)
-    return items
+    shape, is_last = clause.projection, isinstance(clause, Return)
+    items = {item.name: item.expression for item in shape.items}
+    if shape.star:
+        # ``RETURN *`` of a subquery means what is its own; EXISTS may have nothing of its own.
+        own = (is_last and scope.keys() - imported.keys()) or scope.keys()
+        hidden = (HIDDEN, " ") if is_last else HIDDEN
+        names = [name for name in sorted(own - items.keys()) if not name.startswith(hidden)]
+        items = {name: Variable(name) for name in names} | items
+    is_grouped, result, older = groups(shape), _result_scope(items, scope), set[str]()
+    lost = scope.keys() - {*items, *imported} if is_grouped or shape.distinct else set()
+    order = tuple((_with_columns(i.expression, items, lost), i.descending) for i in shape.order_by)
+    where = _with_columns(test, items, lost) if (test := getattr(clause, "where", None)) else None
+    read = free_variables((order, where)) - items.keys()
+    if is_grouped:
+        plan = _aggregate(context, (plan, scope), items, imported)
+    else:
+        plan, lifted = context.lift(plan, tuple(items.items()), scope)
+        if not shape.distinct:  # older variables stay while ORDER BY or WHERE need them
+            result, older = _result_scope(dict(lifted), scope), scope.keys() & read
+        plan = Project(plan, (*lifted, *((n, Variable(n)) for n in sorted(older))), rows=plan.rows)
+    if shape.distinct:
+        plan = Distinct(plan, tuple(items), rows=max(plan.rows * 0.5, 1.0))
+    if is_grouped or shape.distinct:  # a hub no longer has more rows than any other node
+        context.reached = {n: way for n, way in context.reached.items() if n not in items}
+        plan = _recalled(plan, older := imported.keys() & read)
+    scope = {n: kind for n, kind in (scope | result).items() if n in older or n in result}
+    plan = _sorted(context, plan, order, scope)
+    if shape.limit or shape.skip:
+        rows = min(plan.rows, 10.0) if shape.limit else plan.rows
+        plan = Limit(plan, shape.limit, shape.skip, writes(plan), rows=rows)
+    for test in conjuncts(where):
+        plan = Filter(*context.lift(plan, test, scope), rows=max(plan.rows * 0.3, 1.0))
+    plan = projected(plan, items) if older or order else plan
+    dropped = {n: imported[n] for n in sorted(imported.keys() - result.keys()) if not is_last}
+    return _recalled(plan, dropped.keys()), dropped | result
 
 
 def _result_scope(items: Items, scope: Scope) -> Scope:
-    result: Scope = {}
-    for name, expression in items:
-        if isinstance(expression, Variable):
-            result[name] = scope.get(expression.name)
-        else:
-            result[name] = PLAIN if is_plain(expression, scope) else None
-    return result
+    return {
+        name: scope.get(e.name) if type(e) is Variable else PLAIN if is_plain(e, scope) else None
+        for name, e in items.items()
+    }
 
 
 def _with_columns(expression: Expression, items: Items, lost: set[str]) -> Expression:
@@ -131,12 +91,10 @@ def _with_columns(expression: Expression, items: Items, lost: set[str]) -> Expre
 
     ``lost``: the variables from before that it cannot read in any other way.
     """
-    columns = {e: name for name, e in items if not isinstance(e, Variable)}
-    # A variable that is projected under another name, unless the name is still what it was.
-    names = {name for name, _ in items}
-    columns |= {e: name for name, e in items if isinstance(e, Variable) and e.name not in names}
+    # A variable counts if it is projected under another name, and its own has no new meaning.
+    columns = {e: n for n, e in items.items() if type(e) is not Variable or e.name not in items}
     # After ``b AS a, a.k AS k``, the part ``a.k`` of an expression reads the new a, as in Neo4j.
-    moved = {name for name, e in items if isinstance(e, Variable) and e.name != name}
+    moved = {name for name, e in items.items() if isinstance(e, Variable) and e.name != name}
     if moved and expression not in columns:
         stale = [e for e in columns if moved & free_variables(e) and not trees.aggregates(e)]
         columns = {e: n for e, n in columns.items() if e not in stale or lost & free_variables(e)}
@@ -144,10 +102,7 @@ def _with_columns(expression: Expression, items: Items, lost: set[str]) -> Expre
     def visit(node: object) -> object:
         if isinstance(node, Query):  # a subquery has its own aggregates and variables
             return node
-        if isinstance(node, Expression):
-            name = columns.get(node)
-            return None if name is None else Variable(name)
-        return None
+        return Variable(columns[node]) if isinstance(node, Expression) and node in columns else None
 
     return _rewritten_in_scope(expression, visit)
 
@@ -174,32 +129,16 @@ def _rewritten_in_scope(
     return replaced
 
 
-# ----------------------------------------------------------------------------- the two forms
-
-
-def _project(clause: _Clause, distinct: bool) -> set[str]:
-    """Projection. Without DISTINCT, older variables stay while ORDER BY or WHERE need them."""
-    clause.plan, lifted = clause.context.lift(clause.plan, tuple(clause.items), clause.scope)
-    items = [*lifted]
-    if not distinct:
-        clause.result = _result_scope(items, clause.scope)
-        older = (clause.read_later() & clause.scope.keys()) - clause.result.keys()
-        items += [(name, Variable(name)) for name in sorted(older)]
-    clause.plan = Project(clause.plan, tuple(items), rows=clause.plan.rows)
-    return {name for name, _ in items}
-
-
-def _aggregate(clause: _Clause, imported: Scope) -> set[str]:
+def _aggregate(context: PlannerContext, below: Planned, items: Items, imported: Scope) -> Plan:
     """Aggregation: group by the items without aggregates, then compute the others on top."""
-    keys: Items = [(name, e) for name, e in clause.items if not trees.aggregates(e)]
-    results = {e: name for name, e in clause.items if trees.is_aggregate(e)}
-    if len(keys) + len(results) == len(clause.items):
-        clause.plan = _aggregation(clause, keys, results)
-        return set(clause.result)
+    keys = {name: e for name, e in items.items() if not trees.aggregates(e)}
+    results = {e: name for name, e in items.items() if trees.is_aggregate(e)}
+    if len(keys) + len(results) == len(items):
+        return _aggregation(context, below, keys, results)
     # The items speak of the variables from before, so the new names come only with the last step.
-    fresh, results = clause.context.fresh, {}
-    held = {name: e if isinstance(e, Variable) else Variable(fresh("k")) for name, e in keys}
-    columns = {e: held[name] for name, e in keys}
+    fresh, results = context.fresh, {}
+    held = {n: e if isinstance(e, Variable) else Variable(fresh("k")) for n, e in keys.items()}
+    columns = {e: held[name] for name, e in keys.items()}
 
     def visit(node: object) -> object:
         if not isinstance(node, Expression):
@@ -208,66 +147,42 @@ def _aggregate(clause: _Clause, imported: Scope) -> set[str]:
             return Variable(results.setdefault(node, fresh("a")))
         return columns.get(node, node if isinstance(node, PATTERNS) else None)
 
-    values = [held.get(name) or _rewritten_in_scope(e, visit) for name, e in clause.items]
+    values = tuple((n, held.get(n) or _rewritten_in_scope(e, visit)) for n, e in items.items())
     # What a subquery imports and uses beside an aggregate is a key, too: no rows, no result.
-    constants = {n: Variable(n) for n in sorted(free_variables(tuple(values)) & imported.keys())}
-    keys = [*({held[name].name: e for name, e in keys} | constants).items()]
-    plan, lifted = clause.context.lift(
-        _aggregation(clause, keys, results), tuple(values), _result_scope(keys, clause.scope)
-    )
-    clause.plan = Project(plan, tuple(zip(clause.result, lifted, strict=True)), rows=plan.rows)
-    return set(clause.result)
+    constants = {n: Variable(n) for n in sorted(free_variables(values) & imported.keys())}
+    keys = {held[name].name: e for name, e in keys.items()} | constants
+    plan = _aggregation(context, below, keys, results)
+    return Project(*context.lift(plan, values, _result_scope(keys, below[1])), rows=plan.rows)
 
 
-def _aggregation(clause: _Clause, keys: Items, collected: dict[Expression, str]) -> Plan:
+def _aggregation(
+    context: PlannerContext, below: Planned, keys: Items, collected: dict[Expression, str]
+) -> Plan:
     items = tuple(
         AggregateItem(column, node.name, node.arguments, node.distinct)
         if isinstance(node, FunctionCall)
         else AggregateItem(column, "count", (), False)
         for node, column in collected.items()
     )
-    plan, lifted = clause.context.lift(clause.plan, (tuple(keys), items), clause.scope)
-    rows = max(plan.rows**0.75, 1.0) if keys else 1.0
-    return Aggregation(plan, *lifted, rows=rows)
+    plan, lifted = context.lift(below[0], (tuple(keys.items()), items), below[1])
+    return Aggregation(plan, *lifted, rows=max(plan.rows**0.75, 1.0) if keys else 1.0)
 
 
-# --------------------------------------------------------------------------- what follows
+def _sorted(context: PlannerContext, plan: Plan, order: Any, scope: Scope) -> Plan:
+    """The plan sorted by ``order``, which has values and whether each descends."""
+    columns, added = [], {}
+    for value, descending in order:
+        is_column = isinstance(value, Variable) and value.name in scope
+        columns.append((name := value.name if is_column else context.fresh("s"), descending))
+        if not is_column:
+            plan, added[name] = context.lift(plan, value, scope)
+    return Sort(extended(plan, added), tuple(columns), rows=plan.rows) if order else plan
 
 
-def _recall(clause: _Clause, visible: set[str], imported: Scope) -> set[str]:
-    """Bring back variables from around a subquery that ORDER BY or WHERE ask for."""
-    names = (imported.keys() & clause.read_later()) - visible
-    if names:
-        clause.plan = Recall(clause.plan, tuple(sorted(names)), rows=clause.plan.rows)
-    return names
+def _recalled(plan: Plan, names: Set[str]) -> Plan:
+    """Bring back variables from around a subquery."""
+    return Recall(plan, tuple(sorted(names)), rows=plan.rows) if names else plan
 
 
-def _sort(clause: _Clause, visible: set[str]) -> None:
-    if not clause.order:
-        return
-    columns: list[tuple[str, bool]] = []
-    added: Items = []
-    for expression, descending in clause.order:
-        if isinstance(expression, Variable) and expression.name in visible:
-            columns.append((expression.name, descending))
-            continue
-        clause.plan, lifted = clause.context.lift(clause.plan, expression, clause.scope)
-        name = clause.context.fresh("s")
-        added.append((name, lifted))
-        columns.append((name, descending))
-    if added:
-        clause.plan = Extend(clause.plan, tuple(added), rows=clause.plan.rows)
-    clause.plan = Sort(clause.plan, tuple(columns), rows=clause.plan.rows)
-
-
-def _limit(clause: _Clause, projection: Projection, *, writes: bool) -> None:
-    if projection.limit is None and projection.skip is None:
-        return
-    rows = min(clause.plan.rows, 10.0) if projection.limit is not None else clause.plan.rows
-    clause.plan = Limit(clause.plan, projection.limit, projection.skip, writes, rows=rows)
-
-
-def _where(clause: _Clause) -> None:
-    for predicate in conjuncts(clause.where):
-        clause.plan, lifted = clause.context.lift(clause.plan, predicate, clause.scope)
-        clause.plan = Filter(clause.plan, lifted, rows=max(clause.plan.rows * 0.3, 1.0))
+def projected(plan: Plan, names: Iterable[str]) -> Plan:
+    return Project(plan, tuple((name, Variable(name)) for name in names), rows=plan.rows)

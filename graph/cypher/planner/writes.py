@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import reads_structure
-from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope
+from rayft.graph.cypher.plan.walk import stacked
+from rayft.graph.cypher.planner.context import PLAIN, Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.nested_updates import with_nested_updates
 from rayft.graph.cypher.syntax import (
     AddToMap,
@@ -14,9 +16,7 @@ from rayft.graph.cypher.syntax import (
     Delete,
     Direction,
     DynamicLabels,
-    Expression,
     Literal,
-    MapLiteral,
     Merge,
     NodePattern,
     PathPattern,
@@ -32,15 +32,13 @@ from rayft.graph.cypher.syntax import (
     Variable,
 )
 from rayft.graph.cypher.syntax.label_logic import assigned
-from rayft.graph.cypher.syntax.variables import free_variables, rewrite
+from rayft.graph.cypher.syntax.variables import Names, free_variables, rewrite
 from rayft.graph.values.vector import Kind
 
 __all__ = ["plan_create", "plan_delete", "plan_merge", "plan_update"]
 
 # By the numbers of nodes and relationships that a MERGE would create.
 _FAST_WAYS = {(1, 0): "node", (0, 1): "relationship", (1, 1): "neighbour"}
-
-PathParts = tuple[str, tuple[str, ...], tuple[str, ...]]
 
 
 class _Created:
@@ -51,7 +49,7 @@ class _Created:
         self.scope: Scope = dict(scope)
         self.nodes: list[p.CreateNode] = []
         self.relationships: list[p.CreateRelationship] = []
-        self.paths: list[PathParts] = []
+        self.paths: list[tuple[str, tuple[str, ...], tuple[str, ...]]] = []
 
     def add(self, pattern: PathPattern) -> None:
         names: list[str] = []
@@ -78,8 +76,15 @@ class _Created:
             self.paths.append((pattern.variable, tuple(names), tuple(edges)))
             self.scope[pattern.variable] = Kind.OBJECT
 
-    def reads(self) -> frozenset[str]:
-        return free_variables((*self.nodes, *self.relationships))
+    def with_ends(self, plan: p.Plan, scope: Scope) -> p.Plan:
+        """Make columns of ids of the ends that are bound in ``scope``, and note that there."""
+        for name in (end for new in self.relationships for end in (new.source, new.target)):
+            if scope.get(name, Kind.NODE) is not Kind.NODE:
+                plan, scope[name] = p.AsEntity(plan, name, True, rows=plan.rows), Kind.NODE
+        return plan
+
+    def with_paths(self, plan: p.Plan) -> p.Plan:
+        return stacked([p.BuildPath(plan, *path, rows=plan.rows) for path in self.paths], plan)
 
 
 def _new_node(name: str, node: NodePattern) -> p.CreateNode:
@@ -90,24 +95,17 @@ def _new_node(name: str, node: NodePattern) -> p.CreateNode:
     return p.CreateNode(name, given[0], node.properties, given[1])
 
 
-def _as_nodes(plan: p.Plan, scope: Scope, names: list[str]) -> p.Plan:
-    """Make columns of ids of the bound nodes among ``names``."""
-    for name in dict.fromkeys(names):
-        if name in scope and scope[name] is not Kind.NODE:
-            plan = p.AsEntity(plan, name, True, rows=plan.rows)
-            scope[name] = Kind.NODE
-    return plan
+def _read_by(pattern: PathPattern) -> Names:
+    """The variables in the properties, labels and types of a pattern."""
+    parts: tuple[Any, ...] = (*pattern.nodes, *pattern.singles)
+    return free_variables(tuple((part.properties, part.test) for part in parts))
 
 
-def plan_create(
-    context: PlannerContext, plan: p.Plan, clause: Create, scope: Scope
-) -> tuple[p.Plan, Scope]:
+def plan_create(context: PlannerContext, plan: p.Plan, clause: Create, scope: Scope) -> Planned:
     """CREATE. Paths that read what an earlier path of the clause creates run after it."""
     created = _Created(context, scope)
     for pattern in clause.patterns:
-        attempt = _Created(context, created.scope)
-        attempt.add(pattern)
-        if attempt.reads() & (set(created.scope) - set(scope)):
+        if _read_by(pattern) & (created.scope.keys() - scope.keys()):
             plan = _create(context, plan, created, scope)
             scope = dict(created.scope)
             created = _Created(context, scope)
@@ -116,16 +114,9 @@ def plan_create(
 
 
 def _create(context: PlannerContext, plan: p.Plan, created: _Created, scope: Scope) -> p.Plan:
-    ends = [name for r in created.relationships for name in (r.source, r.target)]
-    scope = dict(scope)
-    plan = _as_nodes(plan, scope, ends)
-    plan, nodes = context.lift(plan, tuple(created.nodes), scope)
-    plan, relationships = context.lift(plan, tuple(created.relationships), scope)
-    if nodes or relationships:
-        plan = p.Create(plan, nodes, relationships, rows=plan.rows)
-    for variable, path_nodes, path_edges in created.paths:
-        plan = p.BuildPath(plan, variable, path_nodes, path_edges, rows=plan.rows)
-    return plan
+    plan = created.with_ends(plan, scope := dict(scope))
+    plan, new = context.lift(plan, (tuple(created.nodes), tuple(created.relationships)), scope)
+    return created.with_paths(p.Create(plan, *new, rows=plan.rows) if any(new) else plan)
 
 
 # --------------------------------------------------------------------------- SET and REMOVE
@@ -148,116 +139,82 @@ def _update_item(item: Any) -> p.UpdateItem:
 
 def plan_update(
     context: PlannerContext, plan: p.Plan, clause: Set | Remove, scope: Scope
-) -> p.Plan:
+) -> Planned:
     items = with_nested_updates(map(_update_item, clause.items), scope)
-    plan, items = context.lift(plan, items, scope)
-    return p.Update(plan, items, rows=plan.rows)
+    return p.Update(*context.lift(plan, items, scope), rows=plan.rows), scope
 
 
-def plan_delete(context: PlannerContext, plan: p.Plan, clause: Delete, scope: Scope) -> p.Plan:
+def plan_delete(context: PlannerContext, plan: p.Plan, clause: Delete, scope: Scope) -> Planned:
     context.has_deleted = True
     plan, expressions = context.lift(plan, clause.expressions, scope)
-    return p.Delete(plan, expressions, clause.detach, rows=plan.rows)
+    return p.Delete(plan, expressions, clause.detach, rows=plan.rows), scope
 
 
 # --------------------------------------------------------------------------- MERGE
 
 
-def plan_merge(
-    context: PlannerContext, plan: p.Plan, clause: Merge, scope: Scope
-) -> tuple[p.Plan, Scope]:
+def plan_merge(context: PlannerContext, plan: p.Plan, clause: Merge, scope: Scope) -> Planned:
     """MERGE, by one of the fast ways where row order cannot show, else row by row."""
     # With a name for everything, the search and the creation bind the same columns.
     plan, pattern = context.lift(plan, context.named(clause.pattern), scope)
-    parts: tuple[Any, ...] = (*pattern.nodes, *pattern.singles)
-    read = free_variables(tuple((part.properties, part.test) for part in parts))
-    scope_in = scope | dict.fromkeys(read - scope.keys())
+    scope_in = scope | dict.fromkeys(_read_by(pattern) - scope.keys())
     created = _Created(context, scope)
     created.add(pattern)
-    ends = [name for r in created.relationships for name in (r.source, r.target)]
-    plan = _as_nodes(plan, scope_in, ends)
+    plan = created.with_ends(plan, scope_in)
     match, _ = context.plan_pattern(context, p.Argument(), (pattern,), None, scope_in)
     on_create = with_nested_updates(map(_update_item, clause.on_create), created.scope)
     on_match = with_nested_updates(map(_update_item, clause.on_match), created.scope)
-    names = {node.variable for node in pattern.nodes}
-    fast = _fast_way(created, scope_in, on_create, on_match)
-    if fast and not _named_apart(created, on_create + on_match, scope_in):
-        fast = ""
-    paths = list(created.paths)
-    merged: p.Plan = p.Merge(
-        plan,
-        match,
-        context.fresh("row"),
-        tuple(created.nodes),
-        tuple(created.relationships),
-        paths[0] if paths and not fast else None,
-        on_create,
-        on_match,
-        tuple(sorted(name for name in names if name is not None and name in scope)),
-        fast=fast,
-        undirected=any(r.direction is Direction.BOTH for r in pattern.singles),
-        rows=plan.rows,
-    )
-    if fast:
-        for variable, path_nodes, path_edges in paths:
-            merged = p.BuildPath(merged, variable, path_nodes, path_edges, rows=plan.rows)
-    return merged, created.scope
+    bound = tuple(sorted(scope.keys() & {node.variable for node in pattern.nodes}))
+    new, row = (tuple(created.nodes), tuple(created.relationships)), context.fresh("row")
+    undirected = any(r.direction is Direction.BOTH for r in pattern.singles)
+    merge = p.Merge(plan, match, row, *new, None, on_create, on_match, bound, undirected=undirected)
+    if fast := _fast_way(merge, scope_in):
+        return created.with_paths(replace(merge, fast=fast, rows=plan.rows)), created.scope
+    return replace(merge, path=next(iter(created.paths), None), rows=plan.rows), created.scope
 
 
-def _fast_way(
-    created: _Created,
-    scope: Scope,
-    on_create: tuple[p.UpdateItem, ...],
-    on_match: tuple[p.UpdateItem, ...],
-) -> str:
+def _fast_way(merge: p.Merge, scope: Scope) -> str:
     """Which vectorized form a MERGE can use: see ``plan.Merge``.
 
     The fast ways look up all rows at once and then create what is missing. That is the same as
     row after row if what ON CREATE and ON MATCH write cannot change what a later row finds, and
     if the values that the pattern compares with do not depend on the graph's state.
     """
-    way = _FAST_WAYS.get((len(created.nodes), len(created.relationships)), "")
-    made: list[p.CreateNode | p.CreateRelationship] = [*created.nodes, *created.relationships]
-    properties = tuple(new.properties for new in made if new.properties is not None)
-    maps = [each for each in properties if isinstance(each, MapLiteral)]
-    if not way or len(maps) < len(properties):
+    way = _FAST_WAYS.get((len(merge.nodes), len(merge.relationships)), "")
+    made: list[Any] = [*merge.nodes, *merge.relationships]
+    maps = tuple(new.properties for new in made if new.properties is not None)
+    items = merge.on_create + merge.on_match
+    actions = {item.action for item in items}
+    if not way or (merge.relationships and reads_structure(maps)):  # such as the degree of an end
         return ""
-    if created.relationships and reads_structure(properties):  # such as the degree of an end
+    # The operator compares what ``+=`` writes with the node's keys only.
+    if way == "neighbour" and (merge.named or ("merge" in actions and made[1].properties)):
         return ""
-    if way == "neighbour":
-        is_named = created.nodes[0].names or created.relationships[0].name is not None
-        # The operator compares what ``+=`` writes with the node's keys only.
-        has_maps = any(item.action == "merge" for item in on_create + on_match)
-        if is_named or (has_maps and created.relationships[0].properties is not None):
-            return ""
-    keys = {key for each in maps for key, _ in each.items}
-    labels = {label for node in created.nodes for label in node.labels}
     entities = {name for name, kind in scope.items() if kind is not PLAIN}
-    items = on_create + on_match
-    if all(item.action not in ("merge", "replace") for item in on_match):
-        # Of what the rows hold, only the properties that ON MATCH names can change.
-        entities &= _may_change((properties, items), {item.key for item in on_match})
-    entities |= {new.variable for new in made}
-    for item in items:
-        if not any(_harmless(item, new.variable, keys, labels, entities) for new in made):
+    if merge.named and items:
+        # Rows go by the names that they give. By a changed label, others would find the node.
+        names = free_variables(replace(made[0], properties=None))
+        if names & entities or actions & {"add_labels", "remove_labels"}:
             return ""
-    if items and free_variables(properties) & entities:
-        return ""
-    return way
-
-
-def _named_apart(created: _Created, items: tuple[p.UpdateItem, ...], scope: Scope) -> bool:
-    """Whether rows may go by the labels or types that they name, in place of one after the other.
-
-    Not if ON CREATE or ON MATCH change labels, by which rows with other names would find the node.
-    """
-    names = [name for node in created.nodes for name in node.names]
-    names += [r.name for r in created.relationships if r.name is not None]
-    if not names or not items:
-        return True
-    if any(item.action in ("add_labels", "remove_labels") for item in items):
-        return False
-    return all(scope.get(name) is PLAIN for name in free_variables(tuple(names)))
+    if all(item.action not in ("merge", "replace") for item in merge.on_match):
+        # Of what the rows hold, only the properties that ON MATCH names can change.
+        entities &= _may_change((maps, items), {item.key for item in merge.on_match})
+    entities |= (own := {new.variable for new in made})
+    keys = {key for each in maps for key, _ in each.items}
+    labels = {label for node in merge.nodes for label in node.labels}
+    for item in items:
+        if not isinstance(item.subject, Variable) or item.subject.name not in own or item.names:
+            return ""
+        read = free_variables(item.value) & entities
+        is_harmless = {
+            "property": item.key not in keys and read <= {item.subject.name},
+            "add_labels": True,
+            "remove_labels": labels.isdisjoint(item.labels),
+            "merge": not read,  # its keys are in the data; the operator looks before it begins
+        }
+        if not is_harmless.get(item.action):
+            return ""
+    return "" if items and free_variables(maps) & entities else way
 
 
 def _may_change(tree: object, keys: set[str]) -> frozenset[str]:
@@ -269,26 +226,3 @@ def _may_change(tree: object, keys: set[str]) -> frozenset[str]:
         return None
 
     return free_variables(rewrite(tree, visit))
-
-
-def _harmless(
-    item: p.UpdateItem, variable: str, keys: set[str], labels: set[str], entities: set[str]
-) -> bool:
-    if item.subject != Variable(variable) or item.names:
-        return False
-    if item.action == "property":
-        if item.key in keys:
-            return False
-    elif item.action == "add_labels":
-        return True
-    elif item.action == "remove_labels":
-        return not set(item.labels) & labels
-    elif item.action != "merge" or variable in free_variables(item.value):
-        # What ``+=`` writes is only known at run time; the operator looks before it begins.
-        return False
-    return item.value is None or not _touches(item.value, variable, entities)
-
-
-def _touches(value: Expression, variable: str, entities: set[str]) -> bool:
-    """Whether a value reads an entity of the row other than the merged one."""
-    return bool(free_variables(value) & entities - {variable})

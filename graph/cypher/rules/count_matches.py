@@ -33,19 +33,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.aggregates import heeds_duplicates, takes_weights
-from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.algebra.columns import bound_by, extended, narrowed, read_for
 from rayft.graph.cypher.algebra.effects import is_random_step, steps
-from rayft.graph.cypher.algebra.properties import streams_in_order, work_of
+from rayft.graph.cypher.algebra.properties import sorts, streams_in_order, work_of
 from rayft.graph.cypher.plan.terms import terms_of
-from rayft.graph.cypher.plan.walk import with_children
+from rayft.graph.cypher.plan.walk import inner_plans, stacked, with_children
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.counted_patterns import Gathered, only_narrows
 from rayft.graph.cypher.rules.ends import ends
+from rayft.graph.cypher.rules.turned_patterns import node_scan
 from rayft.graph.cypher.rules.unrolling import unrolled
 from rayft.graph.cypher.rules.weighted_aggregates import measurable, with_weights
 from rayft.graph.cypher.syntax import (
@@ -72,40 +73,21 @@ _MANY_MATCHES = 500
 _MEASURED_ROWS = 3
 # An equality that fewer pairs pass is sooner hashed than tested for each pair that was counted.
 _JOINED_SHARE = 0.05
-# The steps that pass a weight on, as one of the columns of their input.
-_PASSING = (
-    p.Extend,
-    p.Filter,
-    p.Project,
-    p.Prune,
-    p.Unwind,
-    p.AsEntity,
-    p.BuildPath,
-    p.Expand,
-    p.VariableExpand,
-    p.RelationshipScan,
-    p.NodeLabelScan,
-    p.IndexSeek,
-    p.Cartesian,
-    p.HashJoin,
-    p.Optional,
-    p.RollUp,
-    p.SemiApply,
-)
 # The steps whose variables are never null.
-_MATCHING = (
-    p.BuildPath,
-    p.Expand,
-    p.IndexSeek,
-    p.NodeLabelScan,
-    p.RelationshipScan,
-    p.VariableExpand,
-)
+_MATCHING: tuple[type, ...] = (p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)
+_MATCHING += (p.BuildPath, p.Expand, p.VariableExpand)
+# The steps that pass a weight on, as one of the columns of their input.
+_PASSING: tuple[type, ...] = (*_MATCHING, p.AsEntity, p.Extend, p.Filter, p.Project, p.Prune)
+_PASSING += (p.Cartesian, p.HashJoin, p.Optional, p.RollUp, p.SemiApply, p.Unwind)
 
 
 def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
     """The plan with ``CountMatches`` where it may be, and is expected to pay."""
     return _Rewriter(statistics).visit(plan, _Place(float(work_of(plan) >= _FIXED_ROWS), False))
+
+
+# An aggregation may leave its aggregates to the count below it, as measures.
+_Reader = p.Aggregation | None
 
 
 class _Place(NamedTuple):
@@ -133,7 +115,7 @@ class _Asked(NamedTuple):
     """What is asked of a chain of steps: the columns that each must give, and more of the last."""
 
     needs: Sequence[Names]
-    reader: p.Aggregation | None  # which may leave its aggregates to the count, as measures
+    reader: _Reader
     is_sorted: bool  # the rows below have an order, which groups are to follow
     is_given: bool  # they come from a list or a procedure, whose order groups of their nodes keep
     statistics: Statistics
@@ -243,19 +225,11 @@ class _Rewriter:
         if not found or p.CountMatches not in map(type, steps(found[-1].plan)):
             return None
         weight = self._fresh("matches")
-        parts = tuple(
-            p.Extend(plan, ((weight, Variable(own) if own else Literal(1)),), rows=plan.rows)
-            for plan, own in found
-        )
+        parts = tuple(extended(r, {weight: Variable(w) if w else Literal(1)}) for r, w in found)
         return _Rows(p.Union(parts, (*sorted(needed), weight), rows=parts[-1].rows), weight)
 
     def _weighted(
-        self,
-        top: p.Plan,
-        needed: Names,
-        counts: bool,
-        place: _Place,
-        reader: p.Aggregation | None = None,
+        self, top: p.Plan, needed: Names, counts: bool, place: _Place, reader: _Reader = None
     ) -> _Rows:
         """Rows for a reader of the columns ``needed``; ``counts``: it heeds duplicates.
 
@@ -264,22 +238,19 @@ class _Rewriter:
         chain: list[Any] = []
         needs: list[Names] = []  # of the rows that each step gives
         while type(top) in _PASSING and not is_random_step(top):
-            step = _trimmed(top, needed)
-            if not _is_idle(step, needed, counts):
+            if (step := _trimmed(top, needed, counts)) is not None:
                 chain.insert(0, step)
                 needs.insert(0, needed)
                 needed = read_for(step, needed)
-            top = step.input
-        below = list(steps(top))
-        is_indexed = any(isinstance(node, p.IndexRange) and node.ordered for node in below)
-        is_sorted = any(isinstance(node, (p.Sort, p.Top)) for node in below)
-        is_given = any(isinstance(node, (p.Unwind, p.ProcedureCall)) for node in (*below, *chain))
+            top = p.children(top)[0]
+        orders = {type(step) for step in steps(top) if sorts(step)}
+        is_given = any(isinstance(n, (p.Unwind, p.ProcedureCall)) for n in (*steps(top), *chain))
+        paying = place._replace(rows=0.0) if p.IndexRange in orders else place
         rows, at = _Rows(self.visit(top, place)), 0
         while at < len(chain):
-            asked = _Asked(
-                needs[at:], None if rows.weight else reader, is_sorted, is_given, self._statistics
-            )
-            run = _longest_run(chain[at:], asked, place._replace(rows=0.0) if is_indexed else place)
+            reader = None if rows.weight else reader
+            asked = _Asked(needs[at:], reader, bool(orders), is_given, self._statistics)
+            run = _longest_run(chain[at:], asked, paying)
             if run is None:
                 rows = self._passed(rows, chain[at], counts, place)
             else:
@@ -325,7 +296,7 @@ class _Rewriter:
             degree = replace(shape, input=below, name=self._fresh("degree"))
             return self._times(rows, degree, Variable(degree.name)) if counts else _Rows(degree)
         weight = rows.weight or (self._fresh("matches") if counts else None)
-        inner = _stacked([s for s in run.steps if not isinstance(s, p.Project)], rows.weight)
+        inner = _stacked([step for step in run.steps if type(step) is not p.Project], rows.weight)
         inner = self.visit(inner, _Place(0.0, True))
         if weight != rows.weight:
             inner = p.Extend(inner, ((weight or "", Literal(1)),), rows=inner.rows)
@@ -335,16 +306,8 @@ class _Rewriter:
             part = self._weighted(_stacked(own, None), frozenset((row,)), counts, inside)
             tested.append(p.NodePlan(node, row, part.weight))
             parts.append(part.plan)
-        counted = replace(
-            shape,
-            input=rows.plan,
-            inner=inner,
-            parts=tuple(parts),
-            tested=tuple(tested),
-            weight=weight,
-            weighted=rows.weight is not None,
-        )
-        return _Rows(counted, weight)
+        shape = replace(shape, inner=inner, parts=tuple(parts), tested=tuple(tested), weight=weight)
+        return _Rows(replace(shape, input=rows.plan, weighted=rows.weight is not None), weight)
 
 
 def _fused(plan: p.Aggregation) -> p.Aggregation:
@@ -395,7 +358,7 @@ def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place
     if (degree := _as_degree(gathered, run[0], needed)) is not None:
         return _Run(run, degree, {})
     listed = [step for step in run if not only_narrows(step) and not isinstance(step, p.Filter)]
-    work = sum([step.rows + step.input.rows * _inner_work(step) for step in listed])
+    work = sum([one.rows + one.input.rows * sum(map(work_of, inner_plans(one))) for one in listed])
     may_pay = place.rows > 0 and work * place.rows >= _FIXED_ROWS * len(pattern.links)
     terms = terms_of(pattern, loops=False) if may_pay else None
     fixed = _FIXED_ROWS * (len(pattern.links) + len(terms or ()))
@@ -449,11 +412,8 @@ def _as_degree(gathered: Gathered, first: Any, needed: Names) -> p.Degree | None
     if isinstance(first, p.RelationshipScan):
         if not 0 < first.nodes <= first.rows or any(type(test) is not p.Filter for test in tests):
             return None
-        if labels:
-            nodes = p.NodeLabelScan(nodes, source, labels.pop(0), rows=first.nodes)
-        else:
-            nodes = p.AllNodesScan(nodes, source, rows=first.nodes)
-        predicates = [HasLabels(Variable(source), (label,)) for label in labels]
+        nodes = node_scan(first, source, labels)
+        predicates = [HasLabels(Variable(source), (label,)) for label in labels[1:]]
         for predicate in (*predicates, *(test.predicate for test in tests)):
             nodes = p.Filter(nodes, predicate, rows=nodes.rows)
     elif labels or tests or gathered.anchor != source:
@@ -509,10 +469,6 @@ def _has_cycle(step: p.Plan) -> bool:
     return False
 
 
-def _inner_work(step: Any) -> float:
-    return work_of(step.inner) if hasattr(step, "inner") else 0.0
-
-
 def _has_few_sources(plan: p.Plan) -> bool:
     chains = [node for node in steps(ends(plan)) if isinstance(node, p.ExpandEnds)]
     return any(chain.input.rows < _FEW_SOURCES for chain in chains)
@@ -520,10 +476,7 @@ def _has_few_sources(plan: p.Plan) -> bool:
 
 def _stacked(run: Sequence[Any], weight: str | None) -> p.Plan:
     """The steps on top of an argument."""
-    plan: p.Plan = p.Argument(rows=run[0].input.rows)
-    for step in run:
-        plan = _passing(replace(step, input=plan), weight)
-    return plan
+    return stacked([_passing(step, weight) for step in run], p.Argument(rows=run[0].input.rows))
 
 
 def _passing(step: p.Plan, name: str | None) -> p.Plan:
@@ -539,21 +492,13 @@ def _passing(step: p.Plan, name: str | None) -> p.Plan:
     return step
 
 
-def _trimmed(step: Any, needed: Names) -> Any:
-    """A step that hands on no variables but those that are needed."""
+def _trimmed(step: Any, needed: Names, counts: bool) -> Any:
+    """A step that hands on only what is needed; None if its reader would not notice it."""
     if isinstance(step, p.Project):
         items = [item for item in step.items if item[0] in needed or type(item[1]) is not Variable]
         return replace(step, items=tuple(items))
-    if isinstance(step, p.Optional):
-        return replace(step, nulls=tuple(item for item in step.nulls if item[0] in needed))
-    return step
-
-
-def _is_idle(step: p.Plan, needed: Names, counts: bool) -> bool:
-    """Whether a trimmed step changes nothing that its reader would notice."""
-    if isinstance(step, p.BuildPath):
-        return not step.acyclic and step.variable not in needed
-    return isinstance(step, p.Optional) and not step.nulls and not counts
+    step = narrowed(step, needed) if isinstance(step, (p.BuildPath, p.Optional)) else step
+    return None if isinstance(step, p.Optional) and not step.nulls and not counts else step
 
 
 def _marked(step: Any, name: str, mark: str) -> p.Plan | None:
@@ -571,10 +516,9 @@ def _marked(step: Any, name: str, mark: str) -> p.Plan | None:
             return None
         inner = p.Extend(step.inner, ((mark, Literal(True)),), rows=step.inner.rows)
         return replace(step, inner=inner, nulls=(*step.nulls, (mark, int(Kind.BOOL))))
-    elif isinstance(step, _MATCHING):
-        fields = ("source", "relationship", "target", "variable")
-        if name in [getattr(step, field, None) for field in fields]:
-            return step
+    elif type(step) in _MATCHING:
+        if name in bound_by(step).union(getattr(step, end, "") for end in ("source", "target")):
+            return cast(p.Plan, step)
     elif name in bound_by(step):
         return None
     below = _marked(step.input, name, mark) if name else None

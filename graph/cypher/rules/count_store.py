@@ -60,48 +60,28 @@ def count_store(plan: Plan) -> Plan:
 def _stored(plan: Aggregation) -> CountStore | None:
     """The counts of an aggregation, if the store keeps all of them."""
     match chain_of(plan.input):
-        case [Argument() as argument, AllNodesScan() | NodeLabelScan() | RelationshipScan()]:
-            scan = plan.input
-        case [Argument() as argument, AllNodesScan(), Expand(into=False, names=None)]:
-            scan = plan.input  # all relationships, found from the nodes at one end
+        case [Argument(), AllNodesScan() | NodeLabelScan() | RelationshipScan() as scan]:
+            own = Variable(scan.variable)
+        case [Argument(), AllNodesScan(), Expand(into=False, names=None, relationship=str(name))]:
+            own = Variable(name)  # all relationships, found from the nodes at one end
         case _:
             return None
-    counted: Plan = argument
+    counted = None
     for item in plan.aggregates:
-        what = _nodes if isinstance(scan, (AllNodesScan, NodeLabelScan)) else _relationships
-        found = what(scan, item) if item.function == "count" else None
-        if found is None:
+        if item.function != "count" or not (found := _counter(plan.input, own, item)):
             return None
-        counted = CountStore(counted, item.name, *found)
-    return counted if isinstance(counted, CountStore) else None
+        counted = CountStore(counted or Argument(), item.name, *found)
+    return counted
 
 
-def _nodes(scan: Any, item: AggregateItem) -> tuple[str, str | None] | None:
-    """What a ``CountStore`` counts in place of nodes, or their values of one property."""
-    label = scan.label if isinstance(scan, NodeLabelScan) else None
-    if _counts(item, (scan.variable,)):
-        return "node", label
-    if item.distinct or not item.arguments:
-        return None
-    argument = item.arguments[0]
-    if isinstance(argument, Property) and argument.subject == Variable(scan.variable):
-        return ("property", argument.key) if label is None else None
-    return None
-
-
-def _relationships(scan: Any, item: AggregateItem) -> tuple[str, None, tuple[str, ...]] | None:
-    variable = scan.variable if isinstance(scan, RelationshipScan) else scan.relationship
-    if item.distinct:
-        # Other than its ends, a relationship comes at most twice, and then counts once.
-        return ("relationship", None, scan.types) if _counts(item, (variable,)) else None
-    if not _counts(item, (variable, scan.source, scan.target)):
-        return None
-    what = "end" if scan.direction is Direction.BOTH else "relationship"
-    return what, None, scan.types
-
-
-def _counts(item: AggregateItem, names: tuple[str, ...]) -> bool:
-    """Whether the argument of count is never null: ``*`` or a variable of the scan."""
-    if not item.arguments:
-        return True
-    return isinstance(item.arguments[0], Variable) and item.arguments[0].name in names
+def _counter(scan: Any, own: Variable, item: AggregateItem) -> tuple[Any, ...]:
+    """The fields of the ``CountStore`` for a count over the scan for ``own``, if there is one."""
+    (value,), label = item.arguments or (own,), getattr(scan, "label", None)
+    if isinstance(scan, (AllNodesScan, NodeLabelScan)):
+        if isinstance(value, Property) and value.subject == own and not item.distinct:
+            return ("property", value.key) if label is None else ()
+        return ("node", label) if value == own else ()
+    # Other than its ends, a relationship comes at most twice, and with DISTINCT counts once.
+    ends = () if item.distinct else (Variable(scan.source), Variable(scan.target))
+    what = "end" if ends and scan.direction is Direction.BOTH else "relationship"
+    return (what, None, scan.types) if value in (own, *ends) else ()

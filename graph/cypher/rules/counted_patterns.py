@@ -12,12 +12,15 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import chain_of
+from rayft.graph.cypher.planner.access_paths.conditions import ensured_by
+from rayft.graph.cypher.planner.labels import labels_in
 from rayft.graph.cypher.planner.logical.joins import equated
-from rayft.graph.cypher.planner.matching.pattern_graph import flipped
-from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, Property, Unary, Variable
+from rayft.graph.cypher.rules.turned_patterns import turned
+from rayft.graph.cypher.syntax import Binary, Expression, Unary, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
-from rayft.graph.storage.base.nested_values import top_keys_of
+from rayft.graph.storage.base.nested_values import is_path
 
 __all__ = ["Gathered", "only_narrows"]
 
@@ -58,9 +61,7 @@ class Gathered:
         reached, left, links = {self.anchor or self.links[0].source}, [*self.links], []
         while ready := [link for link in left if _can_follow(link, reached)]:
             left.remove(link := ready[0])
-            if link.source not in reached:
-                turned = flipped(link.direction)
-                link = replace(link, source=link.target, target=link.source, direction=turned)
+            link = link if link.source in reached else turned(link)
             reached.add(link.target)
             links.append(link)
         if left or reached != {*self.owners.values()}:
@@ -97,16 +98,11 @@ class Gathered:
     def _seek(self, step: p.IndexSeek) -> bool:
         """A second lookup, which the planner has put before the links that lead to its node."""
         name = step.variable
-        if step.entity != "node" or free_variables(step.values) or name in self.columns:
-            return False
-        if top_keys_of(step.keys) != step.keys:
+        if step.entity != "node" or free_variables(step.values) or any(map(is_path, step.keys)):
             return False
         self.owners[name] = name
         self.labels.append((name, step.label))
-        self.parts[name] = [
-            p.Filter(step, Binary("=", Property(Variable(name), key), value), rows=step.rows)
-            for key, value in zip(step.keys, step.values, strict=True)
-        ]
+        self.parts[name] = [p.Filter(step, test, rows=step.rows) for test in ensured_by(step)]
         return True
 
     def _expand(self, step: p.Expand) -> bool:
@@ -133,12 +129,8 @@ class Gathered:
 
     def _filter(self, test: Expression) -> bool:
         names = free_variables(test)
-        if (
-            isinstance(test, HasLabels)
-            and isinstance(test.subject, Variable)
-            and self._is_node(test.subject.name)
-        ):
-            self.labels += [(test.subject.name, label) for label in test.labels]
+        if (labels := _labels(test)) and all(map(self._is_node, names)):
+            self.labels += labels
             return True
         if (ends := _unequal(test)) and all(map(self._is_node, ends)):
             self.unequal.append((ends[0], ends[-1]))
@@ -166,36 +158,22 @@ class Gathered:
         """A test whether a relationship lies between two nodes of the pattern."""
         if not isinstance(step, p.SemiApply):
             return False
-        inner, after = _filtered(step.inner)
+        inner, after = below_run(step.inner, p.Filter, p.Prune)
         if not isinstance(inner, p.Expand) or not inner.into:
             return False
-        first, before = _filtered(inner.input)
-        if not isinstance(first, p.Argument):
+        first, before = below_run(inner.input, p.Filter, p.Prune)
+        is_between = self._is_node(inner.source) and self._is_node(inner.target)
+        if not isinstance(first, p.Argument) or not is_between:
             return False
-        if not self._is_node(inner.source) or not self._is_node(inner.target):
-            return False
-        tests = tuple(test for test in (*before, *after) if not self._is_known(test))
+        # The labels that the pattern requires anyway are not tested again.
+        tests = tuple(test for each in (*before, *after) for test in ensured_by(each))
+        tests = tuple(test for test in tests if not set() < {*_labels(test)} <= {*self.labels})
         link = replace(self._link(inner), tests=tests)
         own = {link.source, link.relationship, link.target}
         if link.relationship in self.columns or not free_variables(link.tests) <= own:
             return False
         self.links.append(replace(link, role="none" if step.negated else "some"))
         return True
-
-    def _is_known(self, test: Expression) -> bool:
-        """Whether a test only asks for labels that the pattern requires of a node anyway."""
-        if not isinstance(test, HasLabels) or not isinstance(test.subject, Variable):
-            return False
-        return all((test.subject.name, label) in self.labels for label in test.labels)
-
-
-def _filtered(step: p.Plan) -> tuple[p.Plan, list[Expression]]:
-    """The first step that is no filter, and the tests of those on top of it in their order."""
-    tests: list[Expression] = []
-    while isinstance(step, (p.Filter, p.Prune)):
-        tests[:0] = [step.predicate] if isinstance(step, p.Filter) else []
-        step = step.input
-    return step, tests
 
 
 def _can_follow(link: p.Link, reached: set[str]) -> bool:
@@ -207,6 +185,9 @@ def _unequal(test: Expression) -> list[str]:
     """The variables of ``a <> b`` or ``NOT a = b``, or of the same test of their ids."""
     if isinstance(test, Binary) and test.operator == "<>":
         return sorted(equated(replace(test, operator="=")))
-    return (
-        sorted(equated(test.operand)) if isinstance(test, Unary) and test.operator == "NOT" else []
-    )
+    return sorted(equated(test.operand)) if type(test) is Unary and test.operator == "NOT" else []
+
+
+def _labels(test: Expression) -> list[tuple[str, str]]:
+    """The variable and each label of a plain test of labels."""
+    return [(name, label) for name in free_variables(test) for label in labels_in([test], name)]

@@ -19,16 +19,18 @@ may run again. It is not among ``RULES``, since a statement runs it only when it
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.columns import bound_by, value_below
 from rayft.graph.cypher.algebra.effects import NODES, has_state, is_random, steps, writes
+from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import chain_of, stacked
 from rayft.graph.cypher.rules.partial_aggregates import in_two_steps
-from rayft.graph.cypher.syntax import Binary, Expression, Property, Variable
+from rayft.graph.cypher.rules.turned_patterns import as_expansion, node_scan
+from rayft.graph.cypher.syntax import Binary, Property, Variable
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 
 __all__ = ["divided", "is_pure", "is_row_by_row"]
@@ -127,32 +129,17 @@ def _scanned(scan: Any) -> tuple[str, str | None]:
     return NODE, getattr(scan, "label", None)
 
 
-def _anchored(step: Any) -> Iterator[p.Plan]:
+def _anchored(step: Any) -> tuple[p.Plan, ...]:
     """The step, or for a count over the whole graph, a scan and the count for its nodes."""
     if not isinstance(step, p.CountMatches) or step.anchored:
-        yield step
-        return
-    node, listing = step.pattern.nodes[0], chain_of(step.inner)
-    at = _first_scan(listing)
-    scan = None if at is None else listing[at]
-    is_first = all(isinstance(below, (p.Argument, p.Prune)) for below in chain_of(step.input))
-    if (
-        at is None
-        or not is_first
-        or not isinstance(scan, p.RelationshipScan)
-        or scan.source != node
-    ):
-        yield step
-        return
-    label = next((label for name, label in step.pattern.labels if name == node), None)
-    if label is None:
-        yield p.AllNodesScan(step.input, node, rows=scan.nodes)
-    else:
-        yield p.NodeLabelScan(step.input, node, label, rows=scan.nodes)
-    walk = p.Expand(
-        p.Argument(), node, scan.variable, scan.target, scan.types, scan.direction, rows=scan.rows
-    )
-    yield replace(step, anchored=True, inner=stacked(listing[at + 1 :], walk))
+        return (step,)
+    node, (_, scan, *rest) = step.pattern.nodes[0], chain_of(step.inner)
+    is_first = isinstance(below_run(step.input, p.Prune)[0], p.Argument)
+    if not is_first or not isinstance(scan, p.RelationshipScan) or scan.source != node:
+        return (step,)
+    labels = [label for name, label in step.pattern.labels if name == node]
+    inner = stacked(rest, as_expansion(scan))
+    return node_scan(scan, node, labels), replace(step, anchored=True, inner=inner)
 
 
 def _is_row_wise(step: p.Plan) -> bool:
@@ -161,10 +148,8 @@ def _is_row_wise(step: p.Plan) -> bool:
 
 def _is_limited(above: list[Any]) -> bool:
     """Whether some steps may stop their input early."""
-    for step in above:
-        if isinstance(step, (p.Aggregation, p.Limit, p.Sort, p.Top)):
-            return isinstance(step, p.Limit)
-    return False
+    ends = (kind for kind in map(type, above) if kind in (p.Aggregation, p.Limit, p.Sort, p.Top))
+    return next(ends, None) is p.Limit
 
 
 def _is_linear(scan: p.Plan, chain: list[Any]) -> bool:
@@ -182,22 +167,14 @@ def _is_linear(scan: p.Plan, chain: list[Any]) -> bool:
 
 def _identities(step: p.Plan, known: _Identities, is_unique: Callable[[str], bool]) -> _Identities:
     """The columns that tell the first nodes apart behind a step."""
-
-    def computed(items: tuple[tuple[str, Expression], ...]) -> _Identities:
-        found: _Identities = {}
-        for name, value in items:
-            match value:
-                case Variable(name=given) if given in known:
-                    found[name] = known[given]
-                case Property(subject=Variable(name=given), key=key) if is_unique(key):
-                    found |= {name: key} if known.get(given, "") is None else {}
-        return found
-
-    if isinstance(step, (p.Aggregation, p.Project)):
-        return computed(step.keys if isinstance(step, p.Aggregation) else step.items)
-    bound = bound_by(step)
-    kept = {name: key for name, key in known.items() if name not in bound}
-    return kept | computed(step.items) if isinstance(step, p.Extend) else kept
+    found: _Identities = {}
+    for name in sorted(bound_by(step).union(known)):
+        match value_below(step, Variable(name)):
+            case Variable(given) if given in known:
+                found[name] = known[given]
+            case Property(Variable(given), key) if known.get(given, "") is None and is_unique(key):
+                found[name] = key
+    return found
 
 
 def _merged(step: Any, gather: Callable[[p.Plan], p.Plan]) -> p.Plan:

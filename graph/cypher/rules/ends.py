@@ -24,10 +24,12 @@ If nobody asks for the beginning of a variable-length pattern either, one search
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import read_for
 from rayft.graph.cypher.algebra.effects import is_row_wise
+from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import with_children
 from rayft.graph.cypher.rules.reach import ignores_duplicates
 from rayft.graph.cypher.syntax.variables import Names, free_variables
@@ -58,10 +60,7 @@ def _below(plan: p.Plan, needed: Names) -> p.Plan:
         )
     if isinstance(plan, p.VariableExpand) and _may_pool(plan, needed):
         return replace(plan, pooled=True)
-    if not isinstance(plan, p.Expand):
-        return plan
-    chain = _chain(plan, needed)
-    return _sources_once(plan) if chain is plan else chain
+    return (_chain(plan, needed) or _sources_once(plan)) if isinstance(plan, p.Expand) else plan
 
 
 def _sources_once(step: p.Expand) -> p.Plan:
@@ -69,9 +68,7 @@ def _sources_once(step: p.Expand) -> p.Plan:
     rows = step.input
     if not isinstance(rows, p.Prune) or rows.names != (step.source,):
         return step
-    found = rows.input
-    while isinstance(found, p.Filter):
-        found = found.input
+    found, _ = below_run(rows.input, p.Filter)
     if not isinstance(found, (p.Expand, p.RelationshipScan)) or step.rows < _WALKS_MIN:
         return step
     return replace(step, input=p.Distinct(rows, rows.names, rows=rows.rows))
@@ -86,31 +83,19 @@ def _may_pool(step: p.VariableExpand, needed: Names) -> bool:
     return isinstance(step.input, p.Prune) and needed.isdisjoint(step.input.names)
 
 
-def _chain(top: p.Expand, needed: Names) -> p.Plan:
+def _chain(top: Any, needed: Names) -> p.Plan | None:
     """The chain that ends with ``top`` as one node, if it is one and long enough."""
     chain: list[p.Expand] = []
-    node: p.Plan = top
-    while isinstance(node, p.Expand) and _fits(node, chain, needed):
-        chain.append(node)
-        node = node.input
-        while isinstance(node, p.Prune) and isinstance(node.input, p.Expand):
-            node = node.input
-    chain.reverse()
-    places = {step.relationship: place for place, step in enumerate(chain)}
-    if len(chain) < _HOPS_MIN or any(set(step.distinct_from) - set(places) for step in chain):
-        return top
-    hops = tuple(
-        p.Hop(step.types, step.direction, tuple(places[name] for name in step.distinct_from))
-        for step in chain
-    )
-    assert top.target is not None
-    begun = chain[0].input
-    if top.rows < _WALKS_MIN * begun.rows:
-        return top
-    return p.ExpandEnds(begun, chain[0].source, top.target, hops, rows=top.rows)
-
-
-def _fits(step: p.Expand, above: list[p.Expand], needed: Names) -> bool:
-    if step.into or step.names is not None or step.target is None or step.relationship in needed:
-        return False
-    return not above or (step.target == above[-1].source and step.target not in needed)
+    step = top
+    while isinstance(step, p.Expand) and step.target and not (step.into or step.names):
+        leads_on = not chain or (step.target == chain[0].source and step.target not in needed)
+        if not leads_on or step.relationship in needed:
+            break
+        chain.insert(0, step)
+        step, _ = below_run(step.input, p.Prune)
+    names = [step.relationship for step in chain]
+    if len(chain) < _HOPS_MIN or any({*step.distinct_from} - {*names} for step in chain):
+        return None
+    hops = [p.Hop(e.types, e.direction, tuple(map(names.index, e.distinct_from))) for e in chain]
+    whole = p.ExpandEnds(chain[0].input, chain[0].source, top.target, tuple(hops), rows=top.rows)
+    return whole if top.rows >= _WALKS_MIN * whole.input.rows else None

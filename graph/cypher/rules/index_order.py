@@ -35,18 +35,19 @@ from rayft.graph.cypher.algebra.columns import bound_by, subject_of, value_below
 from rayft.graph.cypher.algebra.effects import has_state, is_random, is_write, writes
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order
 from rayft.graph.cypher.plan.walk import chain_of, stacked, with_children
-from rayft.graph.cypher.planner.access_paths.conditions import property_of
+from rayft.graph.cypher.planner.access_paths.conditions import ensured_by, property_of
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
 from rayft.graph.cypher.rules.turned_patterns import beginning_at
 from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Variable
-from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["index_order"]
 
 # Steps whose rows each come from one input row, in no certain order.
 _ROW_WISE = (p.Apply, p.Optional, p.Repeat, p.ShortestPath, p.VariableExpand)
+# These hold something for all their input, so they cannot run chunk by chunk.
+_SPANNING = (p.Cartesian, p.Distinct, p.HashJoin)
 _LEAVES = (p.NodeLabelScan, p.RelationshipScan, p.IndexSeek, p.IndexRange)
 # Where duplicates do not matter, ``ends.py`` does better than to walk longer chains.
 _PLAIN_EXPANSIONS_MAX = 2
@@ -103,11 +104,7 @@ class _Rule:
         order: Order = [(Variable(name), descending) for name, descending in plan.items]
         source, provided = self._ordered(plan.input, order, limited=isinstance(plan, p.Top))
         if provided < len(order):
-            return (
-                plan
-                if isinstance(plan, p.Sort)
-                else replace(plan, input=source, presorted=provided)
-            )
+            return replace(plan, input=source, presorted=provided) if type(plan) is p.Top else plan
         hidden = {name for name, _ in plan.items if name.startswith(p.HIDDEN)}
         if isinstance(source, p.Extend) and hidden.issuperset(dict(source.items)):
             source = source.input  # these columns were made for the sort alone
@@ -142,25 +139,18 @@ class _Rule:
     ) -> tuple[p.Plan, int]:
         """The same rows, and by how many values of ``order`` they are sorted; maybe by none."""
         trace = _traced(plan, order, self.statistics if limited else None)
-        if trace is None or not self._single(trace.leaf.input) or has_state(plan):
+        if trace is None or (not trace.plain and (extreme or not limited)) or has_state(plan):
             return plan, 0
-        if not trace.plain and (extreme or not limited):
+        leaf, upward = trace.leaf, trace.steps[::-1]
+        if not self.one_row or not is_single(leaf.input) or writes(leaf.input):
             return plan, 0
-        variable = trace.leaf.variable
-        wanted = Wanted(
-            order=[(_key(value, variable), descending) for value, descending in trace.order],
-            filters=_filters(trace.steps),
-            known=_known(trace),
-            limited=limited,
-            nulls=not extreme,
-            distinct=any(isinstance(step, p.Distinct) for step in trace.steps),
-        )
+        keys = [(property_of(leaf.variable, v) if v else None, down) for v, down in trace.order]
+        # The filters right above the leaf show which variables are bound before it.
+        tests = tuple(step.predicate for step in takewhile(lambda f: type(f) is p.Filter, upward))
+        known, distinct = free_variables(tests) - bound_by(leaf), p.Distinct in map(type, upward)
+        wanted = Wanted(keys, _filters(trace.steps), known, limited, not extreme, distinct)
         found = ordered_access(trace.leaf, wanted, self.statistics)
         return (plan, 0) if found is None else (self._rebuilt(trace, found[0]), found[1])
-
-    def _single(self, plan: Any) -> bool:
-        """Whether a plan gives at most one row, for each outer row, and writes nothing."""
-        return self.one_row and is_single(plan) and not writes(plan)
 
     def _rebuilt(self, trace: _Trace, leaf: p.Plan) -> p.Plan:
         upward = trace.steps[::-1]
@@ -190,16 +180,14 @@ def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | 
         if isinstance(plan, p.Cartesian) and (after := _scan_after(plan, variable)) is not None:
             plan = after
             continue
-        turned = None
-        if statistics is not None and variable is not None:
-            turned = beginning_at(plan, variable, _filters(steps), statistics)
-        if turned is not None:
+        turned = statistics and beginning_at(plan, variable or "", _filters(steps), statistics)
+        if turned:
             plan, statistics = turned, None
             continue
         order = [(value_below(plan, value), descending) for value, descending in order]
         if _loses_order(plan, subject_of(order[0][0])):
             highest_loose = len(steps) if highest_loose is None else highest_loose
-        elif not _hands_order_on(plan) or (highest_loose is not None and _spans_rows(plan)):
+        elif not _hands_order_on(plan) or (highest_loose is not None and type(plan) in _SPANNING):
             return None
         steps.append(plan)
         plan = plan.input
@@ -231,28 +219,8 @@ def _hands_order_on(step: p.Plan) -> bool:
     return keeps_order(step) and not is_fixed
 
 
-def _spans_rows(plan: p.Plan) -> bool:
-    """Whether a step holds something for all its input, so that it cannot run chunk by chunk."""
-    return isinstance(plan, (p.Distinct, p.Cartesian, p.HashJoin))
-
-
-def _key(value: Expression | None, variable: str) -> str | None:
-    return None if value is None else property_of(variable, value)
-
-
-def _known(trace: _Trace) -> frozenset[str]:
-    """Variables that are bound before the leaf, as the filters right above it show."""
-    filters = takewhile(lambda step: isinstance(step, p.Filter), reversed(trace.steps))
-    bound = bound_by(trace.leaf)
-    return free_variables(tuple(step.predicate for step in filters)) - bound
-
-
 def _filters(steps: Sequence[p.Plan]) -> list[Expression]:
     """The predicates that rows must pass before any step gives names another meaning."""
-    found = []
-    for step in reversed(steps):
-        if isinstance(step, (p.Project, p.Extend, p.Aggregation)):
-            break
-        if isinstance(step, p.Filter):
-            found += conjuncts(step.predicate)
-    return found
+    naming = p.Aggregation, p.Extend, p.Project
+    before = takewhile(lambda step: type(step) not in naming, reversed(steps))
+    return [test for step in before if isinstance(step, p.Filter) for test in ensured_by(step)]

@@ -16,17 +16,19 @@ making them (``values/nested/``), so ``size(r)`` costs the same for any length.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial, reduce
 from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import has_state
+from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan.walk import chain_of, own_parts
-from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Literal, Variable
-from rayft.graph.cypher.syntax.trees import all_nodes, bound_variables, substitute
-from rayft.graph.cypher.syntax.variables import free_variables, rewrite
+from rayft.graph.cypher.syntax import Binary, Expression, Literal, Variable
+from rayft.graph.cypher.syntax.trees import bound_variables, substitute
+from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
 
-__all__ = ["late_paths"]
+__all__ = ["late_paths", "lengths_of"]
 
 _Step = p.Filter | p.Extend | p.Project | p.Aggregation | p.SemiApply
 
@@ -37,18 +39,14 @@ def late_paths(plan: p.Plan) -> p.Plan:
         return plan
     step = _with_sort_keys(plan) if isinstance(plan, p.Extend) else plan
     path = step.input
-    if not isinstance(path, p.BuildPath) or path.acyclic:
-        return plan
-    lists = _lists_among(path)
-    if not lists:
+    if not isinstance(path, p.BuildPath) or path.acyclic or not (lists := _lists_among(path)):
         return plan
     step = _with_lengths(step, path, lists)
     if isinstance(step, p.Project):
         return _lengths_first(step, path, lists)
     if isinstance(step, p.Aggregation) or path.variable in read_for(step, ()):
         return step
-    made = bound_by(step)
-    if made & {path.variable, *path.nodes, *path.relationships}:
+    if bound_by(step) & {path.variable, *path.nodes, *path.relationships}:
         return step
     return replace(path, input=replace(step, input=path.input), rows=step.rows)
 
@@ -98,18 +96,12 @@ def _lists_among(path: p.BuildPath) -> set[str]:
 
 def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
     """The step with the sizes of the path's ``lists`` in place of its length."""
-    expressions = [node for node in all_nodes(own_parts(step)) if isinstance(node, Expression)]
-    if any(not lists.isdisjoint(bound_variables(each)) for each in expressions):
+    if any(lists.intersection(bound_variables(each)) for each in descendants(own_parts(step))):
         return step
-    sizes = [_call("size", Variable(name)) for name in path.relationships if name in lists]
-    length, whole = sizes[0], Variable(path.variable)
-    for more in (*sizes[1:], *[Literal(1)] * (len(path.relationships) - len(sizes))):
-        length = Binary("+", length, more)
-    lengths: dict[Expression, Expression] = {
-        _call("length", whole): length,
-        _call("size", _call("relationships", whole)): length,
-        _call("size", _call("nodes", whole)): Binary("+", length, Literal(1)),
-    }
+    sizes = [call("size", Variable(name)) for name in path.relationships if name in lists]
+    sizes += [Literal(1)] * (len(path.relationships) - len(sizes))
+    lengths = dict.fromkeys(lengths_of(path), length := reduce(partial(Binary, "+"), sizes))
+    lengths[call("size", call("nodes", Variable(path.variable)))] = Binary("+", length, Literal(1))
 
     def visit(node: Any) -> Any:
         if isinstance(node, Expression):
@@ -120,5 +112,7 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
     return changed
 
 
-def _call(name: str, argument: Expression) -> Expression:
-    return FunctionCall(name, (argument,))
+def lengths_of(path: p.BuildPath) -> list[Expression]:
+    """The ways to write the length of a path."""
+    whole = Variable(path.variable)
+    return [call("length", whole), call("size", call("relationships", whole))]

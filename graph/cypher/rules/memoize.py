@@ -39,10 +39,11 @@ from rayft.graph.cypher.algebra.columns import (
 from rayft.graph.cypher.algebra.effects import is_random_step, is_write
 from rayft.graph.cypher.algebra.properties import Key, key_behind, work_of
 from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.estimates import SIDES
-from rayft.graph.cypher.planner.matching.pattern_graph import flipped
+from rayft.graph.cypher.rules.turned_patterns import turned
 from rayft.graph.cypher.syntax import Binary, Expression, Variable
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 
@@ -103,12 +104,11 @@ class _Branch:
     def with_test(self, test: Expression, share: float) -> _Branch:
         """With one more test outside."""
         branch = replace(self, outside=(*self.outside, test), is_guarded=True)
-        if isinstance(test, Binary) and test.operator == "=" and cannot_fail(test):
-            for left, right in ((test.left, test.right), (test.right, test.left)):
-                is_apart = not free_variables(left) & self.bound
-                if is_apart and set() < free_variables(right) <= self.bound and not self.equal:
-                    work, rows = self.work + self.rows, self.rows * share
-                    return replace(branch, equal=(left, right), work=work, rows=rows)
+        for left, right in equal_sides(test) if cannot_fail(test) and not self.equal else ():
+            is_apart = not free_variables(left) & self.bound
+            if is_apart and set() < free_variables(right) <= self.bound:
+                work, rows = self.work + self.rows, self.rows * share
+                return replace(branch, equal=(left, right), work=work, rows=rows)
         return branch
 
 
@@ -218,16 +218,13 @@ class _Rule:
 
     def _closed(self, branch: _Branch, step: Any, foreign: Names) -> _Branch | None:
         """With a relationship back to a node of the row, if the branch's nodes have about one."""
-        near, far, direction = step.source, step.target, step.direction
-        if near in foreign:
-            near, far, direction = far, near, flipped(direction)
-        if not step.into or foreign != {far} or near not in branch.bound:
+        step = turned(step) if step.source in foreign else step
+        if not step.into or foreign != {step.target} or step.source not in branch.bound:
             return None
-        if self.statistics.degree(None, step.types, SIDES[direction]) > _ONE_DEGREE_MAX:
+        if self.statistics.degree(None, step.types, SIDES[step.direction]) > _ONE_DEGREE_MAX:
             return None
-        end = self._fresh("n")
-        onward = replace(step, source=near, target=end, direction=direction, into=False)
-        same = Binary("=", Variable(far), Variable(end))
+        onward = replace(step, target=self._fresh("n"), into=False)
+        same = Binary("=", Variable(step.target), Variable(onward.target))
         return branch.with_step(onward, 1.0).with_test(same, _share(step))
 
     def _memoized(self, below: p.Plan, branch: _Branch, needed: Names, last: p.Plan) -> p.Plan:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import walk
 
 __all__ = ["multiplies"]
@@ -16,6 +17,5 @@ def multiplies(plan: p.Plan) -> bool:
 
 def _single(plan: p.Plan) -> bool:
     """Whether a part finds its rows through an index or an id, or has none of its own."""
-    while isinstance(plan, (p.Filter, p.Prune, p.Project)):
-        plan = plan.input
+    plan, _ = below_run(plan, p.Filter, p.Prune, p.Project)
     return isinstance(plan, (p.Argument, p.IndexSeek, p.IdSeek))

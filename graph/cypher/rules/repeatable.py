@@ -14,7 +14,13 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by
-from rayft.graph.cypher.algebra.properties import keeps_order, key_behind, repeats_no_rows
+from rayft.graph.cypher.algebra.properties import (
+    Key,
+    below_run,
+    keeps_order,
+    key_behind,
+    repeats_no_rows,
+)
 from rayft.graph.cypher.functions.aggregates import definition_of
 from rayft.graph.cypher.syntax import Direction
 
@@ -22,9 +28,6 @@ __all__ = ["is_repeatable"]
 
 # These choose one of several equally good answers.
 _CHOOSING = (p.SelectPaths, p.ShortestPath)
-
-# Rows that agree in such columns are equal. None: no such columns are known.
-_Key = frozenset[str] | None
 
 
 class _OrderShows(Exception):
@@ -38,7 +41,7 @@ def is_repeatable(plan: p.Plan) -> bool:
         return False
 
 
-def _order(step: Any) -> tuple[bool, _Key]:
+def _order(step: Any) -> tuple[bool, Key]:
     """Whether the rows of a plan have one order, and if they have not, their key."""
     below = getattr(step, "input", None)
     inner = [_order(child)[0] for child in p.children(step) if child is not below]
@@ -81,22 +84,15 @@ def _keeps_order(step: Any) -> bool:
         return _order(step.inner)[0]
     if isinstance(step, p.Expand):
         return not step.into and step.names is None
-    if isinstance(step, p.RelationshipScan):
-        return len(step.types) < 2 and step.direction is not Direction.BOTH and _is_first(step)
-    if isinstance(step, (p.AllNodesScan, p.NodeLabelScan)):
-        return _is_first(step)
+    if isinstance(step, (p.AllNodesScan, p.NodeLabelScan, p.RelationshipScan)):
+        if getattr(step, "types", ())[1:] or getattr(step, "direction", None) is Direction.BOTH:
+            return False
+        below, _ = below_run(step.input, p.Extend, p.Filter, p.Project, p.Prune)
+        return isinstance(below, p.Argument)  # so the scan runs for one row
     return isinstance(step, p.Unwind) or (keeps_order(step) and repeats_no_rows(step))
 
 
-def _is_first(scan: Any) -> bool:
-    """Whether a scan runs for one row."""
-    below = scan.input
-    while isinstance(below, (p.Extend, p.Filter, p.Project, p.Prune)):
-        below = below.input
-    return isinstance(below, p.Argument)
-
-
-def _key_behind(step: Any, key: _Key) -> _Key:
+def _key_behind(step: Any, key: Key) -> Key:
     """Unlike a key of the algebra, this one allows for equal rows."""
     if isinstance(step, p.Project):
         return key_behind(key, step) or bound_by(step)

@@ -25,8 +25,7 @@ from rayft.graph.cypher.rules.row_order import row_order
 from rayft.graph.cypher.rules.semi_apply import semi_apply
 from rayft.graph.cypher.rules.separate_aggregates import separate_aggregates
 from rayft.graph.cypher.rules.stages import in_stages
-from rayft.graph.cypher.rules.top import limit_early, top
-from rayft.graph.cypher.rules.top_below_joins import top_below_joins
+from rayft.graph.cypher.rules.top import limit_early, top, top_below_joins
 from rayft.graph.cypher.rules.values import by_value
 
 __all__ = ["RULES", "rewrite_plan"]

@@ -29,13 +29,13 @@ value.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 from dataclasses import replace
 from typing import Any, NamedTuple, cast
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.columns import assigned_by
+from rayft.graph.cypher.algebra.columns import assigned_by, bound_by
 from rayft.graph.cypher.algebra.effects import (
     ANY_KEY,
     WRITES,
@@ -51,7 +51,7 @@ from rayft.graph.cypher.algebra.effects import (
 )
 from rayft.graph.cypher.algebra.properties import keeps_order
 from rayft.graph.cypher.plan.walk import stacked, with_children
-from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.planner.access_paths.conditions import Conditions, ensured_by
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["row_order"]
@@ -107,24 +107,20 @@ def _created(plan: p.Plan) -> set[str]:
         return {name for name in _created(plan.input) if (name, s.Variable(name)) in plan.items}
     if not isinstance(plan, (*WRITES, p.BuildPath, p.Filter, p.RowOrder, *_FINDERS)):
         return set()
-    return _created(plan.input) | (_made_by(plan) if isinstance(plan, p.Create) else set())
-
-
-def _made_by(write: p.Create | p.Merge) -> set[str]:
-    return {new.variable for new in write.nodes} | {new.variable for new in write.relationships}
+    return _created(plan.input) | (bound_by(plan) if isinstance(plan, p.Create) else set())
 
 
 def _without_own_items(write: p.Plan) -> p.Plan:
     """A write without the items that set properties of what the row has created."""
 
-    def others(items: tuple[p.UpdateItem, ...], own: set[str]) -> tuple[p.UpdateItem, ...]:
+    def others(items: tuple[p.UpdateItem, ...], own: Set[str]) -> tuple[p.UpdateItem, ...]:
         subjects = [s.Variable(name) for name in own]
         return tuple(i for i in items if i.subject not in subjects or i.action.endswith("labels"))
 
     if isinstance(write, p.Update):
         return replace(write, items=others(write.items, _created(write)))
     if isinstance(write, p.Merge):
-        return replace(write, on_create=others(write.on_create, _made_by(write)))
+        return replace(write, on_create=others(write.on_create, bound_by(write)))
     return write
 
 
@@ -167,11 +163,11 @@ def _written(node: p.Plan) -> Iterator[_Written]:
     if isinstance(node, p.Update):
         yield from _written_by_items(node.items, _created(node))
     if isinstance(node, p.Merge):
-        yield from _written_by_items(node.on_create, _made_by(node))
+        yield from _written_by_items(node.on_create, bound_by(node))
         yield from _written_by_items(node.on_match, set())
 
 
-def _written_by_items(items: tuple[p.UpdateItem, ...], created: set[str]) -> Iterator[_Written]:
+def _written_by_items(items: tuple[p.UpdateItem, ...], created: Set[str]) -> Iterator[_Written]:
     for item in items:
         own = isinstance(item.subject, s.Variable) and item.subject.name in created
         if item.action == "merge":
@@ -215,19 +211,16 @@ class _Judge:
             return None
         found: list[p.Guard] = []
         exact: list[p.Guard] = []
-        for write in self.nodes:
-            if not is_write(write):
-                continue
-            shared = write if self._strict else _without_own_items(write)
-            done, maps = done_by(shared), self._maps(shared)
-            if maps:
-                rest = replace(write, items=tuple(i for i in shared.items if i not in maps))  # type: ignore[call-arg, attr-defined]
-                done = done_by(rest)
+        for write in filter(is_write, self.nodes):
+            shared, maps = write if self._strict else _without_own_items(write), []
+            if isinstance(shared, p.Update):
+                maps = [*filter(self._is_guarded, shared.items)]
+                shared = replace(shared, items=tuple(i for i in shared.items if i not in maps))
             twins = [] if self._strict else self._twins(write)
             touched = self._touched_by_others((write, *twins))
             if twins:
                 exact.append(_exact_values(self._merges[id(write)]))
-            if meet(done, touched) or (maps and ANY_KEY in touched):
+            if meet(done_by(shared), touched) or (maps and ANY_KEY in touched):
                 return None
             keys = frozenset(name for kind, name in touched if kind == "key" and name is not None)
             found += [self._guard(item, keys) for item in maps]
@@ -263,14 +256,8 @@ class _Judge:
     def _twins(self, write: Any) -> list[p.Plan]:
         """The other such MERGEs by the same labels and keys."""
         keys = self._merges[id(write)].keys()
-        return [
-            other
-            for other in (self.nodes if keys else ())
-            if other is not write
-            and isinstance(other, p.Merge)
-            and self._merges[id(other)].keys() == keys
-            and other.nodes[0].labels == write.nodes[0].labels
-        ]
+        alike: list[Any] = [o for o in self.nodes if keys and self._merges[id(o)].keys() == keys]
+        return [o for o in alike if o is not write and o.nodes[0].labels == write.nodes[0].labels]
 
     def _touched_by_others(self, writes: tuple[p.Plan, ...]) -> Marks:
         marks: Marks = frozenset()
@@ -282,41 +269,17 @@ class _Judge:
                     marks |= changed_by(other if self._strict else _without_own_items(other))
         return marks
 
-    def _maps(self, write: p.Plan) -> list[p.UpdateItem]:
-        """Items whose keys can be told from the outer rows before anything runs."""
-        if not isinstance(write, p.Update):
-            return []
-        return [
-            item
-            for item in write.items
-            if item.action == "merge"
-            and not isinstance(item.value, s.MapLiteral)
-            and isinstance(item.subject, s.Variable)
-            and self._is_known(item.value)
-        ]
+    def _is_guarded(self, item: p.UpdateItem) -> bool:
+        """Whether an item's keys can be told from the outer rows before anything runs."""
+        is_map = item.action == "merge" and not isinstance(item.value, s.MapLiteral)
+        return is_map and isinstance(item.subject, s.Variable) and self._is_known(item.value)
 
     def _guard(self, item: p.UpdateItem, keys: frozenset[str]) -> p.Guard:
         assert item.value is not None and isinstance(item.subject, s.Variable)
-        same = dict(self._found_by(item.subject.name))
+        tests = [test for node in self.nodes for test in ensured_by(node) if not is_random(test)]
+        equal = Conditions(item.subject.name, tests, self.plain).equal
+        same = {key: each.value for key, each in equal.items()}
         return p.Guard(item.value, tuple((key, same.get(key)) for key in sorted(keys)))
-
-    def _found_by(self, variable: str) -> Iterator[tuple[str, s.Expression]]:
-        """(key, value) that the inner plan has made sure of for a node, by values from outside."""
-        for node in self.nodes:
-            if isinstance(node, p.IndexSeek) and node.variable == variable:
-                pairs = list(zip(node.keys, node.values, strict=True))
-            elif isinstance(node, p.Filter):
-                pairs = [
-                    (test.left.key, test.right)
-                    for test in conjuncts(node.predicate)
-                    if isinstance(test, s.Binary)
-                    and test.operator == "="
-                    and isinstance(test.left, s.Property)
-                    and test.left.subject == s.Variable(variable)
-                ]
-            else:
-                continue
-            yield from ((key, e) for key, e in pairs if self._is_known(e))
 
     def _is_known(self, value: s.Expression | None) -> bool:
         """Whether a guard can tell a value from the outer row."""

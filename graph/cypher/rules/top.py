@@ -20,30 +20,51 @@ those are computed for the rows of the result alone.
     Projection u.bio AS bio, u.age AS age      Top anon ASC LIMIT 3
     NodeByLabelScan u:User                     Projection u.age AS anon
                                                NodeByLabelScan u:User
+
+The first rows of an order are chosen before subqueries and optional matches extend them.
+
+``MATCH (u:User) OPTIONAL MATCH (u)-[r]->(p) RETURN u, count(p) AS n ORDER BY u LIMIT 3``::
+
+    Projection u, n                       Projection u, n
+    Top u ASC LIMIT 3                     Top u ASC LIMIT 3
+    EagerAggregation u, count(p) AS n     EagerAggregation u, count(p) AS n
+    Optional r, p                         Optional r, p
+      Expand(All) (u)-[r]->(p)              Expand(All) (u)-[r]->(p)
+    NodeByLabelScan u:User                Top anon ASC LIMIT 3
+                                          Projection u AS anon
+                                          NodeByLabelScan u:User
+
+Each row down there must have the sort values already, and must lead to at least one row of its own.
+So no step between drops a row, and each aggregation groups by a key of those rows. A LIMIT without
+an order passes such an aggregation, too.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import replace
+from itertools import takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import subject_of, value_below
-from rayft.graph.cypher.algebra.effects import has_state
-from rayft.graph.cypher.plan.walk import stacked
-from rayft.graph.cypher.syntax import Expression, Variable
+from rayft.graph.cypher.algebra.columns import extended, subject_of, value_below
+from rayft.graph.cypher.algebra.effects import asserts, has_state, writes
+from rayft.graph.cypher.algebra.properties import drops_no_rows, key_of
+from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Parameter, Variable
 
-__all__ = ["limit_early", "limited", "top"]
+__all__ = ["limit_early", "top", "top_below_joins"]
+# Fewer rows are sooner extended than sorted twice.
+_ROWS_MIN = 32
 
 
 def top(plan: p.Plan) -> p.Plan:
     """``Limit(Sort(x))`` becomes ``Top(x)``. Sorting consumes its input, so writes run anyway."""
     if not isinstance(plan, p.Limit) or plan.limit is None:
         return plan
-    steps: list[Any] = []
-    sort: Any = plan.input
-    while _adds_columns(sort) and not plan.exhaust:
-        steps, sort = [replace(sort, rows=plan.rows), *steps], sort.input
+    passed = [] if plan.exhaust else [step for step, _ in _descent(plan, _adds_columns)]
+    sort = (passed or [plan])[-1].input
+    steps = [replace(step, rows=plan.rows) for step in reversed(passed)]
     if not isinstance(sort, p.Sort):
         return plan
     return stacked(steps, p.Top(sort.input, sort.items, plan.limit, plan.skip, rows=plan.rows))
@@ -53,28 +74,31 @@ def limit_early(plan: p.Plan) -> p.Plan:
     """``Limit`` and ``Top`` below the steps that give one row for each row."""
     if not isinstance(plan, (p.Limit, p.Top)) or (isinstance(plan, p.Limit) and plan.exhaust):
         return plan
-    items = plan.items if isinstance(plan, p.Top) else ()
-    values: list[Any] = [Variable(name) for name, _ in items]
-    steps: list[Any] = []
-    source: Any = plan.input
-    while _adds_columns(source):
-        lower = [value_below(source, value) for value in values]
-        if not all(isinstance(value, Variable) or subject_of(value) for value in lower):
-            break
-        steps.insert(0, replace(source, rows=plan.rows))
-        values, source = lower, source.input
-    if not any(_computes(step, values) for step in steps):
+    passed = [*_descent(plan, _adds_columns)][::-1]
+    if not any(_computes(step, passed[0][1]) for step, _ in passed):
         return plan
-    return stacked(steps, limited(plan, source, values))
+    return stacked(
+        [replace(step, rows=plan.rows) for step, _ in passed], _limited(plan, *passed[0])
+    )
 
 
-def limited(plan: p.Limit | p.Top, source: p.Plan, values: list[Any]) -> p.Limit | p.Top:
-    """The same step on a lower ``source``, in whose terms ``values`` are its sort columns."""
+def _descent(plan: p.Limit | p.Top, may_pass: Callable[[Any], bool]) -> Iterator[tuple[Any, Any]]:
+    """The steps that a limit may pass, the highest first, each with the sort values below it."""
+    values: list[Any] = [Variable(name) for name, _ in getattr(plan, "items", ())]
+    for step in takewhile(may_pass, reversed(chain_of(plan.input))):
+        values = [value_below(step, value) for value in values]
+        if not all(isinstance(value, Variable) or subject_of(value) for value in values):
+            return
+        yield step, values
+
+
+def _limited(plan: p.Limit | p.Top, step: Any, values: list[Any]) -> p.Limit | p.Top:
+    """The same limit below a ``step``, where ``values`` are its sort columns."""
     if isinstance(plan, p.Limit):
-        return replace(plan, input=source)
+        return replace(plan, input=step.input)
     # These names are free: their columns end here, and a sort below has dropped its own.
     names = [f"{p.HIDDEN}sort {place}" for place in range(len(values))]
-    keyed = p.Extend(source, tuple(zip(names, values, strict=True)), rows=source.rows)
+    keyed = extended(step.input, dict(zip(names, values, strict=True)))
     order = tuple((name, down) for name, (_, down) in zip(names, plan.items, strict=True))
     return replace(plan, input=keyed, items=order)
 
@@ -92,3 +116,43 @@ def _computes(step: p.Plan, values: list[Expression]) -> bool:
     if not isinstance(step, (p.Project, p.Extend)):
         return True
     return not all(isinstance(item, Variable) or item in values for _, item in step.items)
+
+
+def top_below_joins(plan: p.Plan) -> p.Plan:
+    """A ``Top`` or ``Limit`` with a second one below the lowest join that it may pass."""
+    if not isinstance(plan, (p.Limit, p.Top)) or (count := _count(plan)) is None:
+        return plan
+    groupings: list[list[Any]] = []  # the keys of each aggregation that was passed
+    found, passed = None, list[Any]()
+    for step, values in _descent(plan, _keeps_groups):
+        passed.insert(0, step)
+        groupings += [[*map(Variable, dict(step.keys))]] if type(step) is p.Aggregation else []
+        groupings = [[value_below(step, key) for key in each] for each in groupings]
+        if isinstance(step, (p.Apply, p.Optional)) and step.input.rows >= _ROWS_MIN:
+            key = key_of(step.input)
+            is_apart = all(key and {*map(Variable, key)} <= {*each} for each in groupings)
+            found = ([*passed], values) if is_apart and (values or groupings) else found
+    if not found or writes(plan) or asserts(plan) or has_state(plan):
+        return plan
+    passed, values = found
+    first = _limited(replace(plan, limit=count, skip=None), passed[0], values)
+    share = plan.rows / max(passed[0].input.rows, 1.0)
+    return stacked([*(replace(step, rows=step.rows * share) for step in passed), plan], first)
+
+
+def _keeps_groups(step: p.Plan) -> bool:
+    return bool(step.keys) if isinstance(step, p.Aggregation) else drops_no_rows(step)
+
+
+def _count(plan: p.Limit | p.Top) -> Expression | None:
+    """The number of rows up to the last one that is wanted, if that is a constant."""
+    limit, skip = plan.limit, plan.skip
+    if limit is None or getattr(plan, "presorted", False):
+        return None
+    if not {type(limit), type(skip or limit)} <= {Literal, Parameter}:
+        return None
+    if skip is None:
+        return limit
+    most = Literal(2**63 - 1)
+    fits = Binary("<", skip, Binary("-", most, limit))
+    return Case(None, ((fits, Binary("+", skip, limit)),), most)

@@ -18,15 +18,13 @@ from dataclasses import dataclass, replace
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import argument_names
 from rayft.graph.cypher.planner.context import Scope, Statistics
-from rayft.graph.cypher.planner.planner import plan_clauses
+from rayft.graph.cypher.planner.planner import context_of, plan_clauses
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax import CallSubquery, Clause, InTransactions, Query
 from rayft.graph.values.vector import Kind
 
 __all__ = ["Piece", "PlannedPiece", "cut", "plan_pieces"]
-
-Kinds = dict[str, Kind | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +43,7 @@ class PlannedPiece:
     """
 
     plan: p.Plan
-    columns: Kinds
+    columns: Scope
     fields: tuple[str, ...]
     nulls: tuple[tuple[str, Kind], ...] = ()
 
@@ -73,10 +71,9 @@ def plan_pieces(
     planned: list[tuple[p.Plan, Scope]] = []
     fields: tuple[str, ...] = ()
     for piece in pieces:
-        before = scope
-        query, scope = plan_clauses(piece.clauses, before, statistics, procedures)
-        planned.append((query.plan, before))
-        fields = query.fields
+        context, before = context_of(statistics, procedures, has_deleted=bool(scope)), scope
+        plan, fields, scope = plan_clauses(context, piece.clauses, before, {})
+        planned.append((plan, before))
         if piece.batches is not None and piece.batches.status is not None:
             scope = {**scope, piece.batches.status: None}
     found: list[PlannedPiece] = []

@@ -13,13 +13,16 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.planner.labels import labels_in
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.syntax import Expression, HasLabels, Variable
-from rayft.graph.cypher.syntax.variables import free_variables
+from rayft.graph.cypher.syntax.variables import Names, free_variables
 
-__all__ = ["beginning_at"]
+__all__ = ["as_expansion", "beginning_at", "node_scan", "turned"]
 
 # The least number of expected matches for each node or relationship of the new beginning.
 _MATCHES_MIN = 0.125
@@ -34,102 +37,65 @@ def beginning_at(
     """
     if not isinstance(plan, (p.Expand, p.RelationshipScan)) or statistics.dangling:
         return None
-    pattern = _pattern(plan)
-    if pattern is None or variable not in _names(pattern[1][-1]):
+    scan, run = below_run(plan, p.Expand, p.Filter)
+    edges: list[Any] = [step for step in run if isinstance(step, p.Expand)]
+    tests = [step.predicate for step in run if isinstance(step, p.Filter)]
+    if isinstance(scan, p.RelationshipScan) and scan.source != scan.target:
+        edges.insert(0, replace(as_expansion(scan), rows=1.0))
+    elif isinstance(scan, p.NodeLabelScan):
+        tests.insert(0, HasLabels(Variable(scan.variable), (scan.label,)))
+    elif not isinstance(scan, p.AllNodesScan):
         return None
-    below, edges, tests = pattern
-    if not all(isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests):
+    own, last = bound_by(scan).union(*map(bound_by, edges)), edges[-1]
+    is_tree = all(not e.into and not e.names and read_for(e, ()) <= own for e in edges)
+    is_wide = all(isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests)
+    if not is_tree or not is_wide or is_random(tuple(tests)):
         return None
-    if is_random(tuple(tests)):
-        return None
+    ends = last.source, last.target
+    labels = [n for n in labels_in((*above, *tests), variable) if statistics.indexes("node", n)]
     first: p.Plan
-    if variable == edges[-1].relationship:
-        edge, size = edges[-1], statistics.relationships_of(edges[-1].types)
-        assert edge.target is not None
-        first = p.RelationshipScan(
-            below, variable, edge.source, edge.target, edge.types, edge.direction, rows=size
-        )
-        done = [edge]
-    else:
-        labels = [
-            label
-            for test in (*above, *tests)
-            if isinstance(test, HasLabels) and test.subject == Variable(variable)
-            for label in test.labels
-            if statistics.indexes("node", label)
-        ]
-        if not labels:
-            return None
+    if variable == last.relationship:
+        size = statistics.relationships_of(last.types)
+        first = p.RelationshipScan(scan.input, variable, *ends, last.types, last.direction)
+    elif variable in ends and labels:
         size = statistics.label_count(labels[0])
-        first, done = p.NodeLabelScan(below, variable, labels[0], rows=size), []
-    if plan.rows < _MATCHES_MIN * size:
-        return None
-    return _followed(first, {variable, *[n for e in done for n in _names(e)]}, done, edges, tests)
-
-
-def _names(edge: p.Expand) -> tuple[Any, ...]:
-    return edge.source, edge.relationship, edge.target
-
-
-def _pattern(plan: Any) -> tuple[p.Plan, list[p.Expand], list[Expression]] | None:
-    """The input of the scan with which ``plan`` begins, its relationships and its predicates."""
-    edges: list[p.Expand] = []
-    tests: list[Expression] = []
-    while isinstance(plan, (p.Filter, p.Expand)):
-        if isinstance(plan, p.Filter):
-            tests.insert(0, plan.predicate)
-        elif plan.into or plan.names is not None:
-            return None
-        else:
-            edges.insert(0, plan)
-        plan = plan.input
-    if isinstance(plan, p.RelationshipScan) and plan.source != plan.target:
-        first = p.Expand(
-            plan.input, plan.source, plan.variable, plan.target, plan.types, plan.direction
-        )
-        edges.insert(0, first)
-        bound = {plan.source}
-    elif isinstance(plan, (p.NodeLabelScan, p.AllNodesScan)):
-        bound = {plan.variable}
-        if isinstance(plan, p.NodeLabelScan):
-            tests.insert(0, HasLabels(Variable(plan.variable), (plan.label,)))
+        first = p.NodeLabelScan(scan.input, variable, labels[0])
     else:
         return None
-    for edge in edges:
-        if edge.source not in bound or not bound.issuperset(edge.distinct_from):
-            return None
-        bound.update(_names(edge))
-    return plan.input, edges, tests
+    is_soon = plan.rows >= _MATCHES_MIN * size
+    return _followed(replace(first, rows=size), own, edges, tests) if is_soon else None
 
 
-def _followed(
-    plan: p.Plan,
-    bound: set[str],
-    done: list[p.Expand],
-    edges: list[p.Expand],
-    tests: list[Expression],
-) -> p.Plan:
+def as_expansion(scan: p.RelationshipScan) -> p.Expand:
+    """The step that finds the same relationships from the nodes in its argument."""
+    parts = scan.source, scan.variable, scan.target
+    return p.Expand(p.Argument(), *parts, scan.types, scan.direction, rows=scan.rows)
+
+
+def turned(link: Any) -> Any:
+    """An expansion or a link from its other end."""
+    return replace(link, source=link.target, target=link.source, direction=flipped(link.direction))
+
+
+def _followed(plan: p.Plan, names: Names, edges: list[Any], tests: list[Expression]) -> p.Plan:
     """``plan`` with the other edges of the pattern, which is a tree, and with its predicates."""
-    everything = {name for edge in edges for name in _names(edge)}
+    differing = [{edge.relationship, other} for edge in edges for other in edge.distinct_from]
     while True:
-        for test in [test for test in tests if free_variables(test) & everything <= bound]:
+        names -= bound_by(plan)
+        for test in [test for test in tests if not free_variables(test) & names]:
             plan = p.Filter(plan, test, rows=plan.rows)
             tests.remove(test)
-        if len(done) == len(edges):
+        if not names:
             return plan
-        edge = next(e for e in edges if (e.source in bound) != (e.target in bound))
-        others = tuple(
-            other.relationship
-            for other in done
-            if other.relationship is not None
-            and (
-                other.relationship in edge.distinct_from or edge.relationship in other.distinct_from
-            )
-        )
-        plan = step = replace(edge, input=plan, distinct_from=others, rows=edges[-1].rows)
-        if edge.source not in bound:
-            assert edge.target is not None
-            direction = flipped(edge.direction)
-            plan = replace(step, source=edge.target, target=edge.source, direction=direction)
-        done.append(edge)
-        bound.update(_names(edge))
+        edge = next(e for e in edges if (e.source in names) != (e.target in names))
+        done = [e.relationship for e in edges[::-1] if e.relationship not in names]
+        others = tuple(name for name in done if {name, edge.relationship} in differing)
+        edge = turned(edge) if edge.source in names else edge
+        plan = replace(edge, input=plan, distinct_from=others, rows=edges[-1].rows)
+
+
+def node_scan(scan: p.RelationshipScan, end: str, labels: list[str]) -> p.Plan:
+    """A scan for one end of the relationships, by its first label if it has any."""
+    if labels:
+        return p.NodeLabelScan(scan.input, end, labels[0], rows=scan.nodes)
+    return p.AllNodesScan(scan.input, end, rows=scan.nodes)

@@ -13,7 +13,7 @@ from dataclasses import replace
 from math import inf
 
 from rayft.graph.cypher.plan import Argument, Plan, SelectPaths
-from rayft.graph.cypher.planner.context import PlannerContext, Scope
+from rayft.graph.cypher.planner.context import Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.matching.automaton import automaton_of
 from rayft.graph.cypher.planner.matching.pattern_graph import judged_by_steps, repetition
 from rayft.graph.cypher.syntax import (
@@ -81,7 +81,7 @@ def is_one_search(pattern: PathPattern) -> bool:
 
 def plan_selected(
     context: PlannerContext, plan: Plan, path: PathPattern, where: Expression | None, scope: Scope
-) -> tuple[Plan, Scope]:
+) -> Planned:
     """Plan a path with a selector, and a predicate, on top of a plan.
 
     If the path is also a ``shortestPath``, that search is tried first.

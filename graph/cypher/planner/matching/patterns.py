@@ -61,7 +61,14 @@ from rayft.graph.cypher.planner.access_paths.access import (
 from rayft.graph.cypher.planner.access_paths.conditions import Conditions
 from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, AccessPath
 from rayft.graph.cypher.planner.access_paths.predicates import factors, members_of
-from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, named_in_patterns
+from rayft.graph.cypher.planner.context import (
+    PLAIN,
+    Patterns,
+    Planned,
+    PlannerContext,
+    Scope,
+    named_in_patterns,
+)
 from rayft.graph.cypher.planner.labels import label_conjuncts
 from rayft.graph.cypher.planner.matching.estimates import SIDES, Estimates
 from rayft.graph.cypher.planner.matching.order import best_order
@@ -81,7 +88,7 @@ from rayft.graph.cypher.planner.matching.pattern_graph import (
     step_test,
 )
 from rayft.graph.cypher.planner.matching.semi_joins import through_pattern
-from rayft.graph.cypher.planner.matching.shortest import Patterns, plan_shortest
+from rayft.graph.cypher.planner.matching.shortest import plan_shortest
 from rayft.graph.cypher.planner.matching.step_predicates import (
     length_bound,
     move_into_steps,
@@ -257,7 +264,7 @@ class PatternSolver:
 
     # ----------------------------------------------------------------- solving
 
-    def solve(self, *matches: s.Match) -> tuple[Plan, Scope]:
+    def solve(self, *matches: s.Match) -> Planned:
         """Plan some MATCH clauses together, with what the graph has already."""
         for match in matches:
             self._add(match.patterns, match.where)
@@ -748,7 +755,7 @@ class PatternSolver:
 
 def plan_pattern(
     context: PlannerContext, plan: Plan, patterns: Patterns, where: Expression | None, scope: Scope
-) -> tuple[Plan, Scope]:
+) -> Planned:
     """Plan ``patterns`` with a predicate on top of ``plan``, whose columns are ``scope``."""
     has_search = any(pattern.shortest for pattern in patterns)
     if where and has_search and (found := plan_shortest(context, plan, patterns, where, scope)):

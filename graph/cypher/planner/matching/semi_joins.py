@@ -14,7 +14,7 @@ from dataclasses import replace
 from operator import itemgetter
 
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter
+from rayft.graph.cypher.plan import Argument, Distinct, Filter
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.access_paths.access import node_access
 from rayft.graph.cypher.planner.access_paths.conditions import Conditions
@@ -22,6 +22,7 @@ from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.planner.access_paths.predicates import disjuncts, factors
 from rayft.graph.cypher.planner.context import PlannerContext, Scope
+from rayft.graph.cypher.planner.subqueries import applied
 from rayft.graph.cypher.syntax import (
     Expression,
     HasLabels,
@@ -87,7 +88,6 @@ def _through_one(
     )
     context.in_semi_join = False
     found = Distinct(inner, (variable,), rows=inner.rows)
-    names = ((variable, int(Kind.NODE)),)
-    applied = Apply(Argument(), found, context.fresh("row"), tuple(scope), names)
+    leaf = applied(context, Argument(), found, scope, {variable: Kind.NODE})
     work = sum(step.rows for step in walk(inner) if not isinstance(step, Filter))
-    return AccessPath(variable, inner.rows, True, (), applied), work
+    return AccessPath(variable, inner.rows, True, (), leaf), work

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher.plan import Plan
-from rayft.graph.cypher.planner.context import PlannerContext, Scope
+from rayft.graph.cypher.planner.context import Patterns, Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.matching.paths import plan_selected
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -27,14 +27,12 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.trees import conjuncts, judges_each, names_of_path
 from rayft.graph.cypher.syntax.variables import all_of, free_variables, rename_variables
 
-__all__ = ["Patterns", "plan_shortest"]
-
-Patterns = tuple[PathPattern, ...]
+__all__ = ["plan_shortest"]
 
 
 def plan_shortest(
     context: PlannerContext, plan: Plan, patterns: Patterns, where: Expression, scope: Scope
-) -> tuple[Plan, Scope] | None:
+) -> Planned | None:
     """Plan patterns if a predicate is about a shortest path among them."""
     found, left = list(patterns), list[Expression]()
     for predicate in conjuncts(where):

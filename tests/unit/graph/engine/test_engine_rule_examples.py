@@ -20,7 +20,8 @@ from rayft.graph.cypher.reports import explain
 from rayft.graph.cypher.rules import ends, rewrite, separate_aggregates, stages
 from rayft.graph.engine import Engine
 
-_MODULES = {"by_value": "values", "limit_early": "top", "prune_columns": "columns"}
+_LIMITS = ("top", "limit_early", "top_below_joins")  # in the order of their examples in one file
+_MODULES = {"by_value": "values", "prune_columns": "columns", **dict.fromkeys(_LIMITS, "top")}
 _EXAMPLE = re.compile(r"^``((?s:[^`])+)``::\n\n((?:    .*(?:\n|$))+)", re.MULTILINE)
 
 
@@ -85,8 +86,8 @@ def _abridged(lines, written):
 def test_a_rule_does_what_its_example_shows(rule, monkeypatch):
     module = import_module(f"rayft.graph.cypher.rules.{_MODULES.get(rule, rule)}")
     examples = _EXAMPLE.findall(module.__doc__)
-    if module.__name__.endswith(".top"):  # which has two rules
-        examples = [examples[rule == "limit_early"]]
+    if rule in _LIMITS:
+        examples = [examples[_LIMITS.index(rule)]]
     assert examples
     for text, table in examples:
         written = _columns(table)
