@@ -5,14 +5,20 @@ Both follow from the ``Definition`` of its function (``functions/aggregates.py``
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher.functions.aggregates import definition_of
-from rayft.graph.cypher.plan import AggregateItem
-from rayft.graph.cypher.syntax import Case, Expression, IsNull, Literal
+from rayft.graph.cypher.plan import HIDDEN, AggregateItem
+from rayft.graph.cypher.syntax import Case, Expression, IsNull, Literal, Variable
 
-__all__ = ["decomposed", "heeds_duplicates", "takes_weights", "unless_null", "weighted"]
+__all__ = [
+    "decomposed",
+    "heeds_duplicates",
+    "partial_column",
+    "takes_weights",
+    "unless_null",
+    "weighted",
+]
 
 
 def heeds_duplicates(item: AggregateItem) -> bool:
@@ -35,10 +41,14 @@ def weighted(item: AggregateItem, weight: Expression) -> AggregateItem:
     return replace(item, function="sum", arguments=(counted,))
 
 
-def decomposed(
-    item: AggregateItem, column_of: Callable[[AggregateItem], Expression]
-) -> AggregateItem:
-    """The aggregate that merges partial ones, each of which ``column_of`` has to provide."""
+def partial_column(item: AggregateItem, partials: list[AggregateItem]) -> Variable:
+    """Add an aggregate to those of a first step, and return its column."""
+    partials.append(replace(item, name=f"{HIDDEN}partial{len(partials)}"))
+    return Variable(partials[-1].name)
+
+
+def decomposed(item: AggregateItem, partials: list[AggregateItem]) -> AggregateItem:
+    """The aggregate that merges partial ones, which are added to ``partials``."""
     definition, given = definition_of(item.function), item.arguments
     if item.function == definition.merge and len(given) == len(definition.partials):
         # Its arguments are partial results already.
@@ -47,7 +57,8 @@ def decomposed(
     else:
         parts = [AggregateItem("", function, given[:1], False) for function in definition.partials]
         parts = [weighted(part, given[1]) for part in parts] if given[1:] else parts
-    return AggregateItem(item.name, definition.merge, tuple(map(column_of, parts)), False)
+    columns = tuple(partial_column(part, partials) for part in parts)
+    return AggregateItem(item.name, definition.merge, columns, False)
 
 
 def unless_null(value: Expression, number: Expression) -> Expression:

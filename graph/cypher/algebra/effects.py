@@ -1,6 +1,6 @@
 """The one table of effects and randomness, which the planner and all rules ask.
 
-``NODES`` says of each kind of plan node what it reads, and whether it handles each row by itself.
+``NODES`` says of each kind of plan node what it reads; ``ROW_WISE`` ones take each row by itself.
 A function declares whether it is volatile and reads the graph; users' functions are taken to do
 both. Two questions follow from that:
 
@@ -14,8 +14,8 @@ any. An expression that is not known here reads everything.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple
+from collections.abc import Iterator
+from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -27,6 +27,7 @@ from rayft.graph.storage.base.nested_values import top_keys_of
 __all__ = [
     "ANY_KEY",
     "NODES",
+    "ROW_WISE",
     "WRITES",
     "Marks",
     "asserts",
@@ -62,59 +63,29 @@ _GONE: Mark = ("gone", None)  # something is deleted, which whoever reads the gr
 WRITES = (p.Create, p.Update, p.Merge, p.Delete, p.WritingCall)
 
 
-def _nothing(node: Any) -> Marks:
-    return _NOTHING
-
-
-def _everything(node: Any) -> Marks:
-    return _EVERYTHING
-
-
-def _types(node: Any) -> Marks:
-    return frozenset(("type", name) for name in node.types) or frozenset((_ANY_TYPE,))
-
-
-def _index(node: Any) -> Marks:
-    keys = top_keys_of(getattr(node, "keys", None) or (node.key,))
-    # The label of an index over relationships is their type.
-    return frozenset((("label", node.label), ("type", node.label), *(("key", key) for key in keys)))
-
-
-def _by_id(node: Any) -> Marks:
-    return frozenset((_ANY_NODE if node.entity == "node" else _ANY_TYPE,))
-
-
-class _Effects(NamedTuple):
-    """What a kind of plan node does, apart from its expressions and its inner plans."""
-
-    reads: Callable[[Any], Marks]
-    # What it gives for a row does not depend on which other rows there are.
-    row_wise: bool
-
-
-_NODES: tuple[tuple[_Effects, tuple[type[p.Plan], ...]], ...] = (
-    (_Effects(_nothing, True), (p.Extend, p.Filter, p.Project, p.Prune, p.Sort, p.Unwind)),
-    (_Effects(_nothing, True), (p.AsEntity, p.BoundRelationship, p.BuildPath, p.StepNodes)),
-    (_Effects(_nothing, True), (p.AccessUnion, p.Cartesian, p.HashJoin, p.Repeat, p.SelectPaths)),
-    (_Effects(_nothing, True), (p.Apply, p.Memoize, p.Optional, p.Recall, p.RollUp, p.SemiApply)),
-    (_Effects(_types, True), (p.Degree, p.Expand, p.ShortestPath, p.VariableExpand)),
-    (_Effects(_types, True), (p.RelationshipScan,)),
-    (_Effects(lambda scan: frozenset((_ANY_TYPE,)), True), (p.DynamicTypeScan,)),
-    (_Effects(_index, True), (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)),
-    (_Effects(_by_id, True), (p.IdSeek,)),
-    (_Effects(lambda scan: frozenset((_ANY_NODE,)), True), (p.AllNodesScan,)),
-    (_Effects(lambda scan: frozenset((("label", scan.label),)), True), (p.NodeLabelScan,)),
-    (_Effects(_everything, True), (p.CountMatches, p.CountStore, p.DynamicLabelScan, p.ExpandEnds)),
-    (_Effects(_nothing, False), (p.Aggregation, p.Distinct, p.Limit, p.Top, p.Union)),
-    (_Effects(_nothing, False), (p.Argument, p.Gather, p.InPart, p.KeepOrder, p.RowOrder)),
-    (_Effects(_nothing, False), (p.Create, p.Delete, p.Merge, p.Update)),
-    (_Effects(_everything, False), (p.PreviousStage, p.ProcedureCall, p.Stages, p.WritingCall)),
+# For some kinds of steps: what they read apart from their expressions and inner plans, where None
+# means what their fields name; and whether what they give for a row depends on that row alone.
+_NODES: tuple[tuple[Marks | None, bool, tuple[type[p.Plan], ...]], ...] = (
+    (_NOTHING, True, (p.Extend, p.Filter, p.Project, p.Prune, p.Sort, p.Unwind)),
+    (_NOTHING, True, (p.AsEntity, p.BoundRelationship, p.BuildPath, p.StepNodes)),
+    (_NOTHING, True, (p.AccessUnion, p.Cartesian, p.HashJoin, p.Repeat, p.SelectPaths)),
+    (_NOTHING, True, (p.Apply, p.Memoize, p.Optional, p.Recall, p.RollUp, p.SemiApply)),
+    (None, True, (p.Degree, p.Expand, p.RelationshipScan, p.ShortestPath, p.VariableExpand)),
+    (None, True, (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)),
+    (None, True, (p.AllNodesScan, p.IdSeek, p.NodeLabelScan)),
+    (frozenset((_ANY_TYPE,)), True, (p.DynamicTypeScan,)),
+    (_EVERYTHING, True, (p.CountMatches, p.CountStore, p.DynamicLabelScan, p.ExpandEnds)),
+    (_NOTHING, False, (p.Aggregation, p.Distinct, p.Limit, p.Top, p.Union)),
+    (_NOTHING, False, (p.Argument, p.Gather, p.InPart, p.KeepOrder, p.RowOrder)),
+    (_NOTHING, False, (p.Create, p.Delete, p.Merge, p.Update)),
+    (_EVERYTHING, False, (p.PreviousStage, p.ProcedureCall, p.Stages, p.WritingCall)),
 )
-NODES = {node: effects for effects, nodes in _NODES for node in nodes}
+NODES = {node: reads for reads, _, nodes in _NODES for node in nodes}
+ROW_WISE = frozenset(node for _, row_wise, nodes in _NODES for node in nodes if row_wise)
 # The nodes whose expressions only accept or refuse rows.
 _CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
-# The functions whose result depends on how often they were called before.
 _ASSERTIONS = frozenset(("apoc.util.validatepredicate", "assert"))
+# The functions whose result depends on how often they were called before.
 _WITH_STATE = frozenset(("counter",))
 _CALLS = frozenset((s.FunctionCall, s.CallProcedure, p.ProcedureCall, p.WritingCall))
 _READS_NOTHING = (
@@ -138,17 +109,10 @@ _READS_NOTHING = (
     s.Unary,
     s.Variable,
 )
-_FUNCTIONS: dict[str, Marks] = {
-    "@changed": frozenset((ANY_KEY,)),
-    "degree": frozenset((_ANY_TYPE,)),
-    "indegree": frozenset((_ANY_TYPE,)),
-    "outdegree": frozenset((_ANY_TYPE,)),
-    "keys": frozenset((ANY_KEY,)),
-    "labels": frozenset((_ANY_LABEL,)),
-    "point": frozenset((ANY_KEY,)),
-    "properties": frozenset((ANY_KEY,)),
-    **dict.fromkeys(("@tostring", "@tostringlist", "@tostringornull"), frozenset((_ANY_LABEL,))),
-    "values": frozenset((ANY_KEY,)),
+_FUNCTIONS: dict[str, Mark] = {
+    **dict.fromkeys(("@changed", "keys", "point", "properties", "values"), ANY_KEY),
+    **dict.fromkeys(("@tostring", "@tostringlist", "@tostringornull", "labels"), _ANY_LABEL),
+    **dict.fromkeys(("degree", "indegree", "outdegree"), _ANY_TYPE),
 }
 
 
@@ -198,7 +162,7 @@ def asserts(tree: Any) -> bool:
 
 def is_row_wise(node: p.Plan) -> bool:
     """Whether a row that comes again gives the same rows again, and has no other effect."""
-    return NODES[type(node)].row_wise and not is_write(node) and not tells_duplicates_apart(node)
+    return type(node) in ROW_WISE and not is_write(node) and not tells_duplicates_apart(node)
 
 
 def _calls(tree: Any) -> list[Any]:
@@ -233,9 +197,9 @@ def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) 
         return _EVERYTHING
     if name == "point" and isinstance(call.arguments[0], s.MapLiteral):
         return _NOTHING
-    if name in _FUNCTIONS and all(_is_plain(argument, plain) for argument in call.arguments):
-        return _NOTHING
-    return _FUNCTIONS.get(name, _NOTHING if is_known(name) else _EVERYTHING)
+    if name in _FUNCTIONS and not all(_is_plain(argument, plain) for argument in call.arguments):
+        return frozenset((_FUNCTIONS[name],))
+    return _NOTHING if is_known(name) else _EVERYTHING
 
 
 def is_write(plan: p.Plan) -> bool:
@@ -259,16 +223,10 @@ def steps(plan: p.Plan) -> Iterator[p.Plan]:
 
 def meet(done: Marks, touched: Marks) -> bool:
     """Whether something that was done is among what is touched."""
-    if not done or not touched:
-        return False
     if _GONE in done or _GONE in touched:
-        return True
-    for kind, name in done:
-        if (kind, name) in touched or (kind, None) in touched:
-            return True
-        if name is None and any(other == kind for other, _ in touched):
-            return True
-    return False
+        return bool(done and touched)
+    wide = {(kind, None) for kind, _ in touched}
+    return bool(done & (touched | wide)) or any((kind, None) in touched for kind, _ in done)
 
 
 def done_by(write: p.Plan) -> Marks:
@@ -278,26 +236,16 @@ def done_by(write: p.Plan) -> Marks:
     mark differs from that of a label that changes.
     """
     if isinstance(write, p.Apply):
-        found = _NOTHING
-        for node in steps(write.inner):
-            if is_write(node):
-                found |= done_by(node)
-        return found
+        return _NOTHING.union(*map(done_by, filter(is_write, steps(write.inner))))
     if isinstance(write, (p.Delete, p.WritingCall)):
         return frozenset((_GONE,))
     if isinstance(write, p.Update):
         return _changed(write.items)
     assert isinstance(write, (p.Create, p.Merge))
-    marks: set[Mark] = set()
+    marks: set[Mark] = {("linked", link.type or None) for link in write.relationships}
     for made in write.nodes:
-        marks.add(("made", ""))
-        marks.update(("made", label) for label in made.labels)
-        if made.names:
-            marks.add(("made", None))
-    marks.update(("linked", link.type or None) for link in write.relationships)
-    if isinstance(write, p.Merge):
-        marks |= _changed(write.on_create + write.on_match)
-    return frozenset(marks)
+        marks.update(("made", label) for label in (None if made.names else "", *made.labels))
+    return _changed(write.on_create + write.on_match if type(write) is p.Merge else ()) | marks
 
 
 def _changed(items: tuple[p.UpdateItem, ...]) -> Marks:
@@ -340,7 +288,18 @@ def _seen_by(node: p.Plan, plain: frozenset[str]) -> Marks:
         for inner in steps(node.inner if isinstance(node, p.Apply) else node.match):
             marks |= _seen_by(inner, plain)
         return marks
-    return marks | NODES[type(node)].reads(node)
+    return marks | (_named_by(node) if (reads := NODES[type(node)]) is None else reads)
+
+
+def _named_by(step: Any) -> set[Mark]:
+    """What a scan, a lookup or an expansion looks for."""
+    if hasattr(step, "types"):
+        return {("type", name) for name in step.types or (None,)}
+    is_node = getattr(step, "entity", "node") == "node"
+    if not hasattr(step, "label"):
+        return {_ANY_NODE if is_node else _ANY_TYPE}
+    keys = top_keys_of((step.key,) if hasattr(step, "key") else getattr(step, "keys", ()))
+    return {("label" if is_node else "type", step.label), *(("key", key) for key in keys)}
 
 
 def keys_read(node: p.Plan) -> tuple[str, ...] | None:

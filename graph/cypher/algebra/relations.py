@@ -11,6 +11,7 @@ A ``Relation`` is what is known of the rows between two of them. It is derived o
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import reduce
 from typing import Any, NamedTuple
 
@@ -20,13 +21,14 @@ from rayft.graph.cypher.algebra.types import (
     Types,
     element_of,
     is_constant,
+    is_total_match,
     pattern_types,
     type_of,
 )
 from rayft.graph.cypher.analysis.subqueries import imported_names
 from rayft.graph.cypher.plan import HIDDEN
-from rayft.graph.cypher.syntax.trees import UPDATING, aggregates, returns_rows
-from rayft.graph.cypher.syntax.variables import descendants
+from rayft.graph.cypher.syntax.trees import UPDATING, aggregates, conjuncts, returns_rows
+from rayft.graph.cypher.syntax.variables import all_of, descendants
 
 __all__ = [
     "Items",
@@ -36,9 +38,11 @@ __all__ = [
     "imports_of",
     "is_map",
     "items_of",
+    "may_fail",
     "only_reads",
     "projecting",
     "relation_behind",
+    "selecting",
 ]
 
 Items = dict[str, s.Expression]
@@ -157,3 +161,13 @@ def imports_of(call: s.CallSubquery, part: s.SingleQuery, before: Relation) -> t
         return tuple(variable.name for variable in call.imports)
     names = () if call.everything else imported_names(part)
     return () if names is None else names or tuple(before.identity)
+
+
+def selecting(clause: Any, test: s.Expression) -> Any:
+    """A MATCH or WITH with one more condition."""
+    return replace(clause, where=all_of([*conjuncts(clause.where), test]))
+
+
+def may_fail(match: Any, rows: Relation) -> bool:
+    """Whether a clause is a MATCH that must see just its own rows, as a check of rights does."""
+    return type(match) is s.Match and not is_total_match(match.patterns, match.where, rows.columns)

@@ -12,7 +12,7 @@ from typing import Any
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random, reads_structure
 from rayft.graph.cypher.syntax.trees import PATTERNS, is_aggregate
-from rayft.graph.cypher.syntax.variables import descendants, free_variables
+from rayft.graph.cypher.syntax.variables import descendants, free_variables, nodes_below
 
 __all__ = [
     "ANY",
@@ -90,10 +90,8 @@ def type_of(value: s.Expression, types: Types) -> str | None:
             return ANY if type_of(value.subject, types) in (*ENTITIES, MAP) else None
         case s.Index() if type_of(value.index, types) == SIZE:
             return element_of(type_of(value.subject, types))
-        case s.Binary(operator="+" | "-"):
-            return (
-                SIZE if type_of(value.left, types) == SIZE == type_of(value.right, types) else None
-            )
+        case s.Binary("+" | "-", left, right):
+            return SIZE if type_of(left, types) == SIZE == type_of(right, types) else None
         case s.FunctionCall():
             return _of_call(value.name, [type_of(each, types) for each in value.arguments])
         case s.ListLiteral():
@@ -180,23 +178,14 @@ def is_total_match(
         return False
     inside = {**types, **own}
     for path in patterns:
-        if (
-            path.shortest
-            or path.selector
-            or path.where
-            or len(path.singles) < len(path.relationships)
-        ):
+        if path.shortest or path.selector or path.where or path.singles != path.relationships:
             return False
         if any(step.filter or step.search or (step.hops and step.where) for step in path.singles):
             return False
         parts: tuple[Any, ...] = (*path.nodes, *path.singles)
         for part in parts:
-            given = part.properties or s.MapLiteral(())
-            if part.test or not isinstance(given, s.MapLiteral):
-                return False
-            if not is_condition(part.where, inside) or not _are_comparable(
-                [v for _, v in given.items], inside
-            ):
+            is_total = _are_comparable(nodes_below(part.properties), inside)
+            if part.test or not is_total or not is_condition(part.where, inside):
                 return False
     return is_condition(where, inside)
 

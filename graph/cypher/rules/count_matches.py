@@ -168,7 +168,7 @@ class _Rewriter:
                 needed = read_for(plain, ())
                 summed = self._by_length(plain.input, needed, place) if counts else None
                 rows = summed or self._weighted(plain.input, needed, counts, place, plain)
-                new = with_weights(plain, rows.plan, rows.weight, self._fresh)
+                new = with_weights(plain, rows.plan, rows.weight)
             if place.rows or _helps_few_rows(rows, new):
                 return new
         return replace(plan, input=self.visit(plan.input, place))

@@ -25,7 +25,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, value_below
-from rayft.graph.cypher.algebra.effects import NODES, has_state, is_random, steps, writes
+from rayft.graph.cypher.algebra.effects import ROW_WISE, has_state, is_random, steps, writes
 from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import chain_of, stacked
 from rayft.graph.cypher.rules.partial_aggregates import in_two_steps
@@ -143,7 +143,7 @@ def _anchored(step: Any) -> tuple[p.Plan, ...]:
 
 
 def _is_row_wise(step: p.Plan) -> bool:
-    return NODES[type(step)].row_wise and not isinstance(step, p.Sort)
+    return type(step) in ROW_WISE and not isinstance(step, p.Sort)
 
 
 def _is_limited(above: list[Any]) -> bool:

@@ -20,11 +20,10 @@ keys.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.aggregates import decomposed
+from rayft.graph.cypher.algebra.aggregates import decomposed, partial_column
 from rayft.graph.cypher.algebra.columns import argument_names, bound_by
 from rayft.graph.cypher.algebra.effects import is_random, writes
 from rayft.graph.cypher.algebra.properties import key_of
@@ -68,15 +67,10 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Plan]) -> p
     sources = {step.source for step in walk(inner) if isinstance(step, p.Expand)}
     is_same = seen <= sources and Variable(*seen) in dict(plan.keys).values()
     own: list[p.AggregateItem] = []
-
-    def column_of(item: p.AggregateItem) -> Variable:
-        own.append(replace(item, name=f"{p.HIDDEN}eager{len(own)}"))
-        return Variable(own[-1].name)
-
-    merged = [new for item in plan.aggregates if (new := _merged(item, column_of, is_same))]
+    merged = [new for item in plan.aggregates if (new := _merged(item, own, is_same))]
     if len(merged) < len(plan.aggregates):
         return None
-    found = column_of(p.AggregateItem("", "count", (), False))
+    found = partial_column(p.AggregateItem("", "count", (), False), own)
     inner = replace(inner, aggregates=tuple(own))
     names = tuple((item.name, int(Kind.OBJECT)) for item in own)
     row = f"{p.HIDDEN}row eager {len(walk(inner))}"  # any such subquery within it is smaller
@@ -86,17 +80,18 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Plan]) -> p
 
 
 def _merged(
-    item: p.AggregateItem, column_of: Callable[[p.AggregateItem], Variable], is_same: bool
+    item: p.AggregateItem, own: list[p.AggregateItem], is_same: bool
 ) -> p.AggregateItem | None:
     """The aggregate of the branches' results. ``is_same``: those of a group are all the same."""
     definition = definition_of(item.function)
     if not definition.partials or (item.function == "sum" and not is_same):
         return None
     if is_same and (item.distinct or item.function == "avg"):
-        return p.AggregateItem(item.name, "max", (column_of(item),), False)
+        return p.AggregateItem(item.name, "max", (partial_column(item, own),), False)
     if item.distinct and not definition.ignores_duplicates:
         return None
-    merged = decomposed(item, column_of)
+    merged = decomposed(item, own)
     if merged.function != "avg_of_sums":
         return merged
-    return replace(merged, function="avg_of_means", arguments=(*merged.arguments, column_of(item)))
+    arguments = *merged.arguments, partial_column(item, own)
+    return replace(merged, function="avg_of_means", arguments=arguments)

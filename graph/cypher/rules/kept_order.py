@@ -25,7 +25,7 @@ from itertools import count
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import NODES, is_write
+from rayft.graph.cypher.algebra.effects import ROW_WISE, is_write
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order, sorts
 from rayft.graph.cypher.plan.walk import chain_of, stacked, walk, with_inner_plans
 
@@ -73,4 +73,4 @@ def _loses_order(step: Any) -> bool:
         return False
     if isinstance(step, p.Sort) or not getattr(step, "apart", True):
         return False
-    return NODES[type(step)].row_wise and not keeps_order(step)
+    return type(step) in ROW_WISE and not keeps_order(step)

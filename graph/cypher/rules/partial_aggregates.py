@@ -25,29 +25,25 @@ __all__ = ["in_two_steps"]
 def in_two_steps(plan: p.Aggregation, gather: Callable[[p.Plan], p.Plan]) -> p.Aggregation:
     """The same aggregation, with ``gather`` between its steps."""
     columns: dict[str, Expression] = {}
-    partial: list[p.AggregateItem] = []
+    first: list[p.AggregateItem] = []
 
     def column(value: Expression) -> Variable:
         name = f"{p.HIDDEN}key{len(columns)}"
         columns[name] = value
         return Variable(name)
 
-    def aggregated(item: p.AggregateItem) -> Variable:
-        function = "partial_sum" if item.function == "sum" else item.function
-        partial.append(replace(item, name=f"{p.HIDDEN}partial{len(partial)}", function=function))
-        return Variable(partial[-1].name)
-
     def merged(item: p.AggregateItem) -> p.AggregateItem:
         if item.distinct or not is_reduced:
             return replace(item, arguments=tuple(map(column, item.arguments)))
-        return decomposed(item, aggregated)
+        return decomposed(item, first)
 
     is_reduced = all(map(takes_weights, plan.aggregates))
     keys = tuple((name, column(value)) for name, value in plan.keys)
     aggregates = tuple(map(merged, plan.aggregates))
     items, below = tuple(columns.items()), plan.input
     if is_reduced:
-        below = p.Aggregation(below, items, tuple(partial), rows=plan.rows)
+        first = [replace(a, function="partial_sum") if a.function == "sum" else a for a in first]
+        below = p.Aggregation(below, items, tuple(first), rows=plan.rows)
     else:
         below = p.Project(below, items, rows=below.rows)
     return replace(plan, input=gather(below), keys=keys, aggregates=aggregates)

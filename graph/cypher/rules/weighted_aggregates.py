@@ -7,7 +7,6 @@ as a *measure*. That gives it for each of its rows, and the aggregation only com
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
@@ -17,6 +16,7 @@ from rayft.graph.cypher.algebra.aggregates import (
     unless_null,
     weighted,
 )
+from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.functions.aggregates import definition_of
 from rayft.graph.cypher.syntax import Expression, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -52,32 +52,20 @@ def _subject(names: frozenset[str], pattern: p.CountedPattern) -> str | None:
     return next((node for node in pattern.nodes if names == {node}), None)
 
 
-def with_weights(
-    plan: p.Aggregation, rows: p.Plan, weight: str | None, fresh: Callable[[str], str]
-) -> p.Aggregation:
+def with_weights(plan: p.Aggregation, rows: p.Plan, weight: str | None) -> p.Aggregation:
     """The aggregation over ``rows``. It measures the variables of their pattern that they lack."""
-    hidden, measures = set[str](), list[p.Measure]()
+    items = [i if weight is None else weighted(i, Variable(weight)) for i in plan.aggregates]
     if isinstance(rows, p.CountMatches):
-        pattern = rows.pattern
+        pattern, partials = rows.pattern, list[p.AggregateItem]()
         hidden = {*pattern.nodes, *(link.relationship for link in pattern.links)} - {*rows.outputs}
-
-    def measured(item: p.AggregateItem) -> Variable:
-        function, (value,) = item.function, item.arguments
-        subject = _subject(free_variables(value), pattern)
-        assert subject is not None, "only what is measurable is left out of the rows"
-        measures.append(p.Measure(fresh(function), function, subject, value))
-        return Variable(measures[-1].name)
-
-    items = []
-    for item in plan.aggregates:
-        if not hidden.isdisjoint(free_variables(item.arguments)):
-            items.append(decomposed(item, measured))
-        else:
-            items.append(item if weight is None else weighted(item, Variable(weight)))
-    if measures:
-        assert isinstance(rows, p.CountMatches)
-        inner = p.Extend(rows.inner, tuple(map(_of_one_match, measures)), rows=rows.inner.rows)
-        rows = replace(rows, inner=inner, measures=tuple(measures))
+        for at, item in enumerate(plan.aggregates):
+            items[at] = decomposed(item, partials) if hidden & free_variables(item) else items[at]
+        measures = tuple(
+            p.Measure(i.name, i.function, str(_subject(free_variables(i), pattern)), *i.arguments)
+            for i in partials
+        )
+        inner = extended(rows.inner, dict(map(_of_one_match, measures)))
+        rows = replace(rows, inner=inner, measures=measures)
     return replace(plan, input=rows, aggregates=tuple(items))
 
 

@@ -11,9 +11,9 @@ from typing import Any
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.relations import Items, only_reads
 from rayft.graph.cypher.algebra.types import ENTITIES, Types
-from rayft.graph.cypher.planner.logical.names import Fresh, mentioned
+from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, replaced
 from rayft.graph.cypher.syntax.trees import bound_variables
-from rayft.graph.cypher.syntax.variables import descendants, rewrite, takes_all
+from rayft.graph.cypher.syntax.variables import descendants, takes_all
 
 __all__ = ["by_values"]
 
@@ -23,20 +23,12 @@ def by_values(tree: Any, seen: Types, fresh: Fresh) -> tuple[Any, Items]:
     nodes = descendants(tree)
     read: list[Any] = [n for n in nodes if type(n) is s.Property and type(n.subject) is s.Variable]
     properties = {n: n.subject.name for n in read if seen.get(n.subject.name, "") in ENTITIES}
-    if (
-        not properties
-        or takes_all(tree)
-        or s.CallSubquery in map(type, nodes)
-        or not only_reads(tree)
-    ):
+    is_plain = properties and s.CallSubquery not in map(type, nodes)
+    if not is_plain or takes_all(tree) or not only_reads(tree):
         return tree, {}
-    whole = mentioned(_replaced(tree, dict.fromkeys(properties, s.Literal(None))))
+    whole = mentioned(replaced(tree, dict.fromkeys(properties, s.Literal(None))))
     whole = whole.union(
         *map(bound_variables, nodes), (n.name for n in nodes if type(n) is s.ProjectionItem)
     )
     columns = {value: fresh(value.key) for value, name in properties.items() if name not in whole}
-    return _replaced(tree, columns), {column.name: value for value, column in columns.items()}
-
-
-def _replaced(tree: Any, values: dict[Any, Any]) -> Any:
-    return rewrite(tree, lambda node: values.get(node) if type(node) is s.Property else None)
+    return replaced(tree, columns), {column.name: value for value, column in columns.items()}

@@ -27,15 +27,9 @@ from rayft.graph.cypher.algebra.relations import (
 )
 from rayft.graph.cypher.algebra.types import ENTITIES, type_of
 from rayft.graph.cypher.planner.logical.expressions import counted
-from rayft.graph.cypher.planner.logical.names import mentioned, substituted
+from rayft.graph.cypher.planner.logical.names import mentioned, replaced, substituted
 from rayft.graph.cypher.syntax.trees import aggregates, bound_variables, is_aggregate
-from rayft.graph.cypher.syntax.variables import (
-    Names,
-    descendants,
-    free_variables,
-    rewrite,
-    takes_all,
-)
+from rayft.graph.cypher.syntax.variables import Names, descendants, free_variables, takes_all
 
 __all__ = ["demanded"]
 
@@ -82,14 +76,10 @@ def _ignores_order(clause: Any) -> bool:
 def _without_idle_parts(clause: s.With, following: Any, live: Names, before: Relation) -> s.With:
     shape, types = clause.projection, before.columns
     if shape.order_by and not (shape.skip or shape.limit) and _ignores_order(following):
-        values = substituted(
-            tuple(each.expression for each in shape.order_by), items_of(shape, before)
-        )
-        is_total = values and all(type_of(value, types) for value in values)
+        order = substituted(shape.order_by, items_of(shape, before))
+        is_total = order and all(type_of(each.expression, types) for each in order)
         if is_total and groups(shape) == groups(unsorted := replace(shape, order_by=())):
-            return _without_idle_parts(
-                replace(clause, projection=unsorted), following, live, before
-            )
+            clause, shape = replace(clause, projection=unsorted), unsorted
     own = shape.order_by, clause.where
     idle = [i for i in shape.items if i.name not in live and type_of(i.expression, types)]
     if not idle or shape.distinct or takes_all(own):
@@ -112,13 +102,9 @@ def _without_idle_names(match: s.Match, live: Names) -> s.Match:
         for step in path.singles:
             hops, name = step.hops, step.variable
             if hops and hops[0] and hops[0] == hops[1] and name is not None and name not in live:
-                bare = _replaced(match, step, replace(step, variable=None))
+                bare = replaced(match, {step: replace(step, variable=None)})
                 match = match if name in mentioned(bare) or takes_all(bare) else bare
     return match
-
-
-def _replaced(tree: Any, old: Any, new: Any) -> Any:
-    return rewrite(tree, lambda node: new if type(node) is type(old) and node == old else None)
 
 
 def _is_collected(value: s.Expression) -> bool:
@@ -134,20 +120,12 @@ def _unwound(clause: s.With, later: Sequence[Any], live: Names, before: Relation
     listed: Any = keys.pop(name, None)
     if not _is_collected(listed) or name in live or len(later) < 2 or unwind.variable in keys:
         return None
-    if (
-        clause.where
-        or shape.order_by
-        or shape.skip
-        or shape.limit
-        or not type_of(listed, before.columns)
-    ):
+    is_plain = not (clause.where or shape.order_by or shape.skip or shape.limit)
+    if not is_plain or not type_of(listed, before.columns):
         return None
     # The rows of a group would come together, and with one of several equal keys, such as 1 or 1.0.
-    is_exact = all(
-        type(key) is s.Variable and before.columns.get(key.name) in ENTITIES
-        for key in keys.values()
-    )
-    if keys and not (is_exact and _ignores_order(later[1])):
+    kinds = {type(key) is s.Variable and before.columns.get(key.name) for key in keys.values()}
+    if keys and not (kinds <= {*ENTITIES} and _ignores_order(later[1])):
         return None
     is_there = s.IsNull(s.Variable(unwind.variable), True)
     return projecting(
@@ -162,42 +140,33 @@ def _with_size(item: s.ProjectionItem, clauses: list[Any], before: Relation) -> 
         return None
     readers: list[Any] = [(first.projection.order_by, first.where)]
     for clause in clauses[1:_DISTANCE_MAX]:
-        if not isinstance(clause, (*_PROJECTIONS, s.Match, s.Unwind)):
+        if isinstance(clause, (s.Match, s.Unwind)):
+            readers.append(clause)
+            continue
+        if not isinstance(clause, _PROJECTIONS):
             return None
-        shape = getattr(clause, "projection", None)
-        others = (
-            ()
-            if shape is None
-            else tuple(i for i in shape.items if (i.name, i.expression) != (name, column))
-        )
-        hands_on = shape is not None and (shape.star or others != shape.items)
-        if shape and hands_on and (type(clause) is s.Return or shape.distinct or groups(shape)):
+        shape = clause.projection
+        others = tuple(i for i in shape.items if (i.name, i.expression) != (name, column))
+        readers.append((others, shape.order_by, getattr(clause, "where", None)))
+        if any(each.name == name for each in others):
             return None
-        if shape and any(each.name == name for each in others):
-            return None
-        readers.append(
-            (others, shape.order_by, getattr(clause, "where", None)) if shape else clause
-        )
-        if shape and not hands_on:
+        if not shape.star and others == shape.items:  # the list ends here
             break
+        if type(clause) is s.Return or shape.distinct or groups(shape):
+            return None
     else:
         return None
     parts = descendants(read := tuple(readers))
     sizes = (n for n in parts if type(n) is s.FunctionCall and n.name == "size")
     size = next((call for call in sizes if free_variables(call) == {name}), None)
-    if size is None or name in mentioned(_replaced(read, size, s.Literal(0))):
+    if size is None or name in mentioned(replaced(read, {size: s.Literal(0)})):
         return None
     if any(type(n) is s.Query or name in bound_variables(n) or n == item.expression for n in parts):
         return None
     whole = substituted(size, {name: item.expression})
     if whole is None or aggregates(size) or (count := counted(whole, before.columns)) is None:
         return None
-    shape = first.projection
-    items = tuple(replace(item, expression=count) if each == item else each for each in shape.items)
-    order, where = _replaced(readers[0], size, column)
-    first = replace(first, projection=replace(shape, items=items, order_by=order), where=where)
-    return [
-        first,
-        *_replaced(tuple(clauses[1 : len(readers)]), size, column),
-        *clauses[len(readers) :],
-    ]
+    items = {each: each for each in first.projection.items}  # which do not see the new column
+    first = replaced(first, items | {item: replace(item, expression=count), size: column})
+    later = replaced(tuple(clauses[1 : len(readers)]), {size: column})
+    return [first, *later, *clauses[len(readers) :]]

@@ -41,16 +41,7 @@ __all__ = ["counted", "may_simplify", "simplified"]
 
 # Longer chains stay whole, since a search finds their ends sooner.
 _UNROLLED_HOPS_MAX = 3
-_BEGINNINGS = frozenset(
-    (
-        s.CountSubquery,
-        s.ExistsSubquery,
-        s.FunctionCall,
-        s.QuantifiedPath,
-        s.Quantifier,
-        s.RelationshipPattern,
-    )
-)
+_BEGINNINGS = frozenset((s.CountSubquery, s.ExistsSubquery, s.QuantifiedPath, s.Quantifier))
 
 
 def simplified(operation: Operation, *, unrolls: bool) -> Any:
@@ -83,10 +74,12 @@ def simplified(operation: Operation, *, unrolls: bool) -> Any:
 
 def may_simplify(tree: Any) -> bool:
     """Whether a tree has a part that one of the forms above begins with."""
-    for node in [node for node in descendants(tree) if type(node) in _BEGINNINGS]:
-        if getattr(node, "hops", True) and getattr(node, "name", "size") == "size":
-            return True
-    return False
+    return any(
+        type(node) in _BEGINNINGS
+        or (type(node) is s.RelationshipPattern and node.hops)
+        or (type(node) is s.FunctionCall and node.name == "size")
+        for node in descendants(tree)
+    )
 
 
 def counted(call: s.FunctionCall, types: Types) -> s.Expression | None:
@@ -124,11 +117,8 @@ def _as_existence(test: s.Expression, types: Types) -> s.Expression | None:
     """The same condition for a WHERE, in which null is as good as false."""
     match test:
         case s.Quantifier("any", name, s.PatternComprehension(pattern, where, value), passes):
-            if (
-                type_of(test, types)
-                and not has_pattern(passes)
-                and (own := substituted(passes, {name: value}))
-            ):
+            is_total = type_of(test, types) and not has_pattern(passes)
+            if is_total and (own := substituted(passes, {name: value})):
                 return s.PatternPredicate((pattern,), all_of([*conjuncts(where), own]), "subquery")
     return None
 

@@ -18,6 +18,7 @@ from rayft.graph.cypher.algebra.relations import (
     imports_of,
     is_map,
     items_of,
+    may_fail,
     projecting,
     relation_behind,
 )
@@ -118,13 +119,8 @@ def across_projection(
     c, d``.
     """
     match, before = last.clause, between.before
-    if (
-        not may_join(first.clause)
-        or not may_join(match)
-        or (items := _plain_items(between)) is None
-    ):
-        return None
-    if _may_fail(first) or _may_fail(last):
+    is_free = all(may_join(each) and not may_fail(each, rows) for each, rows, _ in (first, last))
+    if not is_free or (items := _plain_items(between)) is None:
         return None
     own = _renamed(match, last.before.columns, before, fresh)
     moved = substituted(match, items | own)
@@ -132,12 +128,6 @@ def across_projection(
         return None
     found = {name: own[name] for name in pattern_types(match.patterns) if name in own}
     return [first.clause, moved, projecting(items | found)]
-
-
-def _may_fail(operation: Operation) -> bool:
-    """Whether a clause is a MATCH that must see just its own rows, as a check of rights does."""
-    match, columns = operation.clause, operation.before.columns
-    return isinstance(match, s.Match) and not is_total_match(match.patterns, match.where, columns)
 
 
 def unnested(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | None:
@@ -152,11 +142,8 @@ def unnested(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | Non
         case s.Unwind(s.PatternComprehension(pattern, where, value), name):
             if any(step.hops for step in pattern.relationships):  # a search would mix the lists
                 return None
-            seen, body, items = (
-                tuple(before.columns),
-                [s.Match((pattern,), where, False)],
-                {name: value},
-            )
+            seen, items = tuple(before.columns), {name: value}
+            body = [s.Match((pattern,), where, False)]
         case s.CallSubquery(s.Query(parts=(part,)), optional=False, transactions=None):
             seen = imports_of(clause, part, before)
             *body, end = part.clauses
@@ -168,23 +155,18 @@ def unnested(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | Non
             return None
     inside = Relation({name: before.columns[name] for name in seen}, {}, {})
     for each in body:
-        if type(each) is not s.Match or not is_total_match(
-            each.patterns, each.where, inside.columns
-        ):
+        if type(each) is not s.Match or may_fail(each, inside):
             return None
         inside = relation_behind(inside, each)
-    if not body or _may_fail(first) or mentioned(getattr(body[0], "patterns", ())).isdisjoint(seen):
+    if not body or may_fail(*first[:2]) or mentioned(body[0].patterns).isdisjoint(seen):
         return None
     whole = (*body, tuple(items.values()))
     if not all(type_of(value, inside.columns) for value in items.values()):
         return None
     if (moved := substituted(whole, _renamed(whole, seen, before, fresh))) is None:
         return None
-    return [
-        first.clause,
-        *moved[:-1],
-        projecting(before.identity | dict(zip(items, moved[-1], strict=True))),
-    ]
+    results = dict(zip(items, moved[-1], strict=True))
+    return [first.clause, *moved[:-1], projecting(before.identity | results)]
 
 
 def _renamed(tree: Any, seen: Collection[str], around: Relation, fresh: Fresh) -> Items:

@@ -10,7 +10,7 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.syntax.trees import bound_variables
 from rayft.graph.cypher.syntax.variables import Names, descendants, free_variables, rewrite
 
-__all__ = ["Fresh", "mentioned", "substituted"]
+__all__ = ["Fresh", "mentioned", "replaced", "substituted"]
 
 # Gives a variable that is like a name, and that no statement has.
 Fresh = Callable[[str], s.Variable]
@@ -52,3 +52,9 @@ def substituted(tree: Any, values: Mapping[str, s.Expression]) -> Any:
         return replace(rewrite(replace(node, variable=None), visit), variable=new.name)
 
     return rewrite(tree, visit)
+
+
+def replaced(tree: Any, new: Mapping[Any, Any]) -> Any:
+    """The tree with others in place of some parts, whatever their variables mean there."""
+    kinds = {*map(type, new)}
+    return rewrite(tree, lambda node: new.get(node) if type(node) in kinds else None)

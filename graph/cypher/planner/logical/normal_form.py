@@ -24,7 +24,7 @@ from rayft.graph.cypher.planner.logical.joins import (
     without_projection,
 )
 from rayft.graph.cypher.planner.logical.names import Fresh
-from rayft.graph.cypher.planner.logical.pushdown import filtered_early
+from rayft.graph.cypher.planner.logical.pushdown import filtered_early, is_required
 from rayft.graph.cypher.planner.logical.selections import selected_sooner
 from rayft.graph.cypher.planner.matching.matches import must_stay_apart
 from rayft.graph.cypher.syntax.trees import conjuncts
@@ -81,10 +81,6 @@ def _may_gain(clauses: tuple[s.Clause, ...]) -> bool:
     return any(equated(t) for c in clauses if isinstance(c, s.Match) for t in conjuncts(c.where))
 
 
-def _is_required(clause: Any) -> bool:
-    return isinstance(clause, s.Match) and not clause.optional
-
-
 def _rewritten(clauses: Sequence[s.Clause], given: Relation, fresh: Fresh) -> list[Operation]:
     done: list[Operation] = []
     pending, rewrites = [*reversed(clauses)], 0
@@ -93,8 +89,8 @@ def _rewritten(clauses: Sequence[s.Clause], given: Relation, fresh: Fresh) -> li
         operation = Operation(clause, before, relation_behind(before, clause))
         if isinstance(clause, (s.Match, s.Return, s.Set, s.Unwind, s.With)):
             sides = (each.clause for each in reversed(done)), reversed(pending)
-            beside: list[Any] = [each for side in sides for each in takewhile(_is_required, side)]
-            is_apart = _is_required(clause) and must_stay_apart([operation.clause, *beside])
+            beside: list[Any] = [each for side in sides for each in takewhile(is_required, side)]
+            is_apart = is_required(clause) and must_stay_apart([operation.clause, *beside])
             operation = operation._replace(clause=simplified(operation, unrolls=not is_apart))
         done.append(operation)
         for rule, kinds in _RULES if rewrites < _REWRITES_MAX else ():

@@ -15,12 +15,13 @@ requires of an end is copied into the selector's WHERE, as an ``EXISTS``.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeGuard
 
 from rayft.graph.cypher.algebra.effects import has_state
-from rayft.graph.cypher.algebra.relations import only_reads
+from rayft.graph.cypher.algebra.relations import only_reads, selecting
 from rayft.graph.cypher.algebra.types import ENTITIES, is_total_match, pattern_types
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
+from rayft.graph.cypher.planner.logical.names import substituted
 from rayft.graph.cypher.syntax import (
     Clause,
     Expression,
@@ -32,9 +33,9 @@ from rayft.graph.cypher.syntax import (
     With,
 )
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import all_of, free_variables, rewrite
+from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
-__all__ = ["filtered_early"]
+__all__ = ["filtered_early", "is_required"]
 
 # Clauses that a condition passes at most, so that planning takes linear time.
 _DISTANCE_MAX = 32
@@ -42,32 +43,20 @@ _DISTANCE_MAX = 32
 
 def filtered_early(clauses: tuple[Clause, ...]) -> tuple[Clause, ...]:
     """The clauses with conditions moved into the earliest MATCH that can test them."""
-    clauses = (*map(_with_ends_narrowed, clauses, clauses[1:]), *clauses[-1:])
-    result: list[Any] = list(clauses)
-    for place, clause in enumerate(clauses):
-        if not (isinstance(clause, With) or _is_match(clause)) or result[place].where is None:
-            continue
-        tests = conjuncts(result[place].where)
-        kept: list[Expression] = []
-        for test in tests:
-            found = _earliest(clauses, place, test) if cannot_fail(test) else None
-            if found is None:
-                kept.append(test)
-                continue
-            match = result[found[0]]
-            result[found[0]] = replace(match, where=all_of([*conjuncts(match.where), found[1]]))
+    result: list[Any] = [*map(_with_ends_narrowed, clauses, clauses[1:]), *clauses[-1:]]
+    for place, clause in enumerate(result):
+        tests = conjuncts(clause.where) if isinstance(clause, With) or is_required(clause) else []
+        kept = [test for test in tests if not (cannot_fail(test) and _moved(result, place, test))]
         if len(kept) < len(tests):
-            result[place] = replace(result[place], where=all_of(kept))
+            result[place] = replace(clause, where=all_of(kept))
     return tuple(result)
 
 
 def _with_ends_narrowed(clause: Clause, following: Clause) -> Clause:
     """A MATCH with a selector, which also requires of its ends what the next MATCH does."""
-    if not (isinstance(clause, Match) and isinstance(following, Match)):
+    if not (is_required(clause) and is_required(following) and clause.patterns[-1].selector):
         return clause
     selected = clause.patterns[-1]
-    if clause.optional or following.optional or selected.selector is None:
-        return clause
     ends = selected.nodes[0], selected.nodes[-1]
     unknown = {end.variable for end in ends if end.properties is None}
     inside = free_variables(clause.patterns) - {end.variable for end in ends} | {selected.variable}
@@ -88,27 +77,24 @@ def _is_simple(path: PathPattern) -> bool:
     return is_fixed and free_variables(path) <= own.keys() and is_total_match((path,), None, own)
 
 
-def _earliest(
-    clauses: tuple[Clause, ...], place: int, test: Expression
-) -> tuple[int, Expression] | None:
-    """The place of the first MATCH that can test a condition, and the condition in its names."""
-    found: tuple[int, Expression] | None = None
-    moved: Expression | None = test
+def _moved(clauses: list[Any], place: int, test: Any) -> bool:
+    """Add a condition to the first MATCH before its ``place`` that can test it, if there is one."""
+    found = None
     for earlier in range(place, max(place - _DISTANCE_MAX, -1), -1):
-        clause = clauses[earlier]
-        assert moved is not None
-        if earlier < place and isinstance(clause, Match) and not clause.optional:
+        if is_required(clause := clauses[earlier]) and earlier < place:
             # The MATCH before a WITH knows all variables that the WITH is given. But a
             # condition on the path of shortestPath() would decide which path is the shortest.
             before = earlier == place - 1 and isinstance(clauses[place], With)
             before = before and all(path.shortest is None for path in clause.patterns)
-            if before or frozenset() < free_variables(moved) <= _entities(clause):
-                found = earlier, moved
+            kinds = {*map(pattern_types(clause.patterns).get, free_variables(test))}
+            found = (earlier, test) if before or set() < kinds <= {*ENTITIES} else found
         if isinstance(clause, With):
-            moved = _before_projection(clause, moved, own=earlier == place)
-        if moved is None or not only_reads(clause) or has_state(clause):
+            test = _before_projection(clause, test, own=earlier == place)
+        if test is None or not only_reads(clause) or has_state(clause):
             break
-    return found
+    if found is not None:
+        clauses[found[0]] = selecting(clauses[found[0]], found[1])
+    return found is not None
 
 
 def _before_projection(clause: With, test: Expression, *, own: bool) -> Expression | None:
@@ -129,16 +115,9 @@ def _before_projection(clause: With, test: Expression, *, own: bool) -> Expressi
     plain = all(isinstance(value, (Variable, Property)) for value in values.values())
     if len(used) < len(free_variables(test)) and not plain and not projection.star:
         return None
-    moved: Expression = rewrite(
-        test, lambda node: values.get(node.name, node) if isinstance(node, Variable) else None
-    )
-    return moved if cannot_fail(moved) else None
+    moved: Expression | None = substituted(test, values)
+    return moved if moved and cannot_fail(moved) else None
 
 
-def _is_match(clause: Clause) -> bool:
+def is_required(clause: Any) -> TypeGuard[Match]:
     return isinstance(clause, Match) and not clause.optional
-
-
-def _entities(match: Match) -> set[str]:
-    """The variables of the single nodes and relationships in the patterns of a MATCH."""
-    return {name for name, kind in pattern_types(match.patterns).items() if kind in ENTITIES}

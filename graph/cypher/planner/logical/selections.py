@@ -21,10 +21,12 @@ from rayft.graph.cypher.algebra.relations import (
     groups,
     is_map,
     items_of,
+    may_fail,
     only_reads,
     projecting,
+    selecting,
 )
-from rayft.graph.cypher.algebra.types import ENTITIES, is_condition, is_total_match
+from rayft.graph.cypher.algebra.types import ENTITIES, is_condition
 from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, substituted
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables, has_pattern
@@ -49,15 +51,11 @@ def selected_sooner(fresh: Fresh, first: Operation, last: Operation) -> list[Any
         moved = substituted(test, items)
         if moved is not None and not free_variables(moved):
             break  # a test of parameters may guard their use in the later ones
-        if moved is None or _is_large(moved) or not is_condition(moved, last.before.columns):
-            continue
-        if (found := _with_test(first, moved)) is not None:
+        is_total = moved is not None and is_condition(moved, last.before.columns)
+        may_move = is_total and len(descendants(moved)) <= _PARTS_MAX
+        if may_move and (found := _with_test(first, moved)):
             return [*found, replace(clause, where=all_of(t for t in tests if t is not test))]
     return None
-
-
-def _is_large(test: s.Expression) -> bool:
-    return len(descendants(test)) > _PARTS_MAX
 
 
 def _with_test(operation: Operation, test: s.Expression) -> list[Any] | None:
@@ -73,7 +71,7 @@ def _with_test(operation: Operation, test: s.Expression) -> list[Any] | None:
         # In a WHERE, an expression that equals an item means its column.
         hides = any(n in before.columns and v != s.Variable(n) for n, v in items.items())
         is_clear = not hides or all(isinstance(value, s.Variable) for value in items.values())
-        return [_where(clause, test)] if is_clear and is_map(clause.projection) else None
+        return [selecting(clause, test)] if is_clear and is_map(clause.projection) else None
     if not isinstance(clause, s.CallSubquery) or clause.optional or not only_reads(clause):
         return None
     parts = [_part_with_test(part, test) for part in clause.query.parts]
@@ -89,15 +87,14 @@ def _match_with_test(operation: Operation, test: s.Expression, new: Set[str]) ->
     # Within a longer pattern, another one might be searched for far more rows.
     if has_pattern(test) and any(path.relationships for path in match.patterns):
         return None
-    is_found = isinstance(test, s.IsNull) and test.operand in [
-        s.Variable(name) for name in new if after.columns[name] in ENTITIES
-    ]
+    if match.optional and may_fail(match, before):
+        return None
+    entities = [s.Variable(name) for name in new if after.columns[name] in ENTITIES]
+    is_found = isinstance(test, s.IsNull) and test.operand in entities
     if not match.optional or _rejects_nulls(test, new):
         required = replace(match, optional=False)
-        if match.optional and not is_total_match(match.patterns, match.where, before.columns):
-            return None
-        return [required if is_found and _rejects_nulls(test, new) else _where(required, test)]
-    if not is_found or not is_total_match(match.patterns, match.where, before.columns):
+        return [required if is_found and _rejects_nulls(test, new) else selecting(required, test)]
+    if not is_found:
         return None
     lacks = s.Unary("NOT", s.PatternPredicate(match.patterns, match.where, "subquery"))
     nulls = dict.fromkeys(sorted(new), s.Literal(None))
@@ -111,10 +108,6 @@ def _part_with_test(part: s.SingleQuery, test: s.Expression) -> Any:
     names = projecting({item.name: s.Variable(item.name) for item in end.projection.items})
     tested = s.With(end.projection, None), replace(names, where=test)
     return replace(part, clauses=(*body, *tested, s.Return(names.projection)))
-
-
-def _where(clause: Any, test: s.Expression) -> Any:
-    return replace(clause, where=all_of([*conjuncts(clause.where), test]))
 
 
 def _rejects_nulls(test: s.Expression, names: Set[str]) -> bool:
