@@ -16,33 +16,9 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.algebra.types import ANY, NODE, RELATIONSHIP, Types
-from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Filter, Plan, RollUp, Unwind
 from rayft.graph.cypher.planner.logical.arguments import by_values
 from rayft.graph.cypher.planner.logical.names import mentioned
 from rayft.graph.cypher.runtime.procedure import Procedures
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Case,
-    CollectSubquery,
-    ExistsSubquery,
-    Expression,
-    FunctionCall,
-    Index,
-    IsNull,
-    ListComprehension,
-    ListLiteral,
-    Literal,
-    PathPattern,
-    PatternComprehension,
-    PatternCount,
-    PatternPredicate,
-    Property,
-    Quantifier,
-    Query,
-    Reduce,
-    Unary,
-    Variable,
-)
 from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables
 from rayft.graph.cypher.syntax.variables import (
     Names,
@@ -77,8 +53,8 @@ __all__ = [
 # What a variable holds: NODE, RELATIONSHIP, OBJECT (a path or a list of relationships), PLAIN, or
 # None (not known).
 Scope = dict[str, Kind | None]
-Planned = tuple[Plan, Scope]  # a plan, and the variables of its rows
-Patterns = tuple[PathPattern, ...]
+Planned = tuple[p.Plan, Scope]  # a plan, and the variables of its rows
+Patterns = tuple[s.PathPattern, ...]
 # How relationships are followed: the label of the nodes that they are followed from, their types,
 # and the direction.
 Way = tuple[str | None, tuple[str, ...], str]
@@ -146,17 +122,17 @@ class Statistics:
 class PlannedQuery(NamedTuple):
     """A plan, the names of its result columns (none without RETURN), and all its variables."""
 
-    plan: Plan
+    plan: p.Plan
     fields: tuple[str, ...]
     scope: Scope
 
 
-def united(query: Query, parts: list[PlannedQuery], *, in_order: bool = False) -> PlannedQuery:
+def united(query: s.Query, parts: list[PlannedQuery], *, in_order: bool = False) -> PlannedQuery:
     """The UNION of a query's parts. ``in_order``: its rows follow those around a subquery."""
     if len(parts) == 1:
         return parts[0]
     (_, names, kinds), rows = parts[0], sum(part.plan.rows for part in parts)
-    plan: Plan = p.Union(tuple(part.plan for part in parts), names, rows=rows)
+    plan: p.Plan = p.Union(tuple(part.plan for part in parts), names, rows=rows)
     plan = p.RowOrder(plan, rows=rows) if in_order else plan
     if not query.union_all[0] and names:  # analysis refuses UNION beside UNION ALL
         plan = p.Distinct(plan, names, rows=rows)
@@ -175,7 +151,7 @@ class PlannerContext:
 
     statistics: Statistics
     procedures: Procedures
-    plan_pattern: Callable[[PlannerContext, Plan, Patterns, Expression | None, Scope], Planned]
+    plan_pattern: Callable[[PlannerContext, p.Plan, Patterns, s.Expression | None, Scope], Planned]
     plan_clauses: Callable[[PlannerContext, tuple[s.Clause, ...], Scope, Scope], PlannedQuery]
     # What clauses before have said of variables: for estimates, as a name may be used again.
     labels: dict[str, set[str]] = field(default_factory=dict)
@@ -191,14 +167,14 @@ class PlannerContext:
 
     def fresh(self, prefix: str) -> str:
         self._counter += 1
-        return f"{HIDDEN}{prefix}{self._counter}"
+        return f"{p.HIDDEN}{prefix}{self._counter}"
 
-    def fresh_variable(self, name: str) -> Variable:
+    def fresh_variable(self, name: str) -> s.Variable:
         """A variable in place of ``name``. Unlike a hidden column, it is a part of ``WITH *``."""
         self._counter += 1
-        return Variable(f" {name}{HIDDEN}{self._counter}")
+        return s.Variable(f" {name}{p.HIDDEN}{self._counter}")
 
-    def named(self, path: PathPattern) -> PathPattern:
+    def named(self, path: s.PathPattern) -> s.PathPattern:
         """A path of single relationships with a name for each of these and of its nodes."""
         nodes = tuple(replace(n, variable=n.variable or self.fresh("n")) for n in path.nodes)
         steps = tuple(replace(r, variable=r.variable or self.fresh("r")) for r in path.singles)
@@ -210,13 +186,13 @@ class PlannerContext:
 
     # ----------------------------------------------------------------- lifting of patterns
 
-    def filtered(self, plan: Plan, predicates: Iterable[Expression], scope: Scope) -> Plan:
+    def filtered(self, plan: p.Plan, predicates: Iterable[s.Expression], scope: Scope) -> p.Plan:
         """``plan`` with a filter for each predicate; the estimate of its rows stays."""
         for predicate in predicates:
-            plan = Filter(*self.lift(plan, predicate, scope), rows=plan.rows)
+            plan = p.Filter(*self.lift(plan, predicate, scope), rows=plan.rows)
         return plan
 
-    def lift(self, plan: Plan, tree: _Tree, scope: Scope) -> tuple[Plan, _Tree]:
+    def lift(self, plan: p.Plan, tree: _Tree, scope: Scope) -> tuple[p.Plan, _Tree]:
         """A tree without patterns in its expressions, and the plan that computes those."""
         if not has_pattern(tree):
             return plan, tree
@@ -224,89 +200,95 @@ class PlannerContext:
         def visit(node: Any) -> Any:
             nonlocal plan
             node = as_existence(node)
-            if isinstance(node, Unary):
+            if isinstance(node, s.Unary):
                 return replace(node, operand=rewrite(node.operand, visit))
             if isinstance(node, PATTERNS):
                 plan, column = self._computed(plan, node, scope)
                 return column
-            if isinstance(node, ListComprehension) and has_pattern(node):
+            if isinstance(node, s.ListComprehension) and has_pattern(node):
                 plan, column = self._unwound(plan, node, scope)
                 return column
-            if isinstance(node, Quantifier) and has_pattern(node.predicate):
-                values = ListComprehension(node.variable, node.source, None, node.predicate)
+            if isinstance(node, s.Quantifier) and has_pattern(node.predicate):
+                values = s.ListComprehension(node.variable, node.source, None, node.predicate)
                 name = self.fresh("x")
-                return Quantifier(node.quantifier, name, visit(values), Variable(name))
-            if isinstance(node, Reduce) and has_pattern(node.body):
-                plain = _without_patterns(node, self.fresh("x"), Variable(self.fresh("l")))
+                return s.Quantifier(node.quantifier, name, visit(values), s.Variable(name))
+            if isinstance(node, s.Reduce) and has_pattern(node.body):
+                plain = _without_patterns(node, self.fresh("x"), s.Variable(self.fresh("l")))
                 return rewrite(plain, visit)
             return None
 
         lifted = rewrite(tree, visit)
         return plan, lifted
 
-    def _computed(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
+    def _computed(self, plan: p.Plan, node: Any, scope: Scope) -> tuple[p.Plan, s.Expression]:
         """The plan with a column for a pattern; one that needs no variable is computed once."""
         if not scope or not scope.keys().isdisjoint(free_variables(node)) or takes_all(node):
             plan, node, values = self.with_values(plan, node, scope)
             return self._roll_up(plan, node, scope | values)
-        inner, column = self._roll_up(Argument(), node, {})
+        inner, column = self._roll_up(p.Argument(), node, {})
         names = ((column.name, int(Kind.OBJECT)),)
-        return Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
+        return p.Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
 
-    def with_values(self, plan: Plan, tree: Any, seen: Scope) -> tuple[Plan, Any, Scope]:
+    def with_values(self, plan: p.Plan, tree: Any, seen: Scope) -> tuple[p.Plan, Any, Scope]:
         """The plan with columns for ``logical/arguments.py``, the subquery, and those columns."""
         if plan.rows < _MANY_ROWS:
             return plan, tree, {}
-        tree, items = by_values(tree, self.types_of(seen), lambda _: Variable(self.fresh("v")))
+        tree, items = by_values(tree, self.types_of(seen), lambda _: s.Variable(self.fresh("v")))
         return extended(plan, items), tree, dict.fromkeys(items, PLAIN)
 
-    def _roll_up(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Variable]:
-        if isinstance(node, PatternComprehension):
-            found = self.plan_pattern(self, Argument(), (node.pattern,), node.predicate, scope)
+    def _roll_up(self, plan: p.Plan, node: Any, scope: Scope) -> tuple[p.Plan, s.Variable]:
+        if isinstance(node, s.PatternComprehension):
+            found = self.plan_pattern(self, p.Argument(), (node.pattern,), node.predicate, scope)
             return self._collected(plan, found, node.projection)
-        if isinstance(node, (PatternCount, PatternPredicate)):
-            inner, _ = self.plan_pattern(self, Argument(), node.patterns, node.where, scope)
+        if isinstance(node, (s.PatternCount, s.PatternPredicate)):
+            inner, _ = self.plan_pattern(self, p.Argument(), node.patterns, node.where, scope)
         else:
             read = mentioned(node.query).union(visible(scope) if takes_all(node.query) else ())
             seen = {name: kind for name, kind in scope.items() if name in read}
             parts = [self.plan_clauses(self, part.clauses, seen, seen) for part in node.query.parts]
             inner, columns, _ = united(node.query, parts)
-        if isinstance(node, CollectSubquery):
+        if isinstance(node, s.CollectSubquery):
             return self._column(plan, inner, "collect", columns[0])
-        is_test = isinstance(node, (ExistsSubquery, PatternPredicate))
+        is_test = isinstance(node, (s.ExistsSubquery, s.PatternPredicate))
         return self._column(plan, inner, "exists" if is_test else "count")
 
-    def _column(self, plan: Plan, inner: Plan, *how: str) -> tuple[Plan, Variable]:
+    def _column(self, plan: p.Plan, inner: p.Plan, *how: str) -> tuple[p.Plan, s.Variable]:
         row, name = self.fresh("row"), self.fresh("v")
-        return RollUp(plan, inner, row, name, *how, rows=plan.rows), Variable(name)
+        return p.RollUp(plan, inner, row, name, *how, rows=plan.rows), s.Variable(name)
 
-    def _collected(self, plan: Plan, rows: Planned, value: Expression) -> tuple[Plan, Variable]:
+    def _collected(
+        self, plan: p.Plan, rows: Planned, value: s.Expression
+    ) -> tuple[p.Plan, s.Variable]:
         (inner, value), name = self.lift(rows[0], value, rows[1]), self.fresh("c")
         return self._column(plan, extended(inner, {name: value}), "collect", name)
 
-    def _unwound(self, plan: Plan, node: ListComprehension, scope: Scope) -> tuple[Plan, Case]:
+    def _unwound(
+        self, plan: p.Plan, node: s.ListComprehension, scope: Scope
+    ) -> tuple[p.Plan, s.Case]:
         """A list comprehension with a pattern inside: unwind, filter, and collect again."""
         plan, source = self.lift(plan, node.source, scope)
-        item, held = self.fresh("x"), Variable(self.fresh("l"))
+        item, held = self.fresh("x"), s.Variable(self.fresh("l"))
         test, value = rename_variables((node.predicate, node.projection), {node.variable: item})
-        inner: Plan = Unwind(Argument(), held, item, rows=10.0)
+        inner: p.Plan = p.Unwind(p.Argument(), held, item, rows=10.0)
         plan, scope = extended(plan, {held.name: source}), {**scope, item: None}
-        inner = Filter(*self.lift(inner, test, scope), rows=5.0) if test else inner
-        plan, listed = self._collected(plan, (inner, scope), value or Variable(item))
-        return plan, Case(None, ((IsNull(held, False), Literal(None)),), listed)
+        inner = p.Filter(*self.lift(inner, test, scope), rows=5.0) if test else inner
+        plan, listed = self._collected(plan, (inner, scope), value or s.Variable(item))
+        return plan, s.Case(None, ((s.IsNull(held, False), s.Literal(None)),), listed)
 
 
 def as_existence(node: Any) -> Any:
     """``COUNT { pattern } > 0`` and its like as EXISTS, which ends at the first match."""
     match node:
-        case Binary(operator, PatternCount(patterns, where), Literal(bound)) if type(bound) is int:
-            exists = PatternPredicate(patterns, where, "subquery")
+        case s.Binary(operator, s.PatternCount(patterns, where), s.Literal(bound)) if (
+            type(bound) is int
+        ):
+            exists = s.PatternPredicate(patterns, where, "subquery")
             if (operator, bound) in ((">", 0), (">=", 1), ("<>", 0), ("=", 0)):
-                return Unary("NOT", exists) if operator == "=" else exists
+                return s.Unary("NOT", exists) if operator == "=" else exists
     return node
 
 
-def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
+def _without_patterns(node: s.Reduce, name: str, pair: s.Variable) -> s.Reduce:
     """Rewrite a ``reduce`` so that the patterns of its body are computed in its list.
 
     Args:
@@ -315,24 +297,24 @@ def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
     Raises:
         CypherSyntaxError: a pattern depends on what has been reduced so far.
     """
-    found: list[Expression] = [Variable(name)]
+    found: list[s.Expression] = [s.Variable(name)]
     body = rename_variables(node.body, {node.variable: name})
 
     def move(part: Any) -> Any:
         own = {*bound_variables(part)}
         if not isinstance(part, PATTERNS) and not (own and own & named_in_patterns(part)):
-            return Index(pair, Literal(0)) if part == found[0] else None
+            return s.Index(pair, s.Literal(0)) if part == found[0] else None
         if node.accumulator in free_variables(part):
             raise CypherSyntaxError(
                 f"A pattern or subquery in reduce() can use {node.variable}, but not"
                 f" {node.accumulator}: compute it before, for each element of the list."
             )
-        found.append(cast(Expression, part))
-        return Index(pair, Literal(len(found) - 1))
+        found.append(cast(s.Expression, part))
+        return s.Index(pair, s.Literal(len(found) - 1))
 
     body = rewrite(body, move)
-    listed = ListComprehension(name, node.source, None, ListLiteral(tuple(found)))
-    return Reduce(node.accumulator, node.initial, pair.name, listed, body)
+    listed = s.ListComprehension(name, node.source, None, s.ListLiteral(tuple(found)))
+    return s.Reduce(node.accumulator, node.initial, pair.name, listed, body)
 
 
 def named_in_patterns(tree: Any) -> Names:
@@ -342,20 +324,20 @@ def named_in_patterns(tree: Any) -> Names:
 
 def is_plain(expression: Any, scope: Scope) -> bool:
     """Whether a value certainly holds no node or relationship."""
-    if isinstance(expression, Property) and isinstance(expression.subject, Variable):
+    if isinstance(expression, s.Property) and isinstance(expression.subject, s.Variable):
         known = scope.get(expression.subject.name)
         return known is PLAIN or known is Kind.NODE or known is Kind.RELATIONSHIP
-    if isinstance(expression, FunctionCall) and expression.name in _PLAIN_FUNCTIONS:
+    if isinstance(expression, s.FunctionCall) and expression.name in _PLAIN_FUNCTIONS:
         return True
-    if isinstance(expression, Variable):
+    if isinstance(expression, s.Variable):
         return scope.get(expression.name) is PLAIN
     if has_pattern(expression):
         return False
-    if isinstance(expression, (ListComprehension, Quantifier, Reduce)):
+    if isinstance(expression, (s.ListComprehension, s.Quantifier, s.Reduce)):
         return all(scope.get(name) is PLAIN for name in free_variables(expression))
     return all(is_plain(part, scope) for part in nodes_below(expression))
 
 
 def visible(scope: Scope) -> list[str]:
     """The variables that ``*`` means."""
-    return [name for name in scope if not name.startswith(HIDDEN)]
+    return [name for name in scope if not name.startswith(p.HIDDEN)]

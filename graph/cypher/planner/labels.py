@@ -16,42 +16,26 @@ from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.context import Statistics
-from rayft.graph.cypher.syntax import (
-    AnyLabel,
-    DynamicLabels,
-    Expression,
-    HasLabels,
-    LabelJunction,
-    LabelName,
-    LabelTerm,
-    ListLiteral,
-    Literal,
-    MatchesLabels,
-    NotLabel,
-    Parameter,
-    Property,
-    Variable,
-)
 from rayft.graph.cypher.syntax.label_logic import conjuncts_of, joined
 from rayft.graph.cypher.syntax.variables import has_pattern
 
 __all__ = ["label_conjuncts", "label_share", "label_test", "labels_in", "named_by"]
 
 
-def label_conjuncts(predicate: Expression) -> list[Expression]:
+def label_conjuncts(predicate: s.Expression) -> list[s.Expression]:
     """A label expression of a variable as predicates that must all hold; others as they are."""
-    if not isinstance(predicate, MatchesLabels) or not isinstance(predicate.subject, Variable):
+    if not isinstance(predicate, s.MatchesLabels) or not isinstance(predicate.subject, s.Variable):
         return [predicate]
-    found: list[Expression] = []
+    found: list[s.Expression] = []
     for term in conjuncts_of(predicate.test):
-        if isinstance(term, LabelName):
-            found.append(HasLabels(predicate.subject, (term.name,), position=predicate.position))
+        if isinstance(term, s.LabelName):
+            found.append(s.HasLabels(predicate.subject, (term.name,), position=predicate.position))
         else:
             found.append(replace(predicate, test=term))
     return found
 
 
-def label_test(predicate: Expression) -> tuple[str, LabelTerm] | None:
+def label_test(predicate: s.Expression) -> tuple[str, s.LabelTerm] | None:
     """The variable and the label expression of a predicate that is no more than that."""
     match predicate:
         case s.HasLabels(s.Variable(name), labels):
@@ -70,13 +54,15 @@ def labels_in(tests: Iterable[s.Expression], variable: str) -> list[str]:
     return [label for test in own for label in test.labels]
 
 
-def named_by(predicate: Expression, subject: Variable) -> DynamicLabels | None:
+def named_by(predicate: s.Expression, subject: s.Variable) -> s.DynamicLabels | None:
     """The labels or types that a predicate asks of ``subject`` by a value.
 
     That is what ``x:$(value)``, ``value IN labels(x)``, ``type(x) = value`` and
     ``type(x) IN values`` do. Only the first of them means exactly the same as the result.
     """
-    if isinstance(predicate, MatchesLabels) and isinstance(test := predicate.test, DynamicLabels):
+    if isinstance(predicate, s.MatchesLabels) and isinstance(
+        test := predicate.test, s.DynamicLabels
+    ):
         is_repeatable = not has_pattern(test) and not is_random(test)
         return test if predicate.subject == subject and is_repeatable else None
     values = [value for side, value in equal_sides(predicate) if side == call("type", subject)]
@@ -84,27 +70,27 @@ def named_by(predicate: Expression, subject: Variable) -> DynamicLabels | None:
         values += [predicate.right] if predicate.left == call("type", subject) else []
         values += [predicate.left] if predicate.right == call("labels", subject) else []
     for value in values:
-        given = value.items if isinstance(value, ListLiteral) else (value,)
+        given = value.items if isinstance(value, s.ListLiteral) else (value,)
         if all(map(_is_looked_up, given)):
-            return DynamicLabels(call("@names", ListLiteral(given)), False)
+            return s.DynamicLabels(call("@names", s.ListLiteral(given)), False)
     return None
 
 
-def _is_looked_up(value: Expression) -> bool:
+def _is_looked_up(value: s.Expression) -> bool:
     """Whether a value needs no computation, which could fail for rows that a filter never sees."""
-    while isinstance(value, Property):
+    while isinstance(value, s.Property):
         value = value.subject
-    return isinstance(value, (Literal, Parameter, Variable))
+    return isinstance(value, (s.Literal, s.Parameter, s.Variable))
 
 
-def label_share(term: LabelTerm, statistics: Statistics) -> float:
+def label_share(term: s.LabelTerm, statistics: Statistics) -> float:
     """The share of all nodes that is expected to pass."""
-    if isinstance(term, LabelName):
+    if isinstance(term, s.LabelName):
         return min(statistics.label_count(term.name) / max(statistics.nodes, 1.0), 1.0)
-    if isinstance(term, NotLabel):
+    if isinstance(term, s.NotLabel):
         return 1.0 - label_share(term.operand, statistics)
-    if isinstance(term, LabelJunction):
+    if isinstance(term, s.LabelJunction):
         shares = [label_share(each, statistics) for each in term.terms]
         return min(sum(shares), 1.0) if term.operator == "|" else prod(shares)
-    assert isinstance(term, (AnyLabel, DynamicLabels))
-    return 0.9 if isinstance(term, AnyLabel) else 0.1
+    assert isinstance(term, (s.AnyLabel, s.DynamicLabels))
+    return 0.9 if isinstance(term, s.AnyLabel) else 0.1

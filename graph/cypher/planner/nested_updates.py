@@ -13,19 +13,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import groupby
 
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan import UpdateItem
 from rayft.graph.cypher.planner.context import Scope
-from rayft.graph.cypher.syntax import (
-    Expression,
-    FunctionCall,
-    Index,
-    ListLiteral,
-    Literal,
-    Property,
-    Variable,
-)
 from rayft.graph.values.vector import Kind
 
 __all__ = ["with_nested_updates"]
@@ -41,29 +33,31 @@ def with_nested_updates(items: Iterable[UpdateItem], scope: Scope) -> tuple[Upda
         group = list(members)
         first = group[0]
         # The subject is evaluated twice, so it must give the same both times.
-        if not isinstance(first.subject, (Property, Index)) or is_random(first.subject):
+        if not isinstance(first.subject, (s.Property, s.Index)) or is_random(first.subject):
             found += group
         elif first.action == "merge":
             assert first.value is not None
             found.append(_update(first.subject, first.value, scope, must_exist=True))
         else:
-            changes = FunctionCall("@map", (ListLiteral(tuple(map(_entry, group))),))
+            changes = s.FunctionCall("@map", (s.ListLiteral(tuple(map(_entry, group))),))
             found.append(_update(first.subject, changes, scope, must_exist=False))
     return tuple(found)
 
 
-def _entry(item: UpdateItem) -> Expression:
+def _entry(item: UpdateItem) -> s.Expression:
     assert item.value is not None
-    return ListLiteral((item.names[0] if item.names else Literal(item.key), item.value))
+    return s.ListLiteral((item.names[0] if item.names else s.Literal(item.key), item.value))
 
 
-def _update(base: Expression, changes: Expression, scope: Scope, *, must_exist: bool) -> UpdateItem:
-    keys: list[Expression] = []
-    while isinstance(base, (Property, Index)):
-        keys.insert(0, Literal(base.key) if isinstance(base, Property) else base.index)
+def _update(
+    base: s.Expression, changes: s.Expression, scope: Scope, *, must_exist: bool
+) -> UpdateItem:
+    keys: list[s.Expression] = []
+    while isinstance(base, (s.Property, s.Index)):
+        keys.insert(0, s.Literal(base.key) if isinstance(base, s.Property) else base.index)
         base = base.subject
-    path = ListLiteral(tuple(keys))
-    kind = scope.get(base.name) if isinstance(base, Variable) else None
+    path = s.ListLiteral(tuple(keys))
+    kind = scope.get(base.name) if isinstance(base, s.Variable) else None
     owner = base if kind in (Kind.NODE, Kind.RELATIONSHIP) else call("@owner", base, path)
-    value = FunctionCall("@changed", (base, path, changes, Literal(must_exist)))
+    value = s.FunctionCall("@changed", (base, path, changes, s.Literal(must_exist)))
     return UpdateItem("merge", owner, value=value)

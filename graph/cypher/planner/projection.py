@@ -12,21 +12,10 @@ from collections.abc import Callable, Iterable, Set
 from dataclasses import fields, replace
 from typing import Any
 
+from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.algebra.effects import writes
 from rayft.graph.cypher.algebra.relations import Items, groups
-from rayft.graph.cypher.plan import (
-    HIDDEN,
-    AggregateItem,
-    Aggregation,
-    Distinct,
-    Filter,
-    Limit,
-    Plan,
-    Project,
-    Recall,
-    Sort,
-)
 from rayft.graph.cypher.planner.context import PLAIN, Planned, PlannerContext, Scope, is_plain
 from rayft.graph.cypher.syntax import Expression, FunctionCall, Query, Return, Variable, With, trees
 from rayft.graph.cypher.syntax.trees import PATTERNS, conjuncts
@@ -36,7 +25,7 @@ __all__ = ["plan_projection", "projected"]
 
 
 def plan_projection(
-    context: PlannerContext, plan: Plan, clause: With | Return, scope: Scope, imported: Scope
+    context: PlannerContext, plan: p.Plan, clause: With | Return, scope: Scope, imported: Scope
 ) -> Planned:
     """The plan of WITH or RETURN on top of ``plan``.
 
@@ -47,7 +36,7 @@ def plan_projection(
     if shape.star:
         # ``RETURN *`` of a subquery means what is its own; EXISTS may have nothing of its own.
         own = (is_last and scope.keys() - imported.keys()) or scope.keys()
-        hidden = (HIDDEN, " ") if is_last else HIDDEN
+        hidden = (p.HIDDEN, " ") if is_last else p.HIDDEN
         names = [name for name in sorted(own - items.keys()) if not name.startswith(hidden)]
         items = {name: Variable(name) for name in names} | items
     is_grouped, result, older = groups(shape), _result_scope(items, scope), set[str]()
@@ -61,9 +50,11 @@ def plan_projection(
         plan, lifted = context.lift(plan, tuple(items.items()), scope)
         if not shape.distinct:  # older variables stay while ORDER BY or WHERE need them
             result, older = _result_scope(dict(lifted), scope), scope.keys() & read
-        plan = Project(plan, (*lifted, *((n, Variable(n)) for n in sorted(older))), rows=plan.rows)
+        plan = p.Project(
+            plan, (*lifted, *((n, Variable(n)) for n in sorted(older))), rows=plan.rows
+        )
     if shape.distinct:
-        plan = Distinct(plan, tuple(items), rows=max(plan.rows * 0.5, 1.0))
+        plan = p.Distinct(plan, tuple(items), rows=max(plan.rows * 0.5, 1.0))
     if is_grouped or shape.distinct:  # a hub no longer has more rows than any other node
         context.reached = {n: way for n, way in context.reached.items() if n not in items}
         plan = _recalled(plan, older := imported.keys() & read)
@@ -71,9 +62,9 @@ def plan_projection(
     plan = _sorted(context, plan, order, scope)
     if shape.limit or shape.skip:
         rows = min(plan.rows, 10.0) if shape.limit else plan.rows
-        plan = Limit(plan, shape.limit, shape.skip, writes(plan), rows=rows)
+        plan = p.Limit(plan, shape.limit, shape.skip, writes(plan), rows=rows)
     for test in conjuncts(where):
-        plan = Filter(*context.lift(plan, test, scope), rows=max(plan.rows * 0.3, 1.0))
+        plan = p.Filter(*context.lift(plan, test, scope), rows=max(plan.rows * 0.3, 1.0))
     plan = projected(plan, items) if older or order else plan
     dropped = {n: imported[n] for n in sorted(imported.keys() - result.keys()) if not is_last}
     return _recalled(plan, dropped.keys()), dropped | result
@@ -129,7 +120,7 @@ def _rewritten_in_scope(
     return replaced
 
 
-def _aggregate(context: PlannerContext, below: Planned, items: Items, imported: Scope) -> Plan:
+def _aggregate(context: PlannerContext, below: Planned, items: Items, imported: Scope) -> p.Plan:
     """Aggregation: group by the items without aggregates, then compute the others on top."""
     keys = {name: e for name, e in items.items() if not trees.aggregates(e)}
     results = {e: name for name, e in items.items() if trees.is_aggregate(e)}
@@ -152,23 +143,23 @@ def _aggregate(context: PlannerContext, below: Planned, items: Items, imported: 
     constants = {n: Variable(n) for n in sorted(free_variables(values) & imported.keys())}
     keys = {held[name].name: e for name, e in keys.items()} | constants
     plan = _aggregation(context, below, keys, results)
-    return Project(*context.lift(plan, values, _result_scope(keys, below[1])), rows=plan.rows)
+    return p.Project(*context.lift(plan, values, _result_scope(keys, below[1])), rows=plan.rows)
 
 
 def _aggregation(
     context: PlannerContext, below: Planned, keys: Items, collected: dict[Expression, str]
-) -> Plan:
+) -> p.Plan:
     items = tuple(
-        AggregateItem(column, node.name, node.arguments, node.distinct)
+        p.AggregateItem(column, node.name, node.arguments, node.distinct)
         if isinstance(node, FunctionCall)
-        else AggregateItem(column, "count", (), False)
+        else p.AggregateItem(column, "count", (), False)
         for node, column in collected.items()
     )
     plan, lifted = context.lift(below[0], (tuple(keys.items()), items), below[1])
-    return Aggregation(plan, *lifted, rows=max(plan.rows**0.75, 1.0) if keys else 1.0)
+    return p.Aggregation(plan, *lifted, rows=max(plan.rows**0.75, 1.0) if keys else 1.0)
 
 
-def _sorted(context: PlannerContext, plan: Plan, order: Any, scope: Scope) -> Plan:
+def _sorted(context: PlannerContext, plan: p.Plan, order: Any, scope: Scope) -> p.Plan:
     """The plan sorted by ``order``, which has values and whether each descends."""
     columns, added = [], {}
     for value, descending in order:
@@ -176,13 +167,13 @@ def _sorted(context: PlannerContext, plan: Plan, order: Any, scope: Scope) -> Pl
         columns.append((name := value.name if is_column else context.fresh("s"), descending))
         if not is_column:
             plan, added[name] = context.lift(plan, value, scope)
-    return Sort(extended(plan, added), tuple(columns), rows=plan.rows) if order else plan
+    return p.Sort(extended(plan, added), tuple(columns), rows=plan.rows) if order else plan
 
 
-def _recalled(plan: Plan, names: Set[str]) -> Plan:
+def _recalled(plan: p.Plan, names: Set[str]) -> p.Plan:
     """Bring back variables from around a subquery."""
-    return Recall(plan, tuple(sorted(names)), rows=plan.rows) if names else plan
+    return p.Recall(plan, tuple(sorted(names)), rows=plan.rows) if names else plan
 
 
-def projected(plan: Plan, names: Iterable[str]) -> Plan:
-    return Project(plan, tuple((name, Variable(name)) for name in names), rows=plan.rows)
+def projected(plan: p.Plan, names: Iterable[str]) -> p.Plan:
+    return p.Project(plan, tuple((name, Variable(name)) for name in names), rows=plan.rows)

@@ -6,31 +6,11 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import reads_structure
 from rayft.graph.cypher.plan.walk import stacked
 from rayft.graph.cypher.planner.context import PLAIN, Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.nested_updates import with_nested_updates
-from rayft.graph.cypher.syntax import (
-    AddToMap,
-    Create,
-    Delete,
-    Direction,
-    DynamicLabels,
-    Literal,
-    Merge,
-    NodePattern,
-    PathPattern,
-    Property,
-    Remove,
-    RemoveDynamicProperty,
-    RemoveProperty,
-    Set,
-    SetDynamicProperty,
-    SetLabels,
-    SetProperties,
-    SetProperty,
-    Variable,
-)
 from rayft.graph.cypher.syntax.label_logic import assigned
 from rayft.graph.cypher.syntax.variables import Names, free_variables, rewrite
 from rayft.graph.values.vector import Kind
@@ -51,7 +31,7 @@ class _Created:
         self.relationships: list[p.CreateRelationship] = []
         self.paths: list[tuple[str, tuple[str, ...], tuple[str, ...]]] = []
 
-    def add(self, pattern: PathPattern) -> None:
+    def add(self, pattern: s.PathPattern) -> None:
         names: list[str] = []
         for node in pattern.nodes:
             name = node.variable or self.context.fresh("n")
@@ -62,11 +42,11 @@ class _Created:
         edges: list[str] = []
         for position, relationship in enumerate(pattern.singles):
             source, target = names[position], names[position + 1]
-            if relationship.direction is Direction.IN:
+            if relationship.direction is s.Direction.IN:
                 source, target = target, source
             name = relationship.variable or self.context.fresh("r")
             test, kind = relationship.test, "".join(relationship.types)
-            given = test.names if isinstance(test, DynamicLabels) else None
+            given = test.names if isinstance(test, s.DynamicLabels) else None
             self.relationships.append(
                 p.CreateRelationship(name, kind, source, target, relationship.properties, given)
             )
@@ -87,7 +67,7 @@ class _Created:
         return stacked([p.BuildPath(plan, *path, rows=plan.rows) for path in self.paths], plan)
 
 
-def _new_node(name: str, node: NodePattern) -> p.CreateNode:
+def _new_node(name: str, node: s.NodePattern) -> p.CreateNode:
     if node.test is None:
         return p.CreateNode(name, node.labels, node.properties)
     given = assigned(node.test)
@@ -95,13 +75,13 @@ def _new_node(name: str, node: NodePattern) -> p.CreateNode:
     return p.CreateNode(name, given[0], node.properties, given[1])
 
 
-def _read_by(pattern: PathPattern) -> Names:
+def _read_by(pattern: s.PathPattern) -> Names:
     """The variables in the properties, labels and types of a pattern."""
     parts: tuple[Any, ...] = (*pattern.nodes, *pattern.singles)
     return free_variables(tuple((part.properties, part.test) for part in parts))
 
 
-def plan_create(context: PlannerContext, plan: p.Plan, clause: Create, scope: Scope) -> Planned:
+def plan_create(context: PlannerContext, plan: p.Plan, clause: s.Create, scope: Scope) -> Planned:
     """CREATE. Paths that read what an earlier path of the clause creates run after it."""
     created = _Created(context, scope)
     for pattern in clause.patterns:
@@ -123,28 +103,28 @@ def _create(context: PlannerContext, plan: p.Plan, created: _Created, scope: Sco
 
 
 def _update_item(item: Any) -> p.UpdateItem:
-    value = getattr(item, "value", Literal(None))  # to remove a property is to set it to null
-    if isinstance(item, SetProperty | RemoveProperty):
+    value = getattr(item, "value", s.Literal(None))  # to remove a property is to set it to null
+    if isinstance(item, s.SetProperty | s.RemoveProperty):
         return p.UpdateItem("property", item.subject, item.key, value)
-    if isinstance(item, SetDynamicProperty | RemoveDynamicProperty):
+    if isinstance(item, s.SetDynamicProperty | s.RemoveDynamicProperty):
         return p.UpdateItem("dynamic_property", item.subject, value=value, names=(item.key,))
-    if isinstance(item, SetProperties):
+    if isinstance(item, s.SetProperties):
         action = "merge" if item.merge else "replace"
-        return p.UpdateItem(action, Variable(item.variable), value=value)
-    if isinstance(item, AddToMap):
+        return p.UpdateItem(action, s.Variable(item.variable), value=value)
+    if isinstance(item, s.AddToMap):
         return p.UpdateItem("merge", item.subject, value=value)
-    action = "add_labels" if isinstance(item, SetLabels) else "remove_labels"
-    return p.UpdateItem(action, Variable(item.variable), labels=item.labels, names=item.dynamic)
+    action = "add_labels" if isinstance(item, s.SetLabels) else "remove_labels"
+    return p.UpdateItem(action, s.Variable(item.variable), labels=item.labels, names=item.dynamic)
 
 
 def plan_update(
-    context: PlannerContext, plan: p.Plan, clause: Set | Remove, scope: Scope
+    context: PlannerContext, plan: p.Plan, clause: s.Set | s.Remove, scope: Scope
 ) -> Planned:
     items = with_nested_updates(map(_update_item, clause.items), scope)
     return p.Update(*context.lift(plan, items, scope), rows=plan.rows), scope
 
 
-def plan_delete(context: PlannerContext, plan: p.Plan, clause: Delete, scope: Scope) -> Planned:
+def plan_delete(context: PlannerContext, plan: p.Plan, clause: s.Delete, scope: Scope) -> Planned:
     context.has_deleted = True
     plan, expressions = context.lift(plan, clause.expressions, scope)
     return p.Delete(plan, expressions, clause.detach, rows=plan.rows), scope
@@ -153,7 +133,7 @@ def plan_delete(context: PlannerContext, plan: p.Plan, clause: Delete, scope: Sc
 # --------------------------------------------------------------------------- MERGE
 
 
-def plan_merge(context: PlannerContext, plan: p.Plan, clause: Merge, scope: Scope) -> Planned:
+def plan_merge(context: PlannerContext, plan: p.Plan, clause: s.Merge, scope: Scope) -> Planned:
     """MERGE, by one of the fast ways where row order cannot show, else row by row."""
     # With a name for everything, the search and the creation bind the same columns.
     plan, pattern = context.lift(plan, context.named(clause.pattern), scope)
@@ -166,7 +146,7 @@ def plan_merge(context: PlannerContext, plan: p.Plan, clause: Merge, scope: Scop
     on_match = with_nested_updates(map(_update_item, clause.on_match), created.scope)
     bound = tuple(sorted(scope.keys() & {node.variable for node in pattern.nodes}))
     new, row = (tuple(created.nodes), tuple(created.relationships)), context.fresh("row")
-    undirected = any(r.direction is Direction.BOTH for r in pattern.singles)
+    undirected = any(r.direction is s.Direction.BOTH for r in pattern.singles)
     merge = p.Merge(plan, match, row, *new, None, on_create, on_match, bound, undirected=undirected)
     if fast := _fast_way(merge, scope_in):
         return created.with_paths(replace(merge, fast=fast, rows=plan.rows)), created.scope
@@ -203,7 +183,7 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
     keys = {key for each in maps for key, _ in each.items}
     labels = {label for node in merge.nodes for label in node.labels}
     for item in items:
-        if not isinstance(item.subject, Variable) or item.subject.name not in own or item.names:
+        if not isinstance(item.subject, s.Variable) or item.subject.name not in own or item.names:
             return ""
         read = free_variables(item.value) & entities
         is_harmless = {
@@ -220,9 +200,9 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
 def _may_change(tree: object, keys: set[str]) -> frozenset[str]:
     """The variables of which a tree reads one of ``keys``, or more than single properties."""
 
-    def visit(node: object) -> Literal | None:
-        if isinstance(node, Property) and isinstance(node.subject, Variable):
-            return None if node.key in keys else Literal(None)
+    def visit(node: object) -> s.Literal | None:
+        if isinstance(node, s.Property) and isinstance(node.subject, s.Variable):
+            return None if node.key in keys else s.Literal(None)
         return None
 
     return free_variables(rewrite(tree, visit))

@@ -36,6 +36,7 @@ from itertools import count
 from typing import Any, NamedTuple, cast
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.aggregates import heeds_duplicates, takes_weights
 from rayft.graph.cypher.algebra.columns import bound_by, extended, narrowed, read_for
 from rayft.graph.cypher.algebra.effects import is_random_step, steps
@@ -49,15 +50,6 @@ from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.turned_patterns import node_scan
 from rayft.graph.cypher.rules.unrolling import unrolled
 from rayft.graph.cypher.rules.weighted_aggregates import measurable, with_weights
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Case,
-    Expression,
-    FunctionCall,
-    HasLabels,
-    Literal,
-    Variable,
-)
 from rayft.graph.cypher.syntax.variables import Names
 from rayft.graph.values.vector import Kind
 
@@ -185,7 +177,7 @@ class _Rewriter:
             return plan
         if not read_for(replace(plan, aggregates=others), ()).isdisjoint(bound_by(step)):
             return plan
-        total = p.AggregateItem("", "sum", (Variable(found),), False)
+        total = p.AggregateItem("", "sum", (s.Variable(found),), False)
         items = [replace(total, name=i.name) if i in counting else i for i in plan.aggregates]
         rows = p.RollUp(step.input, step.inner, step.row, found, "count", rows=step.input.rows)
         return replace(plan, input=rows, aggregates=tuple(items))
@@ -197,7 +189,9 @@ class _Rewriter:
                 mark = self._fresh("found")
                 rows = _marked(plan.input, counted, mark)
                 if rows is not None:
-                    item = replace(item, arguments=() if rows is plan.input else (Variable(mark),))
+                    item = replace(
+                        item, arguments=() if rows is plan.input else (s.Variable(mark),)
+                    )
                     items = (*plan.aggregates[:number], item, *plan.aggregates[number + 1 :])
                     plan = replace(plan, input=rows, aggregates=items)
         return plan
@@ -225,7 +219,7 @@ class _Rewriter:
         if not found or p.CountMatches not in map(type, steps(found[-1].plan)):
             return None
         weight = self._fresh("matches")
-        parts = tuple(extended(r, {weight: Variable(w) if w else Literal(1)}) for r, w in found)
+        parts = tuple(extended(r, {weight: s.Variable(w) if w else s.Literal(1)}) for r, w in found)
         return _Rows(p.Union(parts, (*sorted(needed), weight), rows=parts[-1].rows), weight)
 
     def _weighted(
@@ -265,10 +259,12 @@ class _Rewriter:
         if isinstance(step, (p.Cartesian, p.HashJoin)):
             step = replace(step, right=self.visit(step.right, _Place(min(place.rows, 1.0), False)))
         elif isinstance(step, p.Optional) and not step.nulls:
-            found = Variable(self._fresh("found"))
+            found = s.Variable(self._fresh("found"))
             counting = p.RollUp(step.input, step.inner, step.row, found.name, "count")
             plan = self._asked(replace(counting, rows=rows.plan.rows), rows.plan, place)
-            at_least_once = Case(None, ((Binary("=", found, Literal(0)), Literal(1)),), found)
+            at_least_once = s.Case(
+                None, ((s.Binary("=", found, s.Literal(0)), s.Literal(1)),), found
+            )
             return self._times(rows, plan, at_least_once)
         elif isinstance(step, p.Optional):
             names = frozenset(name for name, _ in step.nulls)
@@ -277,16 +273,16 @@ class _Rewriter:
             step = replace(step, inner=inner.plan)
             if inner.weight is not None:
                 nulls = (*step.nulls, (inner.weight, int(Kind.INT)))
-                times = FunctionCall("coalesce", (Variable(inner.weight), Literal(1)))
+                times = s.FunctionCall("coalesce", (s.Variable(inner.weight), s.Literal(1)))
                 return self._times(rows, replace(step, input=rows.plan, nulls=nulls), times)
         return rows._replace(plan=_passing(replace(step, input=rows.plan), rows.weight))
 
-    def _times(self, rows: _Rows, plan: p.Plan, factor: Expression) -> _Rows:
+    def _times(self, rows: _Rows, plan: p.Plan, factor: s.Expression) -> _Rows:
         """A plan on top of ``rows``, whose weights are multiplied by ``factor``."""
-        if rows.weight is None and isinstance(factor, Variable):
+        if rows.weight is None and isinstance(factor, s.Variable):
             return _Rows(plan, factor.name)
         weight = rows.weight or self._fresh("matches")
-        value = factor if rows.weight is None else Binary("*", Variable(weight), factor)
+        value = factor if rows.weight is None else s.Binary("*", s.Variable(weight), factor)
         return _Rows(p.Extend(plan, ((weight, value),), rows=plan.rows), weight)
 
     def _counted(self, rows: _Rows, run: _Run, counts: bool, place: _Place) -> _Rows:
@@ -294,12 +290,12 @@ class _Rewriter:
         if isinstance(shape, p.Degree):
             below = rows.plan if isinstance(run.steps[0], p.Expand) else shape.input
             degree = replace(shape, input=below, name=self._fresh("degree"))
-            return self._times(rows, degree, Variable(degree.name)) if counts else _Rows(degree)
+            return self._times(rows, degree, s.Variable(degree.name)) if counts else _Rows(degree)
         weight = rows.weight or (self._fresh("matches") if counts else None)
         inner = _stacked([step for step in run.steps if type(step) is not p.Project], rows.weight)
         inner = self.visit(inner, _Place(0.0, True))
         if weight != rows.weight:
-            inner = p.Extend(inner, ((weight or "", Literal(1)),), rows=inner.rows)
+            inner = p.Extend(inner, ((weight or "", s.Literal(1)),), rows=inner.rows)
         tested, parts = [], []
         for node, own in run.parts.items():
             row, inside = self._fresh("place"), _Place(place.rows, True)
@@ -315,9 +311,11 @@ def _fused(plan: p.Aggregation) -> p.Aggregation:
     below = plan.input
     if not isinstance(below, p.Project) or only_narrows(below) or is_random_step(below):
         return plan
-    values: dict[Expression, Expression] = {Variable(name): value for name, value in below.items}
+    values: dict[s.Expression, s.Expression] = {
+        s.Variable(name): value for name, value in below.items
+    }
     read = [*dict(plan.keys).values(), *(a for item in plan.aggregates for a in item.arguments)]
-    computed = [name for name, value in values.items() if not isinstance(value, Variable)]
+    computed = [name for name, value in values.items() if not isinstance(value, s.Variable)]
     if not values.keys() >= {*read} or any(read.count(name) != 1 for name in computed):
         return plan
     keys = tuple((name, values[key]) for name, key in plan.keys)
@@ -413,7 +411,7 @@ def _as_degree(gathered: Gathered, first: Any, needed: Names) -> p.Degree | None
         if not 0 < first.nodes <= first.rows or any(type(test) is not p.Filter for test in tests):
             return None
         nodes = node_scan(first, source, labels)
-        predicates = [HasLabels(Variable(source), (label,)) for label in labels[1:]]
+        predicates = [s.HasLabels(s.Variable(source), (label,)) for label in labels[1:]]
         for predicate in (*predicates, *(test.predicate for test in tests)):
             nodes = p.Filter(nodes, predicate, rows=nodes.rows)
     elif labels or tests or gathered.anchor != source:
@@ -425,12 +423,12 @@ def _of_degree(step: p.RollUp | p.SemiApply, degree: p.Degree) -> p.Plan:
     """What a step does whose inner plan is one degree, without an inner plan."""
     if isinstance(step, p.SemiApply) and not step.negated:
         return degree
-    count, degree = Variable(degree.name), replace(degree, every=True)
+    count, degree = s.Variable(degree.name), replace(degree, every=True)
     if isinstance(step, p.SemiApply):
-        return p.Filter(degree, Binary("=", count, Literal(0)), rows=step.rows)
+        return p.Filter(degree, s.Binary("=", count, s.Literal(0)), rows=step.rows)
     if step.mode == "count":
         return replace(degree, name=step.name)
-    return p.Extend(degree, ((step.name, Binary(">", count, Literal(0))),), rows=step.rows)
+    return p.Extend(degree, ((step.name, s.Binary(">", count, s.Literal(0))),), rows=step.rows)
 
 
 def _helps_few_rows(rows: _Rows, reader: p.Plan) -> bool:
@@ -444,7 +442,7 @@ def _counted_variable(item: p.AggregateItem) -> str | None:
     """The variable ``x`` of ``count(x)``."""
     if item.function != "count" or item.distinct or not item.arguments:
         return None
-    return item.arguments[0].name if isinstance(item.arguments[0], Variable) else None
+    return item.arguments[0].name if isinstance(item.arguments[0], s.Variable) else None
 
 
 def _stops_sooner(listing: p.Plan, counting: p.Plan) -> bool:
@@ -486,7 +484,7 @@ def _passing(step: p.Plan, name: str | None) -> p.Plan:
     if isinstance(step, p.Prune):
         return replace(step, names=(*step.names, name))
     if isinstance(step, p.Project):
-        return replace(step, items=(*step.items, (name, Variable(name))))
+        return replace(step, items=(*step.items, (name, s.Variable(name))))
     if isinstance(step, p.Unwind) and step.needed is not None:
         return replace(step, needed=(*step.needed, name))
     return step
@@ -495,7 +493,9 @@ def _passing(step: p.Plan, name: str | None) -> p.Plan:
 def _trimmed(step: Any, needed: Names, counts: bool) -> Any:
     """A step that hands on only what is needed; None if its reader would not notice it."""
     if isinstance(step, p.Project):
-        items = [item for item in step.items if item[0] in needed or type(item[1]) is not Variable]
+        items = [
+            item for item in step.items if item[0] in needed or type(item[1]) is not s.Variable
+        ]
         return replace(step, items=tuple(items))
     step = narrowed(step, needed) if isinstance(step, (p.BuildPath, p.Optional)) else step
     return None if isinstance(step, p.Optional) and not step.nulls and not counts else step
@@ -510,11 +510,11 @@ def _marked(step: Any, name: str, mark: str) -> p.Plan | None:
         return None
     if isinstance(step, p.Project):
         value = dict(step.items).get(name)
-        name = value.name if isinstance(value, Variable) else ""
+        name = value.name if isinstance(value, s.Variable) else ""
     elif isinstance(step, p.Optional) and name in bound_by(step):
         if _marked(step.inner, name, mark) is not step.inner:
             return None
-        inner = p.Extend(step.inner, ((mark, Literal(True)),), rows=step.inner.rows)
+        inner = p.Extend(step.inner, ((mark, s.Literal(True)),), rows=step.inner.rows)
         return replace(step, inner=inner, nulls=(*step.nulls, (mark, int(Kind.BOOL))))
     elif type(step) in _MATCHING:
         if name in bound_by(step).union(getattr(step, end, "") for end in ("source", "target")):

@@ -13,21 +13,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.plan import (
-    AggregateItem,
-    Aggregation,
-    AllNodesScan,
-    Argument,
-    CountStore,
-    Expand,
-    Filter,
-    NodeLabelScan,
-    Plan,
-    Project,
-    RelationshipScan,
-    RollUp,
-)
 from rayft.graph.cypher.plan.walk import chain_of
 from rayft.graph.cypher.syntax import Binary, Direction, Literal, Property, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -35,16 +22,16 @@ from rayft.graph.cypher.syntax.variables import free_variables
 __all__ = ["count_store"]
 
 
-def count_store(plan: Plan) -> Plan:
+def count_store(plan: p.Plan) -> p.Plan:
     """``Aggregation(count(*), Scan(Argument))`` becomes ``CountStore``, one for each count.
 
     So does ``COUNT { (:Label) }``, and a count beside constants: ``RETURN 'users', count(n)``.
     """
-    if isinstance(plan, RollUp) and plan.mode == "count":
-        rows = AggregateItem(plan.name, "count", (), False)
-        stored = _stored(Aggregation(plan.inner, (), (rows,)))
+    if isinstance(plan, p.RollUp) and plan.mode == "count":
+        rows = p.AggregateItem(plan.name, "count", (), False)
+        stored = _stored(p.Aggregation(plan.inner, (), (rows,)))
         return replace(stored, input=plan.input, rows=plan.rows) if stored else plan
-    if not isinstance(plan, Aggregation) or free_variables(plan.keys) or is_random(plan.keys):
+    if not isinstance(plan, p.Aggregation) or free_variables(plan.keys) or is_random(plan.keys):
         return plan
     stored = _stored(plan)
     if stored is None or not plan.keys:
@@ -52,17 +39,21 @@ def count_store(plan: Plan) -> Plan:
     if stored.what == "property":
         return plan
     # With a key there is no row if nothing is counted.
-    some = Filter(stored, Binary(">", Variable(stored.name), Literal(0)))
+    some = p.Filter(stored, Binary(">", Variable(stored.name), Literal(0)))
     counts = tuple((item.name, Variable(item.name)) for item in plan.aggregates)
-    return Project(some, (*plan.keys, *counts))
+    return p.Project(some, (*plan.keys, *counts))
 
 
-def _stored(plan: Aggregation) -> CountStore | None:
+def _stored(plan: p.Aggregation) -> p.CountStore | None:
     """The counts of an aggregation, if the store keeps all of them."""
     match chain_of(plan.input):
-        case [Argument(), AllNodesScan() | NodeLabelScan() | RelationshipScan() as scan]:
+        case [p.Argument(), p.AllNodesScan() | p.NodeLabelScan() | p.RelationshipScan() as scan]:
             own = Variable(scan.variable)
-        case [Argument(), AllNodesScan(), Expand(into=False, names=None, relationship=str(name))]:
+        case [
+            p.Argument(),
+            p.AllNodesScan(),
+            p.Expand(into=False, names=None, relationship=str(name)),
+        ]:
             own = Variable(name)  # all relationships, found from the nodes at one end
         case _:
             return None
@@ -70,14 +61,14 @@ def _stored(plan: Aggregation) -> CountStore | None:
     for item in plan.aggregates:
         if item.function != "count" or not (found := _counter(plan.input, own, item)):
             return None
-        counted = CountStore(counted or Argument(), item.name, *found)
+        counted = p.CountStore(counted or p.Argument(), item.name, *found)
     return counted
 
 
-def _counter(scan: Any, own: Variable, item: AggregateItem) -> tuple[Any, ...]:
+def _counter(scan: Any, own: Variable, item: p.AggregateItem) -> tuple[Any, ...]:
     """The fields of the ``CountStore`` for a count over the scan for ``own``, if there is one."""
     (value,), label = item.arguments or (own,), getattr(scan, "label", None)
-    if isinstance(scan, (AllNodesScan, NodeLabelScan)):
+    if isinstance(scan, (p.AllNodesScan, p.NodeLabelScan)):
         if isinstance(value, Property) and value.subject == own and not item.distinct:
             return ("property", value.key) if label is None else ()
         return ("node", label) if value == own else ()

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.plan.walk import bottom_up, walk
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.rules.columns import prune_columns
@@ -40,7 +39,7 @@ class _Given(NamedTuple):
     kinds: set[type]  # of the steps that the planner has made
 
 
-_Rule = Callable[[Plan, _Given], Plan]
+_Rule = Callable[[p.Plan, _Given], p.Plan]
 
 
 def _with_any(rule: _Rule, *kinds: type) -> _Rule:
@@ -48,7 +47,7 @@ def _with_any(rule: _Rule, *kinds: type) -> _Rule:
     return lambda plan, given: plan if given.kinds.isdisjoint(kinds) else rule(plan, given)
 
 
-def _at_each_node(rule: Callable[[Plan], Plan], *kinds: type) -> _Rule:
+def _at_each_node(rule: Callable[[p.Plan], p.Plan], *kinds: type) -> _Rule:
     return _with_any(lambda plan, _: bottom_up(plan, rule), *kinds)
 
 
@@ -96,8 +95,8 @@ RULES: dict[str, _Rule] = {
 
 
 def rewrite_plan(
-    plan: Plan, names: tuple[str, ...], statistics: Statistics, one_row: bool = True
-) -> Plan:
+    plan: p.Plan, names: tuple[str, ...], statistics: Statistics, one_row: bool = True
+) -> p.Plan:
     """The plan after all rewrites; ``names``: the result's columns.
 
     ``one_row``: whether the plan begins with a single row, as all but pieces of a statement do.

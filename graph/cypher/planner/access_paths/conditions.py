@@ -14,7 +14,6 @@ from typing import Any, NamedTuple
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.types import COMPARISONS, NODE
-from rayft.graph.cypher.syntax import Binary, Comparison, Expression, Property, Variable
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.storage.base.nested_values import is_path, joined_path, path_keys
@@ -104,20 +103,20 @@ def equal_sides(test: s.Expression) -> list[tuple[s.Expression, s.Expression]]:
     return [(left, right) for left, operator, right in readings(test) if operator == "="]
 
 
-def links_of(test: Expression) -> list[Expression]:
+def links_of(test: s.Expression) -> list[s.Expression]:
     """The single comparisons of a chain such as ``a < b < c``; any other test as it is."""
-    if isinstance(test, Comparison):
-        return [*map(Binary, test.operators, test.operands, test.operands[1:])]
+    if isinstance(test, s.Comparison):
+        return [*map(s.Binary, test.operators, test.operands, test.operands[1:])]
     return [test]
 
 
-def property_of(variable: str, expression: Expression) -> str | None:
+def property_of(variable: str, expression: s.Expression) -> str | None:
     """The key or path, if the expression is a property of the variable or a part of one."""
     keys: list[str] = []
-    while isinstance(expression, Property) and not is_path(expression.key):
+    while isinstance(expression, s.Property) and not is_path(expression.key):
         keys.insert(0, expression.key)
         expression = expression.subject
-    return joined_path(keys) if keys and expression == Variable(variable) else None
+    return joined_path(keys) if keys and expression == s.Variable(variable) else None
 
 
 def property_at(variable: str, key: str) -> s.Expression:

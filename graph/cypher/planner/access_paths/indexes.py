@@ -24,12 +24,10 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.types import NODE
-from rayft.graph.cypher.plan import AccessUnion, Apply, Plan
 from rayft.graph.cypher.plan.walk import chain_of, stacked
 from rayft.graph.cypher.planner.access_paths.conditions import Compared, Conditions, property_of
 from rayft.graph.cypher.planner.access_paths.predicates import members_of
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
-from rayft.graph.cypher.syntax import Expression
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["IN_ROWS", "AccessPath", "index_paths"]
@@ -51,14 +49,14 @@ class AccessPath:
     variable: str
     rows: float
     seek: bool
-    consumed: tuple[Expression, ...]
-    leaf: Plan
+    consumed: tuple[s.Expression, ...]
+    leaf: p.Plan
     entity: str = NODE
 
-    def on(self, plan: Plan) -> Plan:
+    def on(self, plan: p.Plan) -> p.Plan:
         *first, last = chain_of(self.leaf)[1:]
         below = stacked([replace(step, rows=plan.rows * step.rows) for step in first], plan)
-        found: Plan = replace(last, input=below, rows=max(plan.rows, 1.0) * self.rows)
+        found: p.Plan = replace(last, input=below, rows=max(plan.rows, 1.0) * self.rows)
         return found
 
     def answers(self, test: s.Expression) -> bool:
@@ -68,8 +66,8 @@ class AccessPath:
         """Whether what it finds may differ between rows with the variables ``bound``."""
         leaf = self.leaf
         named = not bound.isdisjoint(free_variables(leaf))
-        parts = leaf.parts if isinstance(leaf, AccessUnion) else (leaf,)
-        return named or any(isinstance(part, Apply) for part in parts) or is_random(leaf)
+        parts = leaf.parts if isinstance(leaf, p.AccessUnion) else (leaf,)
+        return named or any(isinstance(part, p.Apply) for part in parts) or is_random(leaf)
 
 
 def index_paths(wanted: Conditions, label: str, statistics: Statistics) -> Iterator[AccessPath]:

@@ -14,18 +14,6 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.types import COMPARISONS, is_constant
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides, links_of
 from rayft.graph.cypher.planner.context import as_existence
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Expression,
-    FunctionCall,
-    IsNull,
-    ListComprehension,
-    ListLiteral,
-    Literal,
-    Parameter,
-    Property,
-    Variable,
-)
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables
 
@@ -35,7 +23,7 @@ __all__ = ["cannot_fail", "disjuncts", "factors", "members_of"]
 _PROPERTIES_MAX = 8
 
 
-def cannot_fail(test: Expression) -> bool:
+def cannot_fail(test: s.Expression) -> bool:
     """Whether a predicate only compares labels and properties, so that no row makes it fail."""
     match test:
         case s.Unary("NOT", operand):
@@ -43,64 +31,71 @@ def cannot_fail(test: Expression) -> bool:
         case s.Binary("AND" | "OR" | "XOR", left, right):
             return cannot_fail(left) and cannot_fail(right)
         case s.Binary(operator, left, right) if operator in COMPARISONS:
-            return all(type(v) is Variable or _property(v) or is_constant(v) for v in (left, right))
+            return all(
+                type(v) is s.Variable or _property(v) or is_constant(v) for v in (left, right)
+            )
         case s.HasLabels(s.Variable()) | s.IsNull(s.Property(s.Variable())):
             return True
     return False
 
 
-def members_of(value: Expression) -> Expression:
+def members_of(value: s.Expression) -> s.Expression:
     """The different values for which ``x IN value`` holds; what is no list counts as one."""
-    return FunctionCall("coll.distinct", (Binary("+", ListLiteral(()), value),))
+    return s.FunctionCall("coll.distinct", (s.Binary("+", s.ListLiteral(()), value),))
 
 
-def _property(expression: Expression) -> bool:
-    return isinstance(expression, Property) and isinstance(expression.subject, Variable)
+def _property(expression: s.Expression) -> bool:
+    return isinstance(expression, s.Property) and isinstance(expression.subject, s.Variable)
 
 
-def factors(predicate: Expression | None) -> list[Expression]:
+def factors(predicate: s.Expression | None) -> list[s.Expression]:
     """The operands of a tree of ANDs, ORs with common factors taken apart."""
     return [factor for test in conjuncts(predicate) for factor in _factored(as_existence(test))]
 
 
-def _factored(predicate: Expression) -> list[Expression]:
+def _factored(predicate: s.Expression) -> list[s.Expression]:
     """Conjuncts that together say what one predicate says."""
     match predicate:
         case s.Quantifier("any", name, source, test):
             for subject, value in equal_sides(test):
                 if _property(subject) and name not in free_variables(subject):
-                    if value == Variable(name):
-                        return [Binary("IN", subject, source)]
-                    if isinstance(value, Property) and value.subject == Variable(name):
-                        return [Binary("IN", subject, ListComprehension(name, source, None, value))]
+                    if value == s.Variable(name):
+                        return [s.Binary("IN", subject, source)]
+                    if isinstance(value, s.Property) and value.subject == s.Variable(name):
+                        return [
+                            s.Binary("IN", subject, s.ListComprehension(name, source, None, value))
+                        ]
         case s.Comparison() if len(free_variables(predicate)) > 1:
             return links if all(map(cannot_fail, links := links_of(predicate))) else [predicate]
         case s.Binary("IN", s.Literal() | s.Parameter() as given, s.ListLiteral(items)):
             if 1 < len(items) <= _PROPERTIES_MAX and all(map(_property, items)):
-                return [reduce(partial(Binary, "OR"), [Binary("=", i, given) for i in items])]
+                return [reduce(partial(s.Binary, "OR"), [s.Binary("=", i, given) for i in items])]
         case s.Binary("=", left, s.FunctionCall("coalesce", (s.Parameter() as given, same))):
             if _property(left) and same == left:
-                return [Binary("OR", IsNull(given, False), Binary("=", left, given)), predicate]
+                return [
+                    s.Binary("OR", s.IsNull(given, False), s.Binary("=", left, given)),
+                    predicate,
+                ]
         case s.Binary("OR"):
             return _common_factors(predicate)
     return [predicate]
 
 
-def _common_factors(predicate: Expression) -> list[Expression]:
+def _common_factors(predicate: s.Expression) -> list[s.Expression]:
     """What all branches of an OR require, then the rest: as ``property IN list`` if it can be."""
     parts = [conjuncts(part) for part in disjuncts(predicate)]
     common = [test for test in parts[0] if all(test in part for part in parts[1:])]
     left = [[test for test in part if test not in common] for part in parts]
     sides = [pair for part in left if len(part) == 1 for pair in equal_sides(part[0])]
-    sides = [(a, b) for a, b in sides if _property(a) and isinstance(b, (Literal, Parameter))]
+    sides = [(a, b) for a, b in sides if _property(a) and isinstance(b, (s.Literal, s.Parameter))]
     if len(sides) == len(parts) and len(dict(sides)) == 1:
-        return [*common, Binary("IN", sides[0][0], ListLiteral(tuple(b for _, b in sides)))]
+        return [*common, s.Binary("IN", sides[0][0], s.ListLiteral(tuple(b for _, b in sides)))]
     # The OR implies its common factors, so it may stay as it is beside them.
     return [*filter(cannot_fail, common), predicate]
 
 
-def disjuncts(predicate: Expression) -> list[Expression]:
+def disjuncts(predicate: s.Expression) -> list[s.Expression]:
     """The operands of a tree of ORs."""
-    if isinstance(predicate, Binary) and predicate.operator == "OR":
+    if isinstance(predicate, s.Binary) and predicate.operator == "OR":
         return disjuncts(predicate.left) + disjuncts(predicate.right)
     return [predicate]

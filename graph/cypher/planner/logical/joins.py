@@ -158,7 +158,8 @@ def unnested(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | Non
         if type(each) is not s.Match or may_fail(each, inside):
             return None
         inside = relation_behind(inside, each)
-    if not body or may_fail(*first[:2]) or mentioned(body[0].patterns).isdisjoint(seen):
+    is_joined = body and mentioned(getattr(body[0], "patterns", ())).intersection(seen)
+    if not is_joined or may_fail(first.clause, first.before):
         return None
     whole = (*body, tuple(items.values()))
     if not all(type_of(value, inside.columns) for value in items.values()):

@@ -17,21 +17,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, TypeGuard
 
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.algebra.relations import only_reads, selecting
 from rayft.graph.cypher.algebra.types import ENTITIES, is_total_match, pattern_types
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
 from rayft.graph.cypher.planner.logical.names import substituted
-from rayft.graph.cypher.syntax import (
-    Clause,
-    Expression,
-    Match,
-    PathPattern,
-    PatternPredicate,
-    Property,
-    Variable,
-    With,
-)
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
@@ -41,18 +32,18 @@ __all__ = ["filtered_early", "is_required"]
 _DISTANCE_MAX = 32
 
 
-def filtered_early(clauses: tuple[Clause, ...]) -> tuple[Clause, ...]:
+def filtered_early(clauses: tuple[s.Clause, ...]) -> tuple[s.Clause, ...]:
     """The clauses with conditions moved into the earliest MATCH that can test them."""
     result: list[Any] = [*map(_with_ends_narrowed, clauses, clauses[1:]), *clauses[-1:]]
     for place, clause in enumerate(result):
-        tests = conjuncts(clause.where) if isinstance(clause, With) or is_required(clause) else []
+        tests = conjuncts(clause.where) if isinstance(clause, s.With) or is_required(clause) else []
         kept = [test for test in tests if not (cannot_fail(test) and _moved(result, place, test))]
         if len(kept) < len(tests):
             result[place] = replace(clause, where=all_of(kept))
     return tuple(result)
 
 
-def _with_ends_narrowed(clause: Clause, following: Clause) -> Clause:
+def _with_ends_narrowed(clause: s.Clause, following: s.Clause) -> s.Clause:
     """A MATCH with a selector, which also requires of its ends what the next MATCH does."""
     if not (is_required(clause) and is_required(following) and clause.patterns[-1].selector):
         return clause
@@ -66,11 +57,11 @@ def _with_ends_narrowed(clause: Clause, following: Clause) -> Clause:
         if names & unknown and not names & inside:
             own = [c for c in conjuncts(following.where) if free_variables(c) <= names]
             where = all_of([c for c in own if cannot_fail(c)])
-            tests = [*tests, PatternPredicate((replace(path, variable=None),), where, "subquery")]
+            tests = [*tests, s.PatternPredicate((replace(path, variable=None),), where, "subquery")]
     return replace(clause, where=all_of(tests))
 
 
-def _is_simple(path: PathPattern) -> bool:
+def _is_simple(path: s.PathPattern) -> bool:
     """Whether a pattern has single relationships, reads only its own variables, and is total."""
     own = pattern_types((path,))
     is_fixed = bool(path.singles) and not any(step.hops for step in path.singles)
@@ -84,11 +75,11 @@ def _moved(clauses: list[Any], place: int, test: Any) -> bool:
         if is_required(clause := clauses[earlier]) and earlier < place:
             # The MATCH before a WITH knows all variables that the WITH is given. But a
             # condition on the path of shortestPath() would decide which path is the shortest.
-            before = earlier == place - 1 and isinstance(clauses[place], With)
+            before = earlier == place - 1 and isinstance(clauses[place], s.With)
             before = before and all(path.shortest is None for path in clause.patterns)
             kinds = {*map(pattern_types(clause.patterns).get, free_variables(test))}
             found = (earlier, test) if before or set() < kinds <= {*ENTITIES} else found
-        if isinstance(clause, With):
+        if isinstance(clause, s.With):
             test = _before_projection(clause, test, own=earlier == place)
         if test is None or not only_reads(clause) or has_state(clause):
             break
@@ -97,7 +88,7 @@ def _moved(clauses: list[Any], place: int, test: Any) -> bool:
     return found is not None
 
 
-def _before_projection(clause: With, test: Expression, *, own: bool) -> Expression | None:
+def _before_projection(clause: s.With, test: s.Expression, *, own: bool) -> s.Expression | None:
     """A condition in the names that a WITH is given; ``None`` if it cannot pass.
 
     ``own``: the condition stands in this WITH, and so may use variables that are not projected.
@@ -109,15 +100,15 @@ def _before_projection(clause: With, test: Expression, *, own: bool) -> Expressi
     if not projection.star and not own and not free_variables(test) <= values.keys():
         return None
     used = [values[name] for name in free_variables(test) if name in values]
-    if not all(isinstance(value, (Variable, Property)) for value in used):
+    if not all(isinstance(value, (s.Variable, s.Property)) for value in used):
         return None
     # In a subquery, a variable from outside is visible without being a key of the aggregation.
-    plain = all(isinstance(value, (Variable, Property)) for value in values.values())
+    plain = all(isinstance(value, (s.Variable, s.Property)) for value in values.values())
     if len(used) < len(free_variables(test)) and not plain and not projection.star:
         return None
-    moved: Expression | None = substituted(test, values)
+    moved: s.Expression | None = substituted(test, values)
     return moved if moved and cannot_fail(moved) else None
 
 
-def is_required(clause: Any) -> TypeGuard[Match]:
-    return isinstance(clause, Match) and not clause.optional
+def is_required(clause: Any) -> TypeGuard[s.Match]:
+    return isinstance(clause, s.Match) and not clause.optional

@@ -9,18 +9,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, Transition
 from rayft.graph.cypher.planner.context import Scope
 from rayft.graph.cypher.planner.matching.pattern_graph import own_tests, repetition, step_test
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Expression,
-    NodePattern,
-    PathPattern,
-    RelationshipPattern,
-    Variable,
-)
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,
@@ -35,7 +28,7 @@ __all__ = ["automaton_of"]
 _COPIES_MAX = 4
 
 
-def automaton_of(pattern: PathPattern, scope: Scope) -> tuple[Transition, ...]:
+def automaton_of(pattern: s.PathPattern, scope: Scope) -> tuple[Transition, ...]:
     """The transitions from state 0 to the highest state. ``scope`` is bound before the path."""
     builder = _Builder(scope)
     builder.path(pattern, ends=False)
@@ -48,7 +41,7 @@ class _Builder:
         self.transitions: list[Transition] = []
         self.state = 0
 
-    def path(self, path: PathPattern, *, ends: bool = True) -> None:
+    def path(self, path: s.PathPattern, *, ends: bool = True) -> None:
         """Add a path, with or without the tests of the nodes at its ``ends``."""
         for place, node in enumerate(path.nodes):
             if ends or 0 < place < len(path.relationships):
@@ -57,14 +50,14 @@ class _Builder:
                 return
             step = path.relationships[place]
             once, least, _ = repetition(step)
-            if isinstance(step, RelationshipPattern) and step.hops is None:
+            if isinstance(step, s.RelationshipPattern) and step.hops is None:
                 names = {node.variable: FROM, path.nodes[place + 1].variable: STEP}
                 test = self._local([step_test(once), path.where], names | {step.variable: EDGE})
                 self._next(Transition(0, 0, step.direction, step.types, test))
             else:
                 self._repeated(once, 0 if getattr(step, "search", None) else least)
 
-    def _repeated(self, path: PathPattern, least: int) -> None:
+    def _repeated(self, path: s.PathPattern, least: int) -> None:
         before = self.state
         for _ in range(1, min(least, _COPIES_MAX)):
             self.path(path)
@@ -75,17 +68,17 @@ class _Builder:
         if not least:
             self.transitions.append(Transition(before, after))
 
-    def _node(self, node: NodePattern, where: Expression | None) -> None:
+    def _node(self, node: s.NodePattern, where: s.Expression | None) -> None:
         tests = [*own_tests(node, STEP), where]
         if node.variable in self.scope:
-            tests.append(Binary("=", Variable(STEP), Variable(node.variable)))
+            tests.append(s.Binary("=", s.Variable(STEP), s.Variable(node.variable)))
         test = self._local(tests, {node.variable: STEP})
         if test is not None:
             self._next(Transition(0, 0, test=test))
 
     def _local(
-        self, tests: list[Expression | None], names: dict[str | None, str]
-    ) -> Expression | None:
+        self, tests: list[s.Expression | None], names: dict[str | None, str]
+    ) -> s.Expression | None:
         """The conditions that are about one step, whose variables ``names`` gives."""
         renamed = {name: to for name, to in names.items() if name and name not in self.scope}
         parts = [rename_variables(part, renamed) for test in tests for part in conjuncts(test)]

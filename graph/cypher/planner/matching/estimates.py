@@ -6,31 +6,17 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from math import prod
 
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import subject_of
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides, property_of
 from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS
 from rayft.graph.cypher.planner.context import Statistics, Way
 from rayft.graph.cypher.planner.labels import label_share
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, flipped
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Direction,
-    Expression,
-    HasLabels,
-    IsNull,
-    LabelName,
-    ListLiteral,
-    Literal,
-    MatchesLabels,
-    Parameter,
-    Property,
-    Unary,
-    Variable,
-)
 
 __all__ = ["SIDES", "Estimates", "Reached"]
 
-SIDES = {Direction.OUT: "out", Direction.IN: "in", Direction.BOTH: "both"}
+SIDES = {s.Direction.OUT: "out", s.Direction.IN: "in", s.Direction.BOTH: "both"}
 # For each node that was found over a relationship, the way by which it was.
 Reached = Mapping[str, Way]
 
@@ -114,20 +100,20 @@ class Estimates:
         """Relationships expected between two nodes that are both bound."""
         return self.fan_out(edge, edge.left) / self.nodes(edge.right)
 
-    def share(self, predicate: Expression, reached: Reached) -> float:
+    def share(self, predicate: s.Expression, reached: Reached) -> float:
         """The share of rows that a predicate lets through."""
         match predicate:
-            case HasLabels(Variable(name), labels) if name in reached:
+            case s.HasLabels(s.Variable(name), labels) if name in reached:
                 return prod(self.statistics.share(*reached[name], label) for label in labels)
-            case Binary("=") if distinct := self._distinct(predicate):
+            case s.Binary("=") if distinct := self._distinct(predicate):
                 return 1.0 / distinct
         return self._sampled_share(predicate, reached) or self._guessed_share(predicate)
 
-    def join_share(self, keys: Iterable[Expression], rows: float) -> float:
+    def join_share(self, keys: Iterable[s.Expression], rows: float) -> float:
         """The share of pairs that pass equalities between two sides, one of ``rows`` rows."""
         return 1 / prod(self._distinct(key) or max(float(rows**0.5), 1.0) for key in keys)
 
-    def _distinct(self, equality: Expression) -> float:
+    def _distinct(self, equality: s.Expression) -> float:
         """How many values an indexed property on either side has; 0 if that is not known."""
         found = [0.0]
         for value, _ in equal_sides(equality):
@@ -136,38 +122,38 @@ class Estimates:
                 found += [index.distinct for index in indexes if index.keys == keys]
         return max(found)
 
-    def _guessed_share(self, predicate: Expression) -> float:
+    def _guessed_share(self, predicate: s.Expression) -> float:
         """The share that passes by rules of thumb."""
         match predicate:
-            case HasLabels(_, labels):
-                return prod(label_share(LabelName(name), self.statistics) for name in labels)
-            case MatchesLabels(_, test):
+            case s.HasLabels(_, labels):
+                return prod(label_share(s.LabelName(name), self.statistics) for name in labels)
+            case s.MatchesLabels(_, test):
                 return label_share(test, self.statistics)
-            case Unary("NOT", operand):
+            case s.Unary("NOT", operand):
                 return 1.0 - self._guessed_share(operand) * 0.99
-            case IsNull(_, negated):
+            case s.IsNull(_, negated):
                 return 0.9 if negated else 0.1
-            case Binary(operator):
+            case s.Binary(operator):
                 return {"=": 0.1, "IN": 0.2, "<>": 0.9, "OR": 0.6}.get(operator, 0.3)
-        return 1.0 if isinstance(predicate, (Literal, Parameter)) else 0.3
+        return 1.0 if isinstance(predicate, (s.Literal, s.Parameter)) else 0.3
 
-    def _sampled_share(self, predicate: Expression, reached: Reached) -> float | None:
+    def _sampled_share(self, predicate: s.Expression, reached: Reached) -> float | None:
         """The share that passes a test of a property, by a sample of its values."""
         match predicate if self.types else None:  # without relationships there is little to choose
-            case Binary("=", left, right):
+            case s.Binary("=", left, right):
                 known = [found for side in (left, right) if (found := self._values(side, reached))]
                 return min((present / distinct for present, distinct in known), default=None)
-            case Binary("IN", left, ListLiteral() | Parameter() as listed):
-                count = len(listed.items) if isinstance(listed, ListLiteral) else IN_ROWS
+            case s.Binary("IN", left, s.ListLiteral() | s.Parameter() as listed):
+                count = len(listed.items) if isinstance(listed, s.ListLiteral) else IN_ROWS
                 found = self._values(left, reached)
                 return found and found[0] * min(count / found[1], 1.0)
-            case IsNull(value, negated) if found := self._values(value, reached):
+            case s.IsNull(value, negated) if found := self._values(value, reached):
                 return found[0] if negated else max(1 - found[0], _SHARE_MIN)
         return None
 
-    def _values(self, value: Expression, reached: Reached) -> tuple[float, float] | None:
+    def _values(self, value: s.Expression, reached: Reached) -> tuple[float, float] | None:
         """See ``Statistics.values``; None unless this is a property of which there is a sample."""
-        if not isinstance(value, Property) or not isinstance(value.subject, Variable):
+        if not isinstance(value, s.Property) or not isinstance(value.subject, s.Variable):
             return None
         name, statistics = value.subject.name, self.statistics
         types = self.types.get(name, ())

@@ -12,41 +12,32 @@ from __future__ import annotations
 from dataclasses import replace
 from math import inf
 
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.plan import Argument, Plan, SelectPaths
 from rayft.graph.cypher.planner.context import Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.matching.automaton import automaton_of
 from rayft.graph.cypher.planner.matching.pattern_graph import judged_by_steps, repetition
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Direction,
-    Expression,
-    Literal,
-    NodePattern,
-    PathPattern,
-    QuantifiedPath,
-    RelationshipPattern,
-)
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, free_variables, has_pattern
 
 __all__ = ["any_steps", "finds_ends_first", "plan_selected"]
 
 
-def finds_ends_first(pattern: PathPattern, where: Expression | None, scope: Scope) -> bool:
+def finds_ends_first(pattern: s.PathPattern, where: s.Expression | None, scope: Scope) -> bool:
     """Whether a selected path is for ``plan_selected``, and not for the solver of patterns."""
     assert pattern.selector is not None
     if not is_one_search(pattern):
         return True
     _, least, _ = repetition(pattern.relationships[0])
-    is_plain = pattern.selector.count == Literal(1) and least <= 1
+    is_plain = pattern.selector.count == s.Literal(1) and least <= 1
     inside = free_variables(pattern.relationships) | {pattern.variable}
     reads_path = any(name not in scope for name in free_variables(pattern.nodes) & inside)
     return not is_plain and not reads_path and _has_open_end(pattern, where, scope)
 
 
-def _has_open_end(pattern: PathPattern, where: Expression | None, scope: Scope) -> bool:
+def _has_open_end(pattern: s.PathPattern, where: s.Expression | None, scope: Scope) -> bool:
     """Whether one end of a path is not bound, and no condition names the nodes that it may be."""
-    equal = [c for c in conjuncts(where) if isinstance(c, Binary) and c.operator in ("=", "IN")]
+    equal = [c for c in conjuncts(where) if isinstance(c, s.Binary) and c.operator in ("=", "IN")]
     named = scope.keys() | free_variables(tuple(equal))
     return any(
         end.variable not in named and end.properties is None and end.where is None
@@ -54,7 +45,7 @@ def _has_open_end(pattern: PathPattern, where: Expression | None, scope: Scope) 
     )
 
 
-def any_steps(pattern: PathPattern) -> RelationshipPattern:
+def any_steps(pattern: s.PathPattern) -> s.RelationshipPattern:
     """One relationship of variable length that connects at least the ends of a path."""
     parts = [*map(repetition, pattern.relationships)]
     singles = [single for once, _, _ in parts for single in once.singles]
@@ -62,17 +53,17 @@ def any_steps(pattern: PathPattern) -> RelationshipPattern:
     is_typed = all(single.types for single in singles)
     types = sorted({name for single in singles for name in single.types if is_typed})
     directions = {single.direction for single in singles}
-    direction = directions.pop() if len(directions) == 1 else Direction.BOTH
+    direction = directions.pop() if len(directions) == 1 else s.Direction.BOTH
     hops = 0, None if longest == inf else int(longest)
-    return RelationshipPattern(None, tuple(types), direction, None, hops)
+    return s.RelationshipPattern(None, tuple(types), direction, None, hops)
 
 
-def is_one_search(pattern: PathPattern) -> bool:
+def is_one_search(pattern: s.PathPattern) -> bool:
     """Whether a selected path is a single step repeated, with no predicate on the whole."""
     if pattern.where is not None or len(pattern.relationships) != 1 or pattern.mode is not None:
         return False
     step = pattern.relationships[0]
-    if isinstance(step, QuantifiedPath):
+    if isinstance(step, s.QuantifiedPath):
         return judged_by_steps(step.path)
     if step.filter is not None and len(step.filter.variables) > 2:
         return False  # it looks at the way so far, which a search from both ends does not know
@@ -80,7 +71,11 @@ def is_one_search(pattern: PathPattern) -> bool:
 
 
 def plan_selected(
-    context: PlannerContext, plan: Plan, path: PathPattern, where: Expression | None, scope: Scope
+    context: PlannerContext,
+    plan: Plan,
+    path: s.PathPattern,
+    where: s.Expression | None,
+    scope: Scope,
 ) -> Planned:
     """Plan a path with a selector, and a predicate, on top of a plan.
 
@@ -93,11 +88,11 @@ def plan_selected(
     inside = {*free_variables(path), path.variable}.difference(scope, ends)
     alone = [c for c in conjuncts(where) if not free_variables(c) & inside]
     rest = [c for c in conjuncts(where) if free_variables(c) & inside]
-    finding = tuple(PathPattern(None, (end,), ()) for end in (first, last))
+    finding = tuple(s.PathPattern(None, (end,), ()) for end in (first, last))
     if ends[0] != ends[1] and _has_open_end(path, where, scope):
-        finding = (PathPattern(None, (first, last), (any_steps(path),), shortest="one"),)
+        finding = (s.PathPattern(None, (first, last), (any_steps(path),), shortest="one"),)
     plan, scope = context.plan_pattern(context, plan, finding, all_of(alone), scope)
-    nodes[0], nodes[-1] = (NodePattern(end, (), None) for end in ends)
+    nodes[0], nodes[-1] = (s.NodePattern(end, (), None) for end in ends)
     between = replace(path, nodes=tuple(nodes))
     if is_one_search(path):
         return context.plan_pattern(context, plan, (between,), all_of(rest), scope)
@@ -116,7 +111,7 @@ def plan_selected(
     return context.filtered(plan, rest, scope | new), scope | new
 
 
-def _repeated_parts(pattern: PathPattern) -> tuple[tuple[int, int], ...]:
+def _repeated_parts(pattern: s.PathPattern) -> tuple[tuple[int, int], ...]:
     """The lengths that ``SelectPaths`` reckons with."""
     # A search is not limited, and may find a path without relationships.
     listed = [step for step in pattern.relationships if not getattr(step, "search", None)]

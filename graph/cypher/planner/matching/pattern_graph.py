@@ -6,37 +6,10 @@ from collections.abc import Iterable, Iterator, Set
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from rayft.graph.cypher.plan import (
-    EDGE,
-    FROM,
-    STEP,
-    STEP_COLUMNS,
-    WALKED,
-    WEIGHT,
-    BuildPath,
-    StepNodes,
-)
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.labels import label_test, named_by
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Direction,
-    DynamicLabels,
-    Expression,
-    HasLabels,
-    Lambda,
-    MapLiteral,
-    MatchesLabels,
-    NodePattern,
-    PathMode,
-    PathPattern,
-    PathSearch,
-    PathSelector,
-    Property,
-    QuantifiedPath,
-    RelationshipPattern,
-    Variable,
-)
 from rayft.graph.cypher.syntax.label_logic import allowed_types
 from rayft.graph.cypher.syntax.variables import (
     all_of,
@@ -61,11 +34,11 @@ __all__ = [
     "step_test",
 ]
 
-ANY_NODE = NodePattern(None, (), None)
-_FLIPPED = {Direction.OUT: Direction.IN, Direction.IN: Direction.OUT}
+ANY_NODE = s.NodePattern(None, (), None)
+_FLIPPED = {s.Direction.OUT: s.Direction.IN, s.Direction.IN: s.Direction.OUT}
 
 
-def flipped(direction: Direction) -> Direction:
+def flipped(direction: s.Direction) -> s.Direction:
     return _FLIPPED.get(direction, direction)
 
 
@@ -77,21 +50,21 @@ class Edge:
     left: str
     right: str
     types: tuple[str, ...]
-    direction: Direction
+    direction: s.Direction
     many: bool = False
     minimum: int = 1
     maximum: int | None = 1
     # What each step of several must satisfy; see ``plan.searches``.
-    test: Expression | None = None
-    weight: Expression | None = None
-    search: PathSearch | None = None
+    test: s.Expression | None = None
+    weight: s.Expression | None = None
+    search: s.PathSearch | None = None
     path: str | None = None
     # What is repeated, if it is more than a relationship whose steps a test can judge.
-    group: PathPattern | None = None
+    group: s.PathPattern | None = None
     lists: tuple[str, ...] = ()  # the variables of that, which are lists outside of it
-    selector: PathSelector | None = None
-    mode: PathMode | None = None
-    pair_test: Expression | None = None  # see ``plan.VariableExpand``
+    selector: s.PathSelector | None = None
+    mode: s.PathMode | None = None
+    pair_test: s.Expression | None = None  # see ``plan.VariableExpand``
     clause: int = 0  # only relationships of one MATCH must differ
 
     @property
@@ -106,7 +79,7 @@ class Edge:
     def other(self, end: str) -> str:
         return self.right if end == self.left else self.left
 
-    def direction_from(self, end: str) -> Direction:
+    def direction_from(self, end: str) -> s.Direction:
         return self.direction if end == self.left else flipped(self.direction)
 
     @property
@@ -116,12 +89,12 @@ class Edge:
             return free_variables(self.group) - frozenset(self.lists)
         if self.test is None and self.search is None:
             return frozenset()
-        return free_variables((self.test, self.weight)) - frozenset(STEP_COLUMNS)
+        return free_variables((self.test, self.weight)) - frozenset(p.STEP_COLUMNS)
 
     @property
     def forwards(self) -> bool:
         """Whether the edge must be walked from left to right, as its test reads the path so far."""
-        return self.test is not None and bool(free_variables(self.test) & {WALKED, WEIGHT})
+        return self.test is not None and bool(free_variables(self.test) & {p.WALKED, p.WEIGHT})
 
     @property
     def searched(self) -> bool:
@@ -130,53 +103,55 @@ class Edge:
 
     def overlaps(self, other: Edge) -> bool:
         """Whether one relationship could match both, and must not."""
-        if self.mode is PathMode.WALK or self.clause != other.clause:
+        if self.mode is s.PathMode.WALK or self.clause != other.clause:
             return False
         return not self.types or not other.types or bool(set(self.types) & set(other.types))
 
 
-def of_step(function: Lambda) -> Expression:
+def of_step(function: s.Lambda) -> s.Expression:
     """The body, with the columns of a step for its variables."""
-    names = dict(zip(function.variables, STEP_COLUMNS, strict=False))
-    body: Expression = rename_variables(function.body, names)
+    names = dict(zip(function.variables, p.STEP_COLUMNS, strict=False))
+    body: s.Expression = rename_variables(function.body, names)
     return body
 
 
-def step_test(path: PathPattern) -> Expression | None:
+def step_test(path: s.PathPattern) -> s.Expression | None:
     """What a repeated path of one relationship asks of each step."""
     parts: list[Any] = [*path.nodes, *path.relationships]
-    columns = [*zip(parts, (FROM, STEP, EDGE), strict=True)]
+    columns = [*zip(parts, (p.FROM, p.STEP, p.EDGE), strict=True)]
     left, right, own = (own_tests(part, column) for part, column in columns)
     test = all_of(filter(None, (*left, *right, path.where, *own)))
     return test and rename_variables(test, {part.variable: column for part, column in columns})
 
 
-def own_tests(part: NodePattern | RelationshipPattern, column: str) -> Iterator[Expression]:
+def own_tests(part: s.NodePattern | s.RelationshipPattern, column: str) -> Iterator[s.Expression]:
     """What the pattern of a node or relationship asks of the one in a column, but for types."""
-    if isinstance(part, NodePattern) and part.labels:
-        yield HasLabels(Variable(column), part.labels, position=part.position)
+    if isinstance(part, s.NodePattern) and part.labels:
+        yield s.HasLabels(s.Variable(column), part.labels, position=part.position)
     if part.test is not None:
-        yield MatchesLabels(Variable(column), part.test, position=part.position)
+        yield s.MatchesLabels(s.Variable(column), part.test, position=part.position)
     if part.properties is not None:
-        assert isinstance(part.properties, MapLiteral), "the analysis refuses a parameter"
+        assert isinstance(part.properties, s.MapLiteral), "the analysis refuses a parameter"
         for key, value in part.properties.items:
-            yield Binary("=", Property(Variable(column), key), value, position=value.position)
+            yield s.Binary("=", s.Property(s.Variable(column), key), value, position=value.position)
     if part.where is not None:
         yield part.where
-    if isinstance(part, RelationshipPattern) and part.filter is not None:
+    if isinstance(part, s.RelationshipPattern) and part.filter is not None:
         yield of_step(part.filter)
 
 
-def repetition(step: RelationshipPattern | QuantifiedPath) -> tuple[PathPattern, int, int | None]:
+def repetition(
+    step: s.RelationshipPattern | s.QuantifiedPath,
+) -> tuple[s.PathPattern, int, int | None]:
     """Any step of a path as a path that is repeated, with the least and the most times."""
-    if isinstance(step, QuantifiedPath):
+    if isinstance(step, s.QuantifiedPath):
         return step.path, *step.hops
     least, most = step.hops or (1, 1)
     once = replace(step, hops=None, quantified=False) if step.hops else step
-    return PathPattern(None, (ANY_NODE, ANY_NODE), (once,)), 1 if least is None else least, most
+    return s.PathPattern(None, (ANY_NODE, ANY_NODE), (once,)), 1 if least is None else least, most
 
 
-def judged_by_steps(path: PathPattern) -> bool:
+def judged_by_steps(path: s.PathPattern) -> bool:
     """Whether one step can tell whether it belongs to a quantified path: one relationship long,
     with different nodes, and without patterns in its predicates."""
     if len(path.relationships) != 1 or has_pattern(path):
@@ -185,7 +160,7 @@ def judged_by_steps(path: PathPattern) -> bool:
     return first.variable is None or first.variable != last.variable
 
 
-def narrows(predicate: Expression, edges: list[Edge]) -> bool:
+def narrows(predicate: s.Expression, edges: list[Edge]) -> bool:
     """Whether the predicate only names types of a relationship, which then walks no others."""
     if (named := label_test(predicate)) is None:
         return False
@@ -198,13 +173,13 @@ def narrows(predicate: Expression, edges: list[Edge]) -> bool:
     return exact and bool(types)
 
 
-def named_types(edge: Edge, tests: list[Expression], bound: Set[str]) -> DynamicLabels | None:
+def named_types(edge: Edge, tests: list[s.Expression], bound: Set[str]) -> s.DynamicLabels | None:
     """The types that a test allows by a value of the ``bound`` variables, if the edge has none."""
-    found = (named_by(test, Variable(edge.variable)) for test in tests if not edge.types)
+    found = (named_by(test, s.Variable(edge.variable)) for test in tests if not edge.types)
     return next((each for each in found if each and free_variables(each) <= bound), None)
 
 
-def join_key(test: Expression, bound: Set[str], alone: Set[str]) -> tuple[Expression, ...]:
+def join_key(test: s.Expression, bound: Set[str], alone: Set[str]) -> tuple[s.Expression, ...]:
     """The sides of an equality between what is bound and some of ``alone``; otherwise none."""
     for left, right in equal_sides(test):
         if set() < free_variables(left) <= bound and set() < free_variables(right) <= alone:
@@ -214,7 +189,7 @@ def join_key(test: Expression, bound: Set[str], alone: Set[str]) -> tuple[Expres
 
 @dataclass
 class Predicate:
-    expression: Expression
+    expression: s.Expression
     variables: frozenset[str]
     # Edges whose steps are tested by it already: see ``step_predicates.py``.
     tested: set[str] = field(default_factory=set)
@@ -226,11 +201,11 @@ class PatternGraph:
     labels: dict[str, set[str]] = field(default_factory=dict)
     edges: list[Edge] = field(default_factory=list)
     # The steps that make paths and lists of their nodes, until the columns for them are bound.
-    paths: list[BuildPath] = field(default_factory=list)
-    lists: list[StepNodes] = field(default_factory=list)
+    paths: list[p.BuildPath] = field(default_factory=list)
+    lists: list[p.StepNodes] = field(default_factory=list)
     predicates: list[Predicate] = field(default_factory=list)
 
-    def about(self, name: str) -> list[Expression]:
+    def about(self, name: str) -> list[s.Expression]:
         """The predicates that mention a variable."""
         return [each.expression for each in self.predicates if name in each.variables]
 
@@ -248,7 +223,7 @@ class PatternGraph:
             stack += touching.pop(name, ())
         return found
 
-    def join_keys(self, bound: set[str], names: set[str]) -> list[Expression]:
+    def join_keys(self, bound: set[str], names: set[str]) -> list[s.Expression]:
         """The equalities between what is bound and ``names``."""
         linking = [t for t in self.predicates if len(t.variables) > 1 and t.variables & names]
         return [t.expression for t in linking if join_key(t.expression, bound, names)]
@@ -265,7 +240,7 @@ class PatternGraph:
         nodes = [name for name in self.nodes if name in names]
         return PatternGraph(nodes, self.labels, edges, predicates=own)
 
-    def discard(self, answered: Iterable[Expression]) -> None:
+    def discard(self, answered: Iterable[s.Expression]) -> None:
         """Remove these very predicates."""
         gone = set(map(id, answered))
         self.predicates = [t for t in self.predicates if id(t.expression) not in gone]

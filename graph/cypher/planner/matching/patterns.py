@@ -21,38 +21,12 @@ from itertools import filterfalse
 from math import prod
 from typing import Any
 
+from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import bound_by, columns_of, read_for
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.properties import below_run, repeats_no_rows
 from rayft.graph.cypher.algebra.types import NODE, pattern_types
-from rayft.graph.cypher.plan import (
-    EDGE,
-    STEP_COLUMNS,
-    AccessUnion,
-    Aggregation,
-    AllNodesScan,
-    Argument,
-    AsEntity,
-    BoundRelationship,
-    BuildPath,
-    Cartesian,
-    Expand,
-    Extend,
-    Filter,
-    HashJoin,
-    IdSeek,
-    IndexSeek,
-    NodeLabelScan,
-    Plan,
-    Project,
-    RelationshipScan,
-    Repeat,
-    ShortestPath,
-    StepNodes,
-    Unwind,
-    VariableExpand,
-)
 from rayft.graph.cypher.planner.access_paths.access import (
     either_end,
     node_access,
@@ -94,24 +68,6 @@ from rayft.graph.cypher.planner.matching.step_predicates import (
     move_into_steps,
     prune_while_growing,
 )
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Comparison,
-    Direction,
-    Expression,
-    FunctionCall,
-    HasLabels,
-    IsNull,
-    Literal,
-    NodePattern,
-    PathMode,
-    PathPattern,
-    PathSearch,
-    QuantifiedPath,
-    Quantifier,
-    Unary,
-    Variable,
-)
 from rayft.graph.cypher.syntax.label_logic import allowed_types
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
@@ -145,7 +101,7 @@ _HASHED = 3.0
 # Rows expected in the argument of an inner plan.
 _OUTER_ROWS = 10.0
 
-_SCANS = (AllNodesScan, NodeLabelScan, AccessUnion)
+_SCANS = (p.AllNodesScan, p.NodeLabelScan, p.AccessUnion)
 # What one of all relationships of a type costs, if one that is found from a node costs 1.
 _SCANNED = 0.5
 # Costs of edges with nothing left to find: one that is bound, and those between two bound nodes.
@@ -155,7 +111,7 @@ _BOUND, _BETWEEN, _PATHS_BETWEEN = -3.0, -2.0, -1.0
 class PatternSolver:
     """Plans one MATCH (or the pattern of an inner query) on top of a plan."""
 
-    def __init__(self, context: PlannerContext, plan: Plan, scope: Scope) -> None:
+    def __init__(self, context: PlannerContext, plan: p.Plan, scope: Scope) -> None:
         self.context = context
         self.plan = plan
         self.outer = scope
@@ -163,20 +119,20 @@ class PatternSolver:
         self.bound: set[str] = set(scope)
         self.graph = PatternGraph()
         self.solved: list[Edge] = []
-        self.inside: list[Expression] = []  # predicates of single nodes and relationships
+        self.inside: list[s.Expression] = []  # predicates of single nodes and relationships
         self.names: frozenset[str] = frozenset()  # all but what subqueries bind for themselves
         self.estimates = Estimates(context.statistics, self.graph.labels)
         self.reached = {name: way for name, way in context.reached.items() if name in scope}
         self.order: list[Edge] = []  # to follow next
         self.clauses = 0
-        self.written: list[Expression] = []  # all predicates, in their order
-        self.deferred: list[Expression] = []  # those that wait for the whole pattern
+        self.written: list[s.Expression] = []  # all predicates, in their order
+        self.deferred: list[s.Expression] = []  # those that wait for the whole pattern
         # The best ways to unbound variables, until something is bound that may give better ones.
         self.ways: dict[str, list[AccessPath]] = {}
 
     # ----------------------------------------------------------------- building the graph
 
-    def _add(self, patterns: tuple[PathPattern, ...], where: Expression | None) -> None:
+    def _add(self, patterns: tuple[s.PathPattern, ...], where: s.Expression | None) -> None:
         """Add the patterns and the predicate of a MATCH to the pattern graph."""
         self.clauses += 1
         for name in free_variables((patterns, where)):
@@ -192,36 +148,36 @@ class PatternSolver:
                     self._add_predicate(expression)
         self.inside = []
 
-    def _add_predicate(self, expression: Expression) -> None:
+    def _add_predicate(self, expression: s.Expression) -> None:
         if narrows(expression, self.graph.edges):
             return
         free = free_variables(expression) & self.names
         if not free and is_random(expression):
             free = self.names  # it is asked of each row, and not once before there are rows
         self.written.append(expression)
-        if self.context.as_written and isinstance(expression, Comparison) and len(free) > 1:
+        if self.context.as_written and isinstance(expression, s.Comparison) and len(free) > 1:
             self.deferred.append(expression)  # no lookup may begin with one of its links
         else:
             self.graph.predicates.append(Predicate(expression, free))
-        if isinstance(expression, HasLabels) and isinstance(expression.subject, Variable):
+        if isinstance(expression, s.HasLabels) and isinstance(expression.subject, s.Variable):
             known = self.graph.labels.setdefault(expression.subject.name, set())
             known.update(expression.labels)
 
-    def _add_path(self, path: PathPattern) -> None:
+    def _add_path(self, path: s.PathPattern) -> None:
         nodes = tuple(map(self._add_node, path.nodes))
         self.inside += conjuncts(path.where)
         edges = [*map(partial(self._edge, path), path.relationships, nodes, nodes[1:])]
         self.graph.edges += edges
         self.estimates.types |= {edge.variable: edge.types for edge in edges}
-        is_acyclic = path.mode is PathMode.ACYCLIC
+        is_acyclic = path.mode is s.PathMode.ACYCLIC
         name = path.variable or (self.context.fresh("p") if is_acyclic else None)
         if len(edges) == 1 and edges[0].searched:  # the search has the path at hand
             edges[0].path = name
         elif name is not None:
             steps = tuple(edge.variable for edge in edges)
-            self.graph.paths.append(BuildPath(Argument(), name, nodes, steps, is_acyclic))
+            self.graph.paths.append(p.BuildPath(p.Argument(), name, nodes, steps, is_acyclic))
 
-    def _add_node(self, node: NodePattern) -> str:
+    def _add_node(self, node: s.NodePattern) -> str:
         name = node.variable or self.context.fresh("n")
         if name not in self.graph.nodes:
             self.graph.nodes.append(name)
@@ -232,20 +188,20 @@ class PatternSolver:
         self.inside += tests
         return name
 
-    def _edge(self, path: PathPattern, step: Any, left: str, right: str) -> Edge:
+    def _edge(self, path: s.PathPattern, step: Any, left: str, right: str) -> Edge:
         """A quantified path becomes a relationship of variable length if steps can be judged."""
         once, least, most = repetition(step)
-        is_quantified = isinstance(step, QuantifiedPath) or step.quantified
+        is_quantified = isinstance(step, s.QuantifiedPath) or step.quantified
         is_group = is_quantified and not judged_by_steps(once)
         single = any_steps(once) if is_group else once.singles[0]
         name = single.variable or self.context.fresh("r")
         edge = Edge(name, left, right, single.types, single.direction, bool(step.hops), least, most)
         edge.selector, edge.mode, edge.clause = path.selector, path.mode, self.clauses
-        edge.search = PathSearch(path.shortest) if path.shortest else single.search
+        edge.search = s.PathSearch(path.shortest) if path.shortest else single.search
         edge.weight = of_step(edge.search.weight) if edge.search and edge.search.weight else None
         if is_group:
             edge.group = self.context.named(replace(once, mode=path.mode))
-            edge.lists, edge.direction = tuple(pattern_types((edge.group,))), Direction.BOTH
+            edge.lists, edge.direction = tuple(pattern_types((edge.group,))), s.Direction.BOTH
             return edge
         if single.test is not None:
             allowed, is_exact = allowed_types(single.test)
@@ -258,8 +214,8 @@ class PatternSolver:
         begins, ends = (node.variable for node in once.nodes)
         if begins is not None or ends is not None:
             hidden = self.context.fresh("p")
-            self.graph.paths.append(BuildPath(Argument(), hidden, edge.ends, (name,)))
-            self.graph.lists.append(StepNodes(Argument(), hidden, begins, ends))
+            self.graph.paths.append(p.BuildPath(p.Argument(), hidden, edge.ends, (name,)))
+            self.graph.lists.append(p.StepNodes(p.Argument(), hidden, begins, ends))
         return edge
 
     # ----------------------------------------------------------------- solving
@@ -297,13 +253,13 @@ class PatternSolver:
         edges = [(e.variable, Kind.RELATIONSHIP) for e in self.graph.edges if not e.many]
         for name, kind in nodes + edges:
             if name in self.outer and self.scope[name] is not kind:
-                self.plan = AsEntity(self.plan, name, kind is Kind.NODE, rows=self.plan.rows)
+                self.plan = p.AsEntity(self.plan, name, kind is Kind.NODE, rows=self.plan.rows)
                 self.scope[name] = kind
         joined = {end for edge in self.graph.edges for end in (edge.left, edge.right)}
         for name, _ in nodes:
             if name in self.outer and name not in joined:
                 # Nothing else would drop a row in which an OPTIONAL MATCH has found nothing.
-                found = IsNull(Variable(name), True)
+                found = s.IsNull(s.Variable(name), True)
                 self.graph.predicates.append(Predicate(found, frozenset((name,))))
 
     def _filter_bound(self) -> None:
@@ -315,20 +271,20 @@ class PatternSolver:
         for predicate in sorted(ready, key=has_pattern):
             self._filter(predicate)
 
-    def _guarded(self, ready: list[Expression]) -> list[Expression]:
+    def _guarded(self, ready: list[s.Expression]) -> list[s.Expression]:
         """The tests to make now, if none may fail before the whole pattern has matched."""
         own = [test for test in ready if test in self.written and free_variables(test)]
         others = [test for test in ready if test not in own]
         self.deferred += own
         if self.graph.edges or not self.names <= self.bound:
-            return others + [Unary("TRY", test) for test in own if not has_pattern(test)]
+            return others + [s.Unary("TRY", test) for test in own if not has_pattern(test)]
         due, self.deferred[:] = sorted(self.deferred, key=self.written.index), []
         return others + due
 
-    def _filter(self, expression: Expression) -> None:
+    def _filter(self, expression: s.Expression) -> None:
         self.plan, lifted = self.context.lift(self.plan, expression, self.scope)
         rows = self.plan.rows * self.estimates.share(expression, self.reached)
-        self.plan = Filter(self.plan, lifted, rows=rows)
+        self.plan = p.Filter(self.plan, lifted, rows=rows)
 
     def _build_paths(self) -> None:
         waiting: Any
@@ -396,7 +352,7 @@ class PatternSolver:
 
         A search from one end sees all that can be reached; one between two nodes sees little.
         """
-        if edge.selector and (edge.selector.count != Literal(1) or edge.minimum > 1):
+        if edge.selector and (edge.selector.count != s.Literal(1) or edge.minimum > 1):
             return True  # the k-th shortest path must be looked for between two nodes
         statistics, free = self.context.statistics, edge.other(self._source(edge))
         size = statistics.nodes + statistics.relationships
@@ -430,7 +386,7 @@ class PatternSolver:
 
     def _lift_steps(self, edge: Edge) -> None:
         """``COUNT { }`` and the like in what steps must satisfy are computed before, for a row."""
-        if has_pattern(edge.weight) or named_in_patterns(edge.test) & {*STEP_COLUMNS}:
+        if has_pattern(edge.weight) or named_in_patterns(edge.test) & {*p.STEP_COLUMNS}:
             raise CypherSemanticError(
                 "A pattern or subquery about the steps of a path cannot stand inside the path:"
                 " write a condition after it, such as WHERE all(x IN relationships(p) WHERE ...)"
@@ -439,28 +395,28 @@ class PatternSolver:
 
     def _follow_bound(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
         given |= {"types": edge.types, "direction": edge.direction, "many": edge.many}
-        step = BoundRelationship(self.plan, edge.variable, *edge.ends, *bound, **given)
+        step = p.BoundRelationship(self.plan, edge.variable, *edge.ends, *bound, **given)
         self._put(step, self.plan.rows)
         if edge.test is not None:
             # A list that is bound already: what each step must satisfy is asked of its elements.
-            self._filter(Quantifier("all", EDGE, Variable(edge.variable), edge.test))
+            self._filter(s.Quantifier("all", p.EDGE, s.Variable(edge.variable), edge.test))
         self._differ(edge)
 
     def _differ(self, edge: Edge) -> None:
         """Add predicates that an edge's relationship differs from those that are bound already."""
-        found = Variable(EDGE if edge.many else edge.variable)
-        if edge.many and edge.mode is not PathMode.WALK:
-            listed = Variable(edge.variable)
-            each_once = Binary("=", listed, FunctionCall("coll.distinct", (listed,)))
-            self.plan = Filter(self.plan, each_once, rows=self.plan.rows)
+        found = s.Variable(p.EDGE if edge.many else edge.variable)
+        if edge.many and edge.mode is not s.PathMode.WALK:
+            listed = s.Variable(edge.variable)
+            each_once = s.Binary("=", listed, s.FunctionCall("coll.distinct", (listed,)))
+            self.plan = p.Filter(self.plan, each_once, rows=self.plan.rows)
         for other in self.solved:
             if other.overlaps(edge):
-                test: Expression = Binary("<>", found, Variable(other.variable))
+                test: s.Expression = s.Binary("<>", found, s.Variable(other.variable))
                 if other.many:
-                    test = Unary("NOT", Binary("IN", found, Variable(other.variable)))
+                    test = s.Unary("NOT", s.Binary("IN", found, s.Variable(other.variable)))
                 if edge.many:
-                    test = Quantifier("all", EDGE, Variable(edge.variable), test)
-                self.plan = Filter(self.plan, test, rows=self.plan.rows)
+                    test = s.Quantifier("all", p.EDGE, s.Variable(edge.variable), test)
+                self.plan = p.Filter(self.plan, test, rows=self.plan.rows)
 
     def _search(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
         """Follow an edge of which some paths are wanted and not all."""
@@ -469,7 +425,7 @@ class PatternSolver:
             given |= {"every": "all" in search.kind, "weight": edge.weight, "total": search.total}
         if edge.selector is not None:
             given |= {"every": edge.selector.groups, "count": edge.selector.count}
-        step = ShortestPath(self.plan, *edge.ends, edge.variable, edge.path, edge.types, **given)
+        step = p.ShortestPath(self.plan, *edge.ends, edge.variable, edge.path, edge.types, **given)
         self._put(step, self.plan.rows * (1.0 if all(bound) else self.context.statistics.nodes))
         if step.total is not None:
             self.scope[step.total] = PLAIN
@@ -481,11 +437,11 @@ class PatternSolver:
         begin, *_, end = (str(node.variable) for node in edge.group.nodes[:: 1 if bound[0] else -1])
         scope = self.outer | {name: self.scope[name] for name in edge.needs & self.bound}
         scope |= {row: None, begin: Kind.NODE}
-        inner, _ = plan_pattern(context, Argument(), (edge.group,), None, scope)
+        inner, _ = plan_pattern(context, p.Argument(), (edge.group,), None, scope)
         steps = tuple(str(single.variable) for single in edge.group.singles)
         given |= {"into": all(bound), "reverse": not bound[0], "mode": edge.mode}
         given |= {"lists": edge.lists, "relationships": edge.variable}
-        step = Repeat(self.plan, inner, row, near, edge.other(near), begin, end, steps, **given)
+        step = p.Repeat(self.plan, inner, row, near, edge.other(near), begin, end, steps, **given)
         self._put(step, self.plan.rows * self.estimates.fan_out(edge, near))
 
     def _expand(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
@@ -505,7 +461,7 @@ class PatternSolver:
         self.reached = self.reached if into else estimates.reached_over(edge, source, self.reached)
         parts = edge.parts[::-1] if is_back else edge.parts
         direction = flipped(edge.direction) if is_back else edge.direction
-        make, kind = (VariableExpand, Kind.OBJECT) if edge.many else (Expand, Kind.RELATIONSHIP)
+        make, kind = (p.VariableExpand, Kind.OBJECT) if edge.many else (p.Expand, Kind.RELATIONSHIP)
         step = make(self.plan, *parts, edge.types, direction, into=into, **given)
         self._put(step, self.plan.rows * share, kind)
 
@@ -534,7 +490,7 @@ class PatternSolver:
         best = (ranked := sorted(starts, key=self._rows_of))[:_STARTS_MAX]
         few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
         # A long scan pays if its predicates leave few rows to go on from.
-        tested = [w for w in ranked[len(few) :] if {*map(type, self._own_tests(w))} - {HasLabels}]
+        tested = [w for w in ranked[len(few) :] if {*map(type, self._own_tests(w))} - {s.HasLabels}]
         if tested and self.graph.edges and len(starts) <= _COMPARED_MAX:
             narrowest = min(tested, key=self._kept)
             is_narrow = self._kept(narrowest) * _ALIKE < narrowest.rows
@@ -551,7 +507,7 @@ class PatternSolver:
         return start.rows * min(share + 1 / self._outer_rows(), 1.0)
 
     def _outer_rows(self) -> float:
-        return _OUTER_ROWS if isinstance(self.plan, Argument) else max(self.plan.rows, 1.0)
+        return _OUTER_ROWS if isinstance(self.plan, p.Argument) else max(self.plan.rows, 1.0)
 
     def _starts(self, names: Collection[str]) -> list[AccessPath]:
         """The best access path to each unbound node and relationship among ``names``."""
@@ -597,7 +553,7 @@ class PatternSolver:
         """The cost, for one row, of following all edges that can be reached from ``bound``."""
         return best_order(self.graph, self._free_edges(), bound, self.estimates, self.reached)[0]
 
-    def _own_tests(self, start: AccessPath) -> list[Expression]:
+    def _own_tests(self, start: AccessPath) -> list[s.Expression]:
         return [t.expression for t in self.graph.predicates if t.variables == {start.variable}]
 
     def _kept(self, start: AccessPath) -> float:
@@ -612,7 +568,7 @@ class PatternSolver:
 
     def _begin(self, start: AccessPath) -> None:
         self.order = []  # it was made for other bound nodes
-        is_first = isinstance(self.plan, Argument) and not self.outer
+        is_first = isinstance(self.plan, p.Argument) and not self.outer
         if is_first and (scan := self._relationship_scan(start)):
             self._scan_relationships(scan, start.rows)
         elif not is_first and (apart := self._apart(start)):
@@ -654,8 +610,8 @@ class PatternSolver:
 
     def _scan_relationships(self, edge: Edge, nodes: float) -> None:
         counts = self.context.statistics
-        rows = counts.relationships_of(edge.types) * (1 + (edge.direction is Direction.BOTH))
-        scan = RelationshipScan(self.plan, edge.variable, *edge.ends, edge.types, edge.direction)
+        rows = counts.relationships_of(edge.types) * (1 + (edge.direction is s.Direction.BOTH))
+        scan = p.RelationshipScan(self.plan, edge.variable, *edge.ends, edge.types, edge.direction)
         self._put(replace(scan, nodes=0.0 if counts.dangling else nodes), rows, Kind.RELATIONSHIP)
         self.graph.edges.remove(edge)
         self.solved.append(edge)
@@ -676,8 +632,8 @@ class PatternSolver:
         if not own_keys and self._joins_whole(whole):
             return whole
         if not start.seek:
-            last, _ = below_run(self.plan, Extend, Project)  # an aggregation may give one row
-            return alone if own_keys or not isinstance(last, Aggregation) or last.keys else set()
+            last, _ = below_run(self.plan, p.Extend, p.Project)  # an aggregation may give one row
+            return alone if own_keys or not isinstance(last, p.Aggregation) or last.keys else set()
         if start.entity != NODE or start.rows <= _SINGLE_ROWS:
             return set()
         if own_keys:
@@ -709,14 +665,14 @@ class PatternSolver:
     def _is_one_row(self) -> bool:
         """Whether the rows so far are certainly one at most: all was found by unique keys."""
         plan = self.plan
-        while isinstance(plan, (Filter, IndexSeek, IdSeek)) and repeats_no_rows(plan):
+        while isinstance(plan, (p.Filter, p.IndexSeek, p.IdSeek)) and repeats_no_rows(plan):
             plan = plan.input
         # Any other variable comes from the rows around an inner plan, which may be many.
-        return isinstance(plan, Argument) and self.bound <= columns_of(self.plan)
+        return isinstance(plan, p.Argument) and self.bound <= columns_of(self.plan)
 
     def _join(self, names: set[str]) -> None:
         """Plan nodes and edges with the predicates on these alone, and join them to the rows."""
-        part = PatternSolver(self.context, Argument(), {})
+        part = PatternSolver(self.context, p.Argument(), {})
         part.graph, part.names = self.graph.split_off(names), self.names
         part.estimates, part.written, part.deferred = self.estimates, self.written, self.deferred
         right, found = part.solve()
@@ -729,9 +685,9 @@ class PatternSolver:
             share = self.estimates.join_share(links, right.rows)
             rows = self.plan.rows * max(right.rows * share, 1.0)
             left_keys, right_keys = zip(*keys, strict=True)
-            self.plan = HashJoin(self.plan, right, left_keys, right_keys, rows=rows)
+            self.plan = p.HashJoin(self.plan, right, left_keys, right_keys, rows=rows)
         else:
-            self.plan = Cartesian(self.plan, right, rows=self.plan.rows * right.rows)
+            self.plan = p.Cartesian(self.plan, right, rows=self.plan.rows * right.rows)
         for edge in part.solved:
             self._differ(edge)
         self.solved += part.solved
@@ -743,18 +699,22 @@ class PatternSolver:
         """Make a key of ``n.id IN row.ids``: each member of the list gets a row of its own."""
         for predicate in self.graph.predicates:
             test = predicate.expression
-            if not isinstance(test, Binary) or test.operator != "IN":
+            if not isinstance(test, s.Binary) or test.operator != "IN":
                 continue
             if join_key(replace(test, operator="="), self.bound, names) == (test.right, test.left):
                 member, rows = self.context.fresh("x"), self.plan.rows * IN_ROWS
-                self.plan = Unwind(self.plan, members_of(test.right), member, rows=rows)
+                self.plan = p.Unwind(self.plan, members_of(test.right), member, rows=rows)
                 self.bound.add(member)
-                predicate.expression = Binary("=", Variable(member), test.left)
+                predicate.expression = s.Binary("=", s.Variable(member), test.left)
                 return
 
 
 def plan_pattern(
-    context: PlannerContext, plan: Plan, patterns: Patterns, where: Expression | None, scope: Scope
+    context: PlannerContext,
+    plan: p.Plan,
+    patterns: Patterns,
+    where: s.Expression | None,
+    scope: Scope,
 ) -> Planned:
     """Plan ``patterns`` with a predicate on top of ``plan``, whose columns are ``scope``."""
     has_search = any(pattern.shortest for pattern in patterns)

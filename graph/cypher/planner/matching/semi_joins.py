@@ -13,6 +13,7 @@ from __future__ import annotations
 from dataclasses import replace
 from operator import itemgetter
 
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import Argument, Distinct, Filter
 from rayft.graph.cypher.plan.walk import walk
@@ -23,14 +24,6 @@ from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.planner.access_paths.predicates import disjuncts, factors
 from rayft.graph.cypher.planner.context import PlannerContext, Scope
 from rayft.graph.cypher.planner.subqueries import applied
-from rayft.graph.cypher.syntax import (
-    Expression,
-    HasLabels,
-    PatternComprehension,
-    PatternPredicate,
-    Quantifier,
-    Variable,
-)
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, has_pattern
 from rayft.graph.values.vector import Kind
@@ -42,7 +35,7 @@ _BRANCHES_MAX = 8
 
 
 def through_pattern(
-    context: PlannerContext, variable: str, labels: set[str], predicate: Expression, scope: Scope
+    context: PlannerContext, variable: str, labels: set[str], predicate: s.Expression, scope: Scope
 ) -> tuple[AccessPath, float] | None:
     """The way to a node through the pattern that a predicate requires, and the rows that it makes.
 
@@ -66,12 +59,12 @@ def through_pattern(
 
 
 def _through_one(
-    context: PlannerContext, variable: str, labels: set[str], predicate: Expression, scope: Scope
+    context: PlannerContext, variable: str, labels: set[str], predicate: s.Expression, scope: Scope
 ) -> tuple[AccessPath, float] | None:
     match predicate if not context.in_semi_join else None:
-        case PatternPredicate(patterns, where):
+        case s.PatternPredicate(patterns, where):
             pass
-        case Quantifier("any" | "single", _, PatternComprehension(pattern, where)):
+        case s.Quantifier("any" | "single", _, s.PatternComprehension(pattern, where)):
             patterns = (pattern,)
         case _:
             return None
@@ -79,7 +72,7 @@ def _through_one(
         return None
     if all(node.variable != variable for path in patterns for node in path.nodes):
         return None
-    tests = [HasLabels(Variable(variable), (label,)) for label in sorted(labels)]
+    tests = [s.HasLabels(s.Variable(variable), (label,)) for label in sorted(labels)]
     # The pattern is planned again for the predicate. If those inside it were, too, planning would
     # take twice as long with each level of nesting.
     context.in_semi_join = True

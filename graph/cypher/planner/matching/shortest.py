@@ -10,20 +10,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.planner.context import Patterns, Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.matching.paths import plan_selected
-from rayft.graph.cypher.syntax import (
-    Binary,
-    Expression,
-    Lambda,
-    Literal,
-    PathPattern,
-    PathSelector,
-    Quantifier,
-    RelationshipPattern,
-    Unary,
-)
 from rayft.graph.cypher.syntax.trees import conjuncts, judges_each, names_of_path
 from rayft.graph.cypher.syntax.variables import all_of, free_variables, rename_variables
 
@@ -31,10 +21,10 @@ __all__ = ["plan_shortest"]
 
 
 def plan_shortest(
-    context: PlannerContext, plan: Plan, patterns: Patterns, where: Expression, scope: Scope
+    context: PlannerContext, plan: Plan, patterns: Patterns, where: s.Expression, scope: Scope
 ) -> Planned | None:
     """Plan patterns if a predicate is about a shortest path among them."""
-    found, left = list(patterns), list[Expression]()
+    found, left = list(patterns), list[s.Expression]()
     for predicate in conjuncts(where):
         for place, pattern in enumerate(found):
             if (changed := _tested(context, pattern, predicate)) is not None:
@@ -54,7 +44,7 @@ def plan_shortest(
             before = all_of(c for c in rest if not free_variables(c) & mine)
             plan, scope = context.plan_pattern(context, plan, others, before, scope)
             rest = [c for c in rest if free_variables(c) & mine]
-        selector = PathSelector(Literal(1), path.shortest == "all")
+        selector = s.PathSelector(s.Literal(1), path.shortest == "all")
         steps = tuple(r if r.hops else replace(r, hops=(1, 1)) for r in path.relationships)
         path = replace(path, selector=selector, relationships=steps, where=all_of(inside))
         return plan_selected(context, plan, path, all_of(rest), scope)
@@ -62,25 +52,25 @@ def plan_shortest(
 
 
 def _tested(
-    context: PlannerContext, pattern: PathPattern, predicate: Expression
-) -> tuple[PathPattern, list[Expression]] | None:
+    context: PlannerContext, pattern: s.PathPattern, predicate: s.Expression
+) -> tuple[s.PathPattern, list[s.Expression]] | None:
     """The path with a predicate as the test of its steps, and what its first node must pass."""
     judged = "" if pattern.shortest is None else judges_each(pattern, predicate)
     step = pattern.relationships[0] if judged else None
-    if not isinstance(step, RelationshipPattern) or step.hops is None:
+    if not isinstance(step, s.RelationshipPattern) or step.hops is None:
         return None
     if step.filter is not None and len(step.filter.variables) > 2:
         return None  # it looks at the way so far
-    assert isinstance(predicate, Quantifier)
+    assert isinstance(predicate, s.Quantifier)
     test, name = predicate.predicate, predicate.variable
     if predicate.quantifier == "none":
-        test = Unary("NOT", test)
+        test = s.Unary("NOT", test)
     names = context.fresh("r"), context.fresh("n")
     body = rename_variables(test, {name: names[0 if judged == "relationships" else 1]})
     if step.filter is not None:
         before = dict(zip(step.filter.variables, names, strict=False))
-        body = Binary("AND", rename_variables(step.filter.body, before), body)
-    pattern = replace(pattern, relationships=(replace(step, filter=Lambda(names, body)),))
+        body = s.Binary("AND", rename_variables(step.filter.body, before), body)
+    pattern = replace(pattern, relationships=(replace(step, filter=s.Lambda(names, body)),))
     if judged == "relationships":
         return pattern, []
     first = pattern.nodes[0].variable or context.fresh("n")

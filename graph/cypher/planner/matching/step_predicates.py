@@ -24,15 +24,6 @@ from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call, is_condit
 from rayft.graph.cypher.plan import EDGE, FROM, PREVIOUS, STEP, STEP_COLUMNS, WALKED
 from rayft.graph.cypher.planner.access_paths.conditions import readings
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, Predicate
-from rayft.graph.cypher.syntax import (
-    Expression,
-    ListLiteral,
-    Literal,
-    Parameter,
-    Quantifier,
-    Unary,
-    Variable,
-)
 from rayft.graph.cypher.syntax.trees import REDUCED_PAIR, bound_variables, conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,
@@ -61,7 +52,7 @@ def move_into_steps(
     repeated = {each.variable for each in (edge, *others) if each.many}
     for predicate in [*graph.predicates]:
         each = predicate.expression
-        if not isinstance(each, Quantifier) or each.quantifier not in ("all", "none"):
+        if not isinstance(each, s.Quantifier) or each.quantifier not in ("all", "none"):
             continue
         needs = free_variables(each.predicate) - {each.variable}
         found = _elements(graph, edge, repeated).get(each.source)
@@ -69,31 +60,35 @@ def move_into_steps(
             continue
         column, parts, singles = found
         test = rename_variables(each.predicate, {each.variable: column})
-        test = test if each.quantifier == "all" else Unary("NOT", test)
+        test = test if each.quantifier == "all" else s.Unary("NOT", test)
         edge.test = all_of([test] if edge.test is None else [edge.test, test])
         predicate.tested.add(edge.variable)
         if parts <= predicate.tested:
-            alone = {n: replace(each, source=ListLiteral((Variable(n),))) for n in singles}
+            alone = {n: replace(each, source=s.ListLiteral((s.Variable(n),))) for n in singles}
             at = graph.predicates.index(predicate)
             graph.predicates[at : at + 1] = [Predicate(t, needs | {n}) for n, t in alone.items()]
 
 
-def _may_move(test: Expression) -> bool:
+def _may_move(test: s.Expression) -> bool:
     return not has_pattern(test) and not is_random_condition(test)
 
 
-def length_bound(graph: PatternGraph, edge: Edge) -> tuple[Expression, bool] | None:
+def length_bound(graph: PatternGraph, edge: Edge) -> tuple[s.Expression, bool] | None:
     """A parameter that the length of ``edge`` must stay below, and whether it may be equal."""
     paths = [path.variable for path in graph.paths if edge.variable in path.relationships]
-    lengths = [call("size", Variable(edge.variable))]
-    lengths += [call("length", Variable(name)) for name in paths]
+    lengths = [call("size", s.Variable(edge.variable))]
+    lengths += [call("length", s.Variable(name)) for name in paths]
     for length, how, limit in (r for t in graph.predicates for r in readings(t.expression)):
-        if length in lengths and how in ("<", "<=", "=") and type(limit) in (Literal, Parameter):
+        if (
+            length in lengths
+            and how in ("<", "<=", "=")
+            and type(limit) in (s.Literal, s.Parameter)
+        ):
             return limit, how != "<"
     return None
 
 
-def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> dict[Expression, Any]:
+def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> dict[s.Expression, Any]:
     """The lists of which some elements are steps of ``edge``.
 
     Each has the column of a step that holds them, all edges of variable length that have some, and
@@ -103,13 +98,13 @@ def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> dict[Expre
     own: dict[Any, str] = {edge.variable: EDGE}
     for lists in graph.lists:
         own |= {lists.begins: FROM, lists.ends: STEP} if lists.path in paths else {}
-    found: dict[Any, Any] = {Variable(name): (own[name], {edge.variable}, []) for name in own}
+    found: dict[Any, Any] = {s.Variable(name): (own[name], {edge.variable}, []) for name in own}
     for name, path in paths.items():
         parts = repeated.intersection(steps := path.relationships)
         # A step has the node at its right end.
         singles = {step: path.nodes[at] for at, step in enumerate(steps, 1) if step not in parts}
-        found[call("relationships", Variable(name))] = EDGE, parts, [*singles]
-        found[call("nodes", Variable(name))] = STEP, parts, [path.nodes[0], *singles.values()]
+        found[call("relationships", s.Variable(name))] = EDGE, parts, [*singles]
+        found[call("nodes", s.Variable(name))] = STEP, parts, [path.nodes[0], *singles.values()]
     return found
 
 
