@@ -189,6 +189,7 @@ class ServerProcess:
                 self._assembly.snapshots.blocks.base,
                 machine.replica.databases.default,
             )
+            machine.watch.started_with(stored.size)
             warm_up(stored, default, machine_bytes(), usable_cores(), time.monotonic)
 
     def _begin(self) -> None:

@@ -53,6 +53,8 @@ PATIENCE_SECONDS = 60.0
 # to the next one grows in proportion, up to a limit.
 CHEAP_SECONDS = 0.3
 STRETCH_MAX = 60.0
+# The first digest after a start reads everything. So many stored bytes count as cheap.
+CHEAP_BYTES = 32 * 2**20
 # Within the same limit, the interval begins anew at each entry of this size. A digest would take
 # the processor from a bulk write, and keep in memory what that replaces.
 BULK_ENTRY_BYTES = 128 * 1024
@@ -121,6 +123,15 @@ class DigestWatch:
     def undecided(self) -> int:
         """Log index as of which the voters differ and no majority agrees; 0 for none."""
         return self._undecided
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a digest is being taken, which keeps an earlier state and its files in use."""
+        return self._busy
+
+    def started_with(self, stored_bytes: int) -> None:
+        """Put off the first digest of much data, which would compete with the first statements."""
+        self._stretch = min(max(1.0, stored_bytes / CHEAP_BYTES), STRETCH_MAX)
 
     # ----------------------------------------------------------------- what the log says
 

@@ -31,6 +31,8 @@ BEGIN_SECONDS_MAX = 60.0
 PUNCHED_BYTES_MIN = 2**20
 # So long transactions and readers may take to let go of renumbered files, before those are copied.
 RELEASE_SECONDS = 5.0
+# Before that, a digest that is being taken of an earlier state may take so long.
+DIGEST_SECONDS_MAX = 120.0
 
 
 class Space:
@@ -117,6 +119,9 @@ class Space:
         yield from self.checkpoint()
         blocks.to_renumber = frozenset()
         files = {n: f for n, f in blocks.base.files.items() if f.unreachable and n not in used}
+        deadline = self._clock() + DIGEST_SECONDS_MAX
+        while files and self._machine.watch.is_busy and self._clock() < deadline:
+            yield
         deadline, collected_at = self._clock() + RELEASE_SECONDS, self._clock()
         while self._clock() < deadline and any(disk.is_shared(f.path) for f in files.values()):
             if self._clock() >= collected_at:

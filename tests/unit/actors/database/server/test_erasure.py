@@ -368,6 +368,22 @@ def test_an_erasure_copies_no_live_block(
     assert largest.exists() or not has_holes(tmp_path)
 
 
+@pytest.mark.extended
+def test_an_erasure_waits_for_a_digest_rather_than_copy_its_files(
+    cluster: LittleCluster, tmp_path: Path, large: Path
+) -> None:
+    watch, tasks, inode = cluster.leader().machine.watch, [], large.stat().st_ino
+    watch._run = tasks.append
+    watch.asked(1, cluster.leader().view())
+    run(cluster, DELETE)
+    with large.open():  # so that no other file gets the inode
+        request = cluster.submit(requests.EraseDeletedData)
+        cluster.pass_time(3.0)
+        tasks.pop()()
+        assert value_of(cluster.answer(request))[1] == []
+    assert (inode in [p.stat().st_ino for p in tmp_path.rglob("*.blocks")]) == has_holes(tmp_path)
+
+
 READER = """
 import pathlib, sys
 from rayft.actors.database.storage.disk import FileDisk

@@ -399,6 +399,16 @@ def test_a_costly_digest_is_taken_less_often(
     assert bench.watch.due(100)
 
 
+@pytest.mark.parametrize(("mib", "interval"), [(1, 1.0), (320, 10.0), (10_000, 60.0)])
+def test_the_first_digest_of_much_data_comes_later(mib: int, interval: float) -> None:
+    bench = Watch()
+    bench.watch.started_with(mib * 2**20)
+    bench.now += interval - 0.1
+    assert not bench.watch.due(100)
+    bench.now += 0.2
+    assert bench.watch.due(100)
+
+
 def test_a_digest_waits_for_the_end_of_bulk_writes_but_not_for_ever() -> None:
     bench = Watch()
     began = bench.now
