@@ -91,8 +91,8 @@ class Reading:
         request: Any = context.request
         if not request.read_only or request.linearizable:
             return type(request) is Backup
-        allowed = self._executor.context_before_view(context).staleness_seconds
-        return allowed > 0 or not self._replica.leading_term
+        is_follower = not self._replica.leading_term
+        return is_follower or self._executor.context_before_view(context).staleness_seconds > 0
 
     # ----------------------------------------------------------------- on the leader
 

@@ -41,6 +41,7 @@ from rayft.graph.errors import CypherSemanticError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["Executable", "Prepared", "Shape"]
@@ -85,6 +86,7 @@ class Shape:
 
     __slots__ = (
         "_counted",
+        "_measured",
         "_plans",
         "_restricted_plans",
         "analysed",
@@ -117,6 +119,7 @@ class Shape:
         self.functions = functions or {}
         self._plans = _Plans()
         self._counted: tuple[Counted, ...] = ()  # what any of the plans rests on
+        self._measured: tuple[object, Hashable] = None, None  # a state of counts, and its magnitude
         # A plan follows the counts and indexes of what its user sees, and EXPLAIN shows them.
         self._restricted_plans: dict[Hashable, _Plans] = {}
 
@@ -126,7 +129,7 @@ class Shape:
             plans, stored = self._plans, root
         else:
             plans, stored = self._plans_for(root.restrictions), stored_root(root)
-        magnitude = graph_magnitude(stored, self._counted)
+        magnitude = self._magnitude(stored)
         latest = plans.latest
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2]
@@ -142,7 +145,7 @@ class Shape:
 
     def planned(self, root: GraphReads) -> Executable | None:
         """The plan that ``executable`` would give for a root without restrictions, if it exists."""
-        latest, magnitude = self._plans.latest, graph_magnitude(root, self._counted)
+        latest, magnitude = self._plans.latest, self._magnitude(root)
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2]
         return self._plans.executables.get((magnitude, root.schema.key))
@@ -150,6 +153,18 @@ class Shape:
     def explained(self, root: GraphReads) -> Executable:
         """A plan that is made now. One from the cache may have the counts of another database."""
         return self._plan(root)
+
+    def _magnitude(self, root: GraphReads) -> Hashable:
+        """The ``graph_magnitude``, which is counted again only after a count may have changed."""
+        if type(root) is not Root:
+            return graph_magnitude(root, self._counted)
+        epochs = root.alive.epoch, root.labels_members.epoch, root.topology.epoch
+        state, known = (epochs, root.database, not root.dangling, self._counted), self._measured
+        if state != known[0]:
+            known = state, graph_magnitude(root, state[3])
+            if root.epoch not in epochs:  # or else they still change in place
+                self._measured = known
+        return known[1]
 
     def _plans_for(self, restrictions: Hashable) -> _Plans:
         plans = self._restricted_plans.get(restrictions)

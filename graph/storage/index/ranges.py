@@ -69,8 +69,10 @@ class RangeIndex(Index):
         self._estimate = (0, 0.0)  # after how many changes it was made, and the distinct keys
 
     def key(self, values: Sequence[Any]) -> bytes | None:
-        if values[0] is None:
+        if (first := values[0]) is None:
             return None
+        if len(values) == 1 and (type(first) is int or type(first) is str):
+            return sort_key(first)
         return equality_key(values) or _Incomplete(b"".join(map(sort_key, values)))
 
     def keys(self, columns: Sequence[Vector]) -> list[Any]:
