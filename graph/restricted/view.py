@@ -20,7 +20,7 @@ from typing import Any, cast
 
 import numpy as np
 
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.index_reads import RestrictedIndexReads
 from rayft.graph.restricted.reads import Types
@@ -83,8 +83,10 @@ class RestrictedRoot(RestrictedIndexReads):
         if name.startswith("__"):
             raise AttributeError(name)
         raise GraphError(
-            "This is not available to a user who may not see the whole graph, since it would show"
-            f" hidden data (`{name}`). Nothing was done.",
+            ErrorText(
+                "This is not available to a user who may not see the whole graph, since it would "
+                f"show hidden data (`{name}`)."
+            ),
             code="Neo.ClientError.Security.Forbidden",
         )
 

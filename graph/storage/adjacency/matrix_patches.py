@@ -12,6 +12,9 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["patched"]
 
+# Up to so many columns are sooner searched for one by one than all are marked in a table.
+_SEARCHED_MAX = 8
+
 
 def patched(
     old_sources: IntArray,
@@ -53,14 +56,20 @@ def patched(
     if is_gone.any():
         empty = distinct(rows[starts[rows] == starts[rows + 1]])
         sources, starts = np.delete(sources, empty), np.delete(starts, empty)
-        is_met = np.zeros(len(targets), dtype=np.bool_)
-        is_met[columns] = True
-        if len(empty := np.flatnonzero(~is_met)):
-            columns = _shifted(np.arange(len(targets), dtype=columns.dtype), empty, -1).take(
-                columns
-            )
+        gone = distinct(wanted[is_gone])
+        if len(empty := _unmet(gone, columns)):
+            if empty[0] < len(targets) - len(empty):
+                numbers = np.arange(len(targets), dtype=columns.dtype)
+                columns = _shifted(numbers, empty, -1).take(columns)
             targets = np.delete(targets, empty)
     return sources, targets, starts, columns, counts
+
+
+def _unmet(wanted: Array, columns: Array) -> Array:
+    """Those of some columns that have no entry."""
+    if len(wanted) <= _SEARCHED_MAX:
+        return wanted[[column not in columns for column in wanted]]
+    return wanted[np.isin(wanted, columns, invert=True, kind="table").nonzero()]
 
 
 def _with_nodes(nodes: IntArray, more: IntArray) -> tuple[IntArray, IntArray]:

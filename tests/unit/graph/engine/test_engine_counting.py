@@ -311,6 +311,7 @@ def test_a_patched_matrix_equals_a_new_one(seed, monkeypatch):
     delete = "MATCH (a)-[r]->(b) WHERE a.i IN $pairs[0] OR b.i = $pairs[0][0] DELETE r"
     keys = [*product(("out", "in", "both"), (None, ("R",)))]
     graph.run("CREATE (a)-[:R]->(a)-[:S]->(a)")
+    monkeypatch.setattr("rayft.graph.storage.adjacency.matrix_patches._SEARCHED_MAX", seed)
     made, make = [], topology.matrix_of
     monkeypatch.setattr(topology, "matrix_of", lambda *given: made.append(given) or make(*given))
     for _ in range(14):
