@@ -82,7 +82,7 @@ def _cells(value: Any) -> int:
 def _metered(meter: _Meter) -> Iterator[None]:
     with ExitStack() as stack:
         for name, method in inspect.getmembers_static(Root, inspect.isfunction):
-            if not name.startswith("_"):
+            if not name.startswith("_") and name != "rows_as_objects":  # it only sizes chunks
                 stack.enter_context(patch.object(Root, name, meter.counted(method)))
         stack.enter_context(patch.object(Profile, "watch", meter.counted(Profile.watch)))
         # What it takes to apply a write and keep indexes up to date is no matter of the plan.
