@@ -282,7 +282,7 @@ class ExtremeAggregate(Aggregate):
             return Vector.nulls(Kind.OBJECT, group_count)
         if state.kind is Kind.OBJECT:
             missing = group_count - len(state.values)
-            return tighten(state.values + [None] * missing)
+            return tighten(state.values[:group_count] + [None] * missing)
         seen = grown(state.seen, group_count)[:group_count]
         best = grown(state.best, group_count)[:group_count]
         return Vector(state.kind, best, None if seen.all() else seen)

@@ -392,3 +392,12 @@ def test_an_average_is_the_nearest_float_on_every_processor(scales, group_count,
     exact = list(map(statistics.mean, values))
     assert boxed(average.finish(state, group_count)) == exact
     assert list(map(average.of_values, values)) == exact
+
+
+@pytest.mark.parametrize("name", ["min", "max", "sum", "avg", "count", "collect", "stDev"])
+@pytest.mark.parametrize("distinct", [False, True])
+@pytest.mark.parametrize(("first", "later"), [(1, 0.5), (0.5, 1)])
+def test_a_change_of_type_leaves_one_value_for_each_group(name, distinct, first, later):
+    rows = [*((group, first) for group in range(5)), (0, later)]
+    whole = run(name, [rows], distinct)
+    assert run(name, [rows[:4], rows[4:5], rows[5:]], distinct) == whole and len(whole) == 5
