@@ -2,10 +2,10 @@
 
 The planner moves conditions and lookups to where they drop rows soonest. There, ``10 / n.k`` or
 ``{day: date($text)}`` may meet a row that an earlier condition or clause would have removed. So a
-statement that fails for a value gets a second plan, in which each clause and condition guards the
-later ones. A statement that succeeds pays nothing for this.
+statement that fails for a value gets a second plan, in which clauses and conditions guard the later
+ones (``algebra/DESIGN.md`` has the exceptions). A statement that succeeds pays nothing for this.
 
-The first error stands if a row has left, if anything was written, or if the statement calls what
+The first error stands if a row has left, if the statement has written, or if it calls what
 must not run twice or is meant to fail.
 """
 
@@ -33,11 +33,11 @@ def or_as_written(
 ) -> Iterator[Chunk]:
     """The ``chunks`` of a statement's usual ``plan``, or else those of its second one."""
     budget, writer = execution.budget, execution.writer
-    used_bytes = budget.used_bytes
+    used_bytes, applied = budget.used_bytes, writer.applied if writer else 0
     try:
         first = next(chunks, None)
     except (CypherArgumentError, CypherTypeError):
-        second = None if writer and writer.applied else _second_plan(shape, execution)
+        second = None if writer and writer.applied > applied else _second_plan(shape, execution)
         if second is None or second == plan:
             raise
     else:

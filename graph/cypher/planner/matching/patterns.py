@@ -185,7 +185,10 @@ class PatternSolver:
         tests = own_tests(node, name)
         if node.labels:  # the labels of all nodes come before the other tests
             self.graph.predicates.append(Predicate(next(tests), frozenset((name,))))
-        self.inside += tests
+        if node.where and not self.context.as_written:  # it may guard the values of the map
+            self.inside += sorted(tests, key=lambda t: type(t) is s.Binary and t is not node.where)
+        else:
+            self.inside += tests
         return name
 
     def _edge(self, path: s.PathPattern, step: Any, left: str, right: str) -> Edge:

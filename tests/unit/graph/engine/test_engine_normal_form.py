@@ -88,6 +88,22 @@ def test_a_condition_guards_a_later_one_in_any_order_of_joins(graph, pattern, gu
         graph.run(text, k=-1)
 
 
+@pytest.mark.parametrize("node", ["{k: 1 / a.k} WHERE a.k <> 0", "{k: 0 + 1} WHERE 1 / a.k = 1"])
+def test_the_map_and_the_condition_of_a_node_guard_each_other(graph, node):
+    assert graph.column(f"MATCH (a:A {node}) RETURN a.k") == [1]
+
+
+@pytest.mark.parametrize(
+    "call", ["CALL apoc.cypher.run", "CREATE (n) WITH n CALL apoc.cypher.doIt"]
+)
+def test_a_statement_within_another_keeps_its_guards(graph, call):
+    inner = "MATCH (a:A) WHERE a.k > $k WITH a MATCH (a)-->(b:B {id: 1 / $zero}) RETURN b"
+    text = f"{call}($inner, {{k: $k, zero: 0}}) YIELD value RETURN value"
+    assert graph.run(text, inner=inner, k=90) == []
+    with pytest.raises(GraphError, match="zero"):
+        graph.run(text, inner=inner, k=0)
+
+
 def test_a_statement_that_has_written_does_not_run_again(graph):
     with pytest.raises(GraphError, match="zero"):  # a second run would divide by 1
         graph.run("MATCH (a:A {k: 1})-->(b) SET b.k = b.k + 1 RETURN 1 / (b.k - 2)")
