@@ -395,6 +395,8 @@ class Firer:
         elif context.trigger:
             record.triggers += (Dequeue(trigger.name, trigger.dequeued),)
             stall = Cause.GAVE_UP
+        if isinstance(error, GraphError) and error.code != TIMED_OUT and (parts := error.parts):
+            reason = f"{parts.cause} {parts.remedy}"  # the message has an outcome of its own
         rights = self._executor.context_of(transaction).limits.restrictions
         knows_more = not trigger.definition.as_invoker and rights is not None and rights.hides
         if knows_more and not reason.startswith(_VALIDATIONS):

@@ -220,6 +220,15 @@ def test_a_refused_batch_tells_what_stays(large: int, said: bytes, monkeypatch: 
     assert servers.nodes() == large - 1
 
 
+def test_the_error_of_a_trigger_does_not_deny_the_committed_batches() -> None:
+    servers = Servers()
+    body = "MATCH (:N {v: 3}) CALL apoc.trigger.show('other') YIELD name RETURN name"
+    created = servers.reply(servers.send(f"CREATE TRIGGER t BEFORE COMMIT EXECUTE {body}"))
+    assert created.status is Status.DONE, created.body
+    said = servers.reply(servers.send(CREATE)).body
+    assert b"Earlier batches stay" in said and b"'other'" in said and b"was done" not in said
+
+
 def test_a_users_text_in_an_error_stays_as_it_is() -> None:
     servers = Servers()
     write = "CALL apoc.util.validate(x = 2, 'Nothing of it was done', []) CREATE (:N)"
