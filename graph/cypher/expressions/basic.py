@@ -104,13 +104,16 @@ class ParameterNode(Compiled):
 
 
 class ConstantFold(Compiled):
-    """An operation on constants alone: computed once per run, and not before a row asks."""
+    """An operation on constants alone: computed once per run, and not before a row asks.
 
-    __slots__ = ("inner",)
+    An inner statement computes it each time if the ``parameters`` that it reads hold entities.
+    """
 
-    def __init__(self, inner: Compiled) -> None:
+    __slots__ = ("inner", "parameters")
+
+    def __init__(self, inner: Compiled, parameters: frozenset[str] = frozenset()) -> None:
         super().__init__(inner)
-        self.inner = inner
+        self.inner, self.parameters = inner, parameters
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         return repeat(self.operand(chunk, context), chunk.length)
@@ -119,7 +122,7 @@ class ConstantFold(Compiled):
         if chunk.length == 0:
             return Vector.nulls(Kind.OBJECT, 0)
         cached: Vector | None = context.cache.get(self)
-        if cached is None:
+        if cached is None or (context.nesting and context.may_hold_entities(self.parameters)):
             cached = context.cache[self] = self.inner.evaluate(one_row(), context)
         return cached
 

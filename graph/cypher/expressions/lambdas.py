@@ -11,7 +11,6 @@ body that does not use the bound variable has one value for all elements of a ro
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from itertools import repeat
 from typing import Any, cast
 
@@ -30,7 +29,6 @@ from rayft.graph.cypher.runtime.evaluation import (
     scatter,
     with_nulls,
 )
-from rayft.graph.errors import GraphError
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector
 from rayft.graph.values.nested.list_operations import as_lists, flattened
 from rayft.graph.values.nested.list_tables import FlatLists
@@ -39,7 +37,6 @@ from rayft.graph.values.nested.structs import StructVector
 from rayft.graph.values.references import (
     boxed,
     concat_values,
-    has_references,
     objects,
     tightened,
 )
@@ -116,16 +113,9 @@ class OncePerRun(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         if not chunk.length:
             return Vector.nulls(Kind.OBJECT, 0)
-        value: Vector | None
-        value, is_lasting = context.cache.get(self, (None, None))
-        if value is not None and is_lasting is None:
-            is_lasting = False
-            with suppress(GraphError):  # they are too large to go through
-                given = [context.parameters.get(name) for name in self.parameters]
-                is_lasting = not has_references(given, context.deadline_check)
-        if value is None or not is_lasting:
-            value = self.inner.evaluate(one_row(), context)
-        context.cache[self] = value, is_lasting
+        value: Vector | None = context.cache.get(self)
+        if value is None or context.may_hold_entities(self.parameters):
+            value = context.cache[self] = self.inner.evaluate(one_row(), context)
         return value if chunk.length == 1 else value.take(np.zeros(chunk.length, np.int64))
 
 

@@ -128,10 +128,10 @@ class MembershipNode(BinaryNode):
             if found is not None:
                 return found
         if length and is_fixed:
-            members = context.cache.get((self, "members"))
-            if members is None:
+            hashed, members = context.cache.get((self, "members"), (None, None))
+            if hashed is not right:  # a ``ConstantFold`` may have been computed again
                 members = _members(self.right.value(context), context)
-                context.cache[(self, "members")] = members
+                context.cache[(self, "members")] = right, members
             found = None if members[0] is None else self._by_codes(left, members[0], context)
             return self._constant(left, members[0], length, context) if found is None else found
         lists = boxed(right, length)

@@ -30,7 +30,7 @@ from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.lists import ListVector
-from rayft.graph.values.references import boxed, concat_values, tighten, tightened
+from rayft.graph.values.references import boxed, concat_values, has_references, tighten, tightened
 from rayft.graph.values.sizes import own_bytes
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector
@@ -207,6 +207,17 @@ class Context:
         """The ids that this run has left for virtual nodes and relationships."""
         ids: Iterator[int] = self.cache.setdefault(Context.virtual_ids, count(-1, -1))
         return ids
+
+    def may_hold_entities(self, names: frozenset[str]) -> bool:
+        """Whether some parameters may hold entities, whose properties the statement can change."""
+        key = has_references, names
+        if key not in self.cache:
+            given = [*map(self.parameters.get, names)]
+            try:
+                self.cache[key] = has_references(given, self.deadline_check)
+            except GraphError:  # they are too large to go through
+                self.cache[key] = True
+        return bool(self.cache[key])
 
     def without_cache(self) -> Context:
         """A context for a part of this run, which computes its values anew."""

@@ -233,6 +233,21 @@ def test_entities_in_the_parameters_of_an_inner_statement_show_earlier_writes(in
     assert three.column("MATCH (n) RETURN n.k") == [0, 1, 2]
 
 
+@pytest.mark.parametrize("rows", [3, 20])
+@pytest.mark.parametrize(
+    "write",
+    [
+        "SET n.k = $n.k + 1",
+        "CALL (n) { WITH properties($n).k AS k SET n.k = k + 1 }",
+        "SET n.k = CASE WHEN i IN [$n.k + 1] THEN i END",
+    ],
+)
+def test_a_property_of_an_inner_statements_parameter_is_no_constant(write, rows):
+    one, inner = Graph("CREATE ({k: 0})"), f"UNWIND range(1, {rows}) AS i {write}"
+    one.run("MATCH (n) CALL apoc.cypher.doIt($q, {n: n}) YIELD value RETURN 1", q=inner)
+    assert one.column("MATCH (n) RETURN n.k") == [rows]
+
+
 @pytest.mark.parametrize(
     "expression",
     [
