@@ -28,7 +28,7 @@ class Apply(Plan):
     nothing comes out once, with nulls. ``writes``: all input is read before ``inner`` begins, and
     all of ``inner`` has run before a row comes out. ``each_row``: outer rows run one after another,
     since one could notice what ``inner`` wrote for another (``rules/row_order.py``); so they do
-    where a guard does not hold. ``plain``: of the imports, those that hold no node or relationship.
+    where a guard does not hold. ``plain``: the imports that are taken to hold no entity.
     """
 
     input: Plan

@@ -72,6 +72,8 @@ def row_order(plan: p.Plan) -> p.Plan:
     # A name that the inner plan assigns no longer holds what was imported.
     assigned = [assigned_by(step) for step in steps(inner) if not isinstance(step, p.Recall)]
     guards = _Judge(inner, frozenset(plan.plain).difference(*assigned)).guards()
+    if guards == () and plan.plain and _Judge(inner, frozenset()).guards() == ():
+        plan = replace(plan, plain=())  # the rows may run together even if they hold entities
     return replace(plan, inner=inner, each_row=guards is None, guards=guards or ())
 
 
