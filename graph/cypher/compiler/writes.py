@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import read_by
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.writes import create, merge, update
@@ -79,6 +80,9 @@ def _update_items(
         )
         for number, item in enumerate(items)
     )
+    copies = any(item.action in ("merge", "replace") for item in items)
+    if not copies and not read_by(p.Update(p.Argument(), items), frozenset()):
+        return update.UpdateItems(steps)
     parts = descendants(tuple((item.value, item.names) for item in items))
     return update.UpdateItems(steps, frozenset(x.name for x in parts if isinstance(x, Parameter)))
 

@@ -248,12 +248,13 @@ def test_a_property_of_an_inner_statements_parameter_is_no_constant(write, rows)
     assert one.column("MATCH (n) RETURN n.k") == [rows]
 
 
-def test_entities_of_a_parameter_run_together_in_a_subquery_whose_writes_nobody_reads(monkeypatch):
+def test_entities_of_a_parameter_run_together_in_writes_that_nobody_reads(monkeypatch):
     monkeypatch.setattr("rayft.graph.cypher.operators.writes.row_by_row.RowByRow.run", None)
+    monkeypatch.setattr("rayft.graph.cypher.operators.writes.update._one_by_one", None)
     two = Graph("CREATE ({k: 0}), ({k: 1})")
     two.run(
         "MATCH (n) WITH collect(n) AS l CALL apoc.cypher.doIt($q, {l: l}) YIELD value RETURN 1",
-        q="UNWIND $l AS n CALL (n) { CREATE (n)-[:R]->(:Log {of: n.k}) }",
+        q="UNWIND $l AS n SET n.j = size($l) WITH n CALL (n) { CREATE (n)-[:R]->(:Log {of: n.k}) }",
     )
     assert two.column("MATCH (n:Log) RETURN n.of") == [0, 1]
 
