@@ -107,7 +107,7 @@ class BlockFile:
             return None
         file = BlockFile(disk, path, self.size, self._on_bad_block, is_verified=self._is_verified)
         file._verified = self._verified.copy()
-        return file
+        return None if file.loss else file  # a lock of another process may exclude the new name
 
     def read_bytes(self, offset: int, size: int) -> bytes:
         """Read bytes without verifying them. Raises ``OSError``."""

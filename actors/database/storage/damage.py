@@ -1,6 +1,6 @@
 """The blocks that a server has found damaged, and the good copies that it has got of them.
 
-Files are never changed. So a good copy stays in memory, where it answers the reads of the damaged
+Blocks never change. So a good copy stays in memory, where it answers the reads of the damaged
 place, until the next checkpoint has written it to a new file.
 """
 

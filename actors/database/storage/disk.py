@@ -264,7 +264,8 @@ class FileDisk:
             descriptor, is_current = self.root.descriptor(path, os.O_RDONLY), True
             mapping = _Mapping(descriptor)
             with suppress(OSError):  # without such locks, ``link`` refuses
-                is_current = lock_name(descriptor, path)
+                # A file that has lost this name before the lock may have holes already.
+                is_current = lock_name(descriptor, path) and self.root.exists(path)
             if not is_current:
                 raise FileNotFoundError(errno.ENOENT, "it was removed just now", path)
             return mapping

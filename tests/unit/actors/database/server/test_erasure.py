@@ -447,3 +447,28 @@ def test_an_erasure_is_complete_although_punching_has_failed(
         cluster.leader().start()
         monkeypatch.setattr(disk, "punch_hole", punch_hole)
     erase_and_check(cluster, tmp_path)
+
+
+@pytest.mark.extended
+def test_a_file_whose_new_name_cannot_be_locked_is_copied(
+    cluster: LittleCluster, tmp_path: Path, large: Path
+) -> None:
+    with large.open("r+b") as file:
+        with suppress(OSError):  # a child that was forked amid an earlier punch has this lock
+            assert exclude_other_names(file.fileno(), large.name)
+        erase_and_check(cluster, tmp_path)
+
+
+def test_a_file_that_gets_holes_before_it_is_locked_counts_as_removed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def lock_late(descriptor: int, name: str) -> bool:
+        files.rename("old", "new")
+        files.punch("new", [range(4)], b"")
+        return lock_name(descriptor, name)
+
+    files, lock_name = FileDisk(tmp_path), disk.lock_name
+    files.replace("old", b"deadlive")
+    monkeypatch.setattr(disk, "lock_name", lock_late)
+    with suppress(FileNotFoundError):
+        assert bytes(files.map("old").view) == b"deadlive"
