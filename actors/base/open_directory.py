@@ -112,6 +112,16 @@ class OpenDirectory:
         found = os.statvfs(self._descriptor)
         return found.f_bavail * found.f_frsize
 
+    def sync_tree(self) -> None:
+        """Call ``fsync`` on each file and folder in the directory and below it."""
+        for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
+            for name in names:
+                with suppress(FileNotFoundError, PermissionError):  # no file of the database
+                    if stat.S_ISREG(os.stat(name, dir_fd=folder).st_mode):
+                        with open(os.open(name, os.O_RDONLY, dir_fd=folder), "rb") as file:
+                            os.fsync(file.fileno())
+            os.fsync(folder)
+
     def used_bytes(self) -> int:
         """The sum of the sizes of all files in the directory and below it, without holes."""
         total = 0

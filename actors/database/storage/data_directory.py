@@ -35,7 +35,13 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.base.errors import DAMAGED, DirectoryRefused, IdentityDamaged, ServerRemoved
+from rayft.actors.base.errors import (
+    DAMAGED,
+    DirectoryRefused,
+    DiskFailure,
+    IdentityDamaged,
+    ServerRemoved,
+)
 from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.storage.disk import FileDisk, make_directories
 
@@ -164,6 +170,8 @@ class DataDirectory:
                 raise DirectoryRefused(
                     f"A recovery of {path} was interrupted. Finish it: rayft recover {path}"
                 )
+            if found is not None and durable:
+                _sync_found_files(root)
             before = found or Identity(FORMAT_VERSION, server_id, "", 0)
             identity = replace(
                 before,
@@ -280,6 +288,18 @@ def _unusable(path: Path, error: OSError) -> DirectoryRefused:
         f"{path} cannot be used: {error.strerror}. Make it readable and writable for this user, or "
         "name another --durability_directory."
     )
+
+
+def _sync_found_files(root: OpenDirectory) -> None:
+    """Make files durable that may have been copied just now, before any write builds on them.
+
+    The system would also stall the log's syncs while it writes them back. On macOS, the drive's
+    cache is flushed with the identity, which is written next.
+    """
+    try:
+        root.sync_tree()
+    except OSError as error:
+        raise DiskFailure(f"cannot sync the files in {root.path}: {error}") from error
 
 
 def check_in_place(root: OpenDirectory) -> None:

@@ -187,3 +187,21 @@ def test_released_pages_leave_the_process_and_can_be_read_again(tmp_path: Path) 
     assert file.view == data and resident_bytes() == len(data)
     release_pages(file)
     assert resident_bytes() == 0 and file.view == data
+
+
+def test_a_start_syncs_the_files_that_it_finds(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    DataDirectory.open(tmp_path, 1).close()
+    copied = tmp_path / "snapshots" / "000000000001.blocks"
+    copied.parent.mkdir()
+    copied.write_bytes(b"only in the page cache")
+    os.mkfifo(tmp_path / "pipe")
+    (tmp_path / "link").symlink_to("nowhere")
+    synced: set[int] = set()
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
+    DataDirectory.open(tmp_path, 1).close()
+    assert synced >= {copied.stat().st_ino, copied.parent.stat().st_ino}
+    monkeypatch.setattr(os, "fsync", no_space)
+    with pytest.raises(DiskFailure, match="cannot sync the files"):
+        DataDirectory.open(tmp_path, 1)
