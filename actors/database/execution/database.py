@@ -295,6 +295,16 @@ class Database:
         self.conflicts, self.unique_keys = Database.conflicts, Database.unique_keys
         self.reset(self.record, root)
 
+    def take_graph_of(self, other: Database) -> None:
+        """Take the graph of a database with the same contents. Open transactions go on."""
+        if self.ids is None:
+            root = other.committed() or other.head
+            self.replace_graph(root.fork() if isinstance(root, Root) else root)
+        else:
+            assert self.version == self.view_version, "no write is under way"
+            self.reset(self.record, other.view().fork())
+            self._show_head()
+
     def skip(self, write_set: WriteSet) -> None:
         """Note the ids that a suspended branch would have taken, which its parent must not use."""
         ids = Root.empty()
@@ -639,8 +649,7 @@ class Databases:
         self._describe(database, other.record.uuid, other.record.capture, other.record.ttl_runs)
         for own, theirs in ((database.base, other.base), (database, other)):
             if own is not None and theirs is not None:
-                root = theirs.committed() or theirs.head
-                own.replace_graph(root.fork() if isinstance(root, Root) else root)
+                own.take_graph_of(theirs)
         if database.parent is not None and other.parent is not None:
             (a, b), (c, d) = database.parent.branch_ids, other.parent.branch_ids
             database.parent.branch_ids = max(a, c), max(b, d)

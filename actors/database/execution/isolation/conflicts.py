@@ -158,8 +158,8 @@ def write_conflict() -> ConflictError:
 def graph_replaced() -> ConflictError:
     return ConflictError(
         ErrorText(
-            "The database's graph was replaced since this transaction began, as by a restore, a "
-            "reset or an erasure.",
+            "The database's graph was replaced since this transaction began, as by a restore or a "
+            "reset.",
             outcome="Nothing of the transaction was done; run it again.",
         )
     )

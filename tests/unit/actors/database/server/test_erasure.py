@@ -10,7 +10,8 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -472,3 +473,35 @@ def test_a_file_that_gets_holes_before_it_is_locked_counts_as_removed(
     monkeypatch.setattr(disk, "lock_name", lock_late)
     with suppress(FileNotFoundError):
         assert bytes(files.map("old").view) == b"deadlive"
+
+
+@pytest.mark.parametrize("isolation", ["snapshot", "serializable"])
+@pytest.mark.parametrize("statement_count", [1, 40])
+def test_open_transactions_outlast_an_erasure_and_keep_their_conflicts(
+    tmp_path: Path, isolation: str, statement_count: int
+) -> None:
+    add = "MATCH (n:N {i: $i}) SET n.text = n.text + $more"
+    with rayft.open(tmp_path) as db:
+        for statement in ("CREATE CONSTRAINT FOR (n:N) REQUIRE n.i IS UNIQUE", FILL, DELETE):
+            db.query(statement).consume()
+        begin = partial(db.transaction, isolation=isolation)
+        with begin() as alone, begin() as overtaken, ExitStack() as stack:
+            alone.query("MATCH (n:N {i: 1}) CREATE (n)-[:R]->(:Copy {text: n.text})").consume()
+            for i in range(100, 100 + statement_count):
+                overtaken.query(add, i=i, more="!").consume()
+            stale = stack.enter_context(begin())
+            stale.query("MATCH (n:N {i: 3}) RETURN n.text").consume()
+            for i in (2, 3):
+                db.query(add, i=i, more=" first").consume()
+
+            assert not list(db.query("ERASE DELETED DATA"))
+
+            db.query("CREATE (:Copy {text: 'later'})").consume()
+            overtaken.query(add, i=2, more=" second").consume()
+            with pytest.raises(rayft.QueryError, match="return other rows"), stack.pop_all():
+                stale.query(add, i=3, more=" second").consume()
+        found = db.query("MATCH (n) WHERE n:Copy OR n.i IN [2, 3, 100] RETURN n.text")
+        texts = ["later", "open1", "open100!", "open2 first second", "open3 first"]
+        assert sorted(row[0] for row in found) == texts
+    gc.collect()
+    assert not secrets_in(tmp_path)
