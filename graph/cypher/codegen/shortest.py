@@ -7,9 +7,6 @@ node is looked for only once the two sides have met.
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from itertools import filterfalse
-
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.reading.single import Expander
@@ -34,24 +31,28 @@ def shortest_path(
     """
     if source == target:
         return PathRef((source,), ()) if run.graph.has_node(source) else None
-    seen = ({source}, {target})
-    frontiers: list[Collection[int]] = [(source,), (target,)]
+    expanded = set[int](), set[int]()
+    frontiers, reached = [{source}, {target}], [[source], [target]]
     levels: tuple[list[Level], list[Level]] = ([], [])
-    while all(frontiers) and (maximum is None or len(levels[0]) + len(levels[1]) < maximum):
+    length = 0
+    while all(frontiers) and length != maximum:
         side = int(len(frontiers[1]) < len(frontiers[0]))
-        expand, near, far = expanders[side], seen[side], seen[1 - side]
+        expand, near, far = expanders[side], frontiers[side], frontiers[1 - side]
         level: Level = []
         levels[side].append(level)
-        reached: list[int] = []
-        for node in frontiers[side]:
+        neighbours: list[int] = []
+        for node in filter(near.__contains__, dict.fromkeys(reached[side])):
             incident = expand(node)
             level.append((node, incident))
             run.spend(2 + (len(incident[1]) >> 3))
             if not far.isdisjoint(incident[1]):
                 return _through(next(filter(far.__contains__, incident[1])), levels)
-            reached += incident[1]
-        frontiers[side] = dict.fromkeys(filterfalse(near.__contains__, reached))
-        near.update(frontiers[side])
+            neighbours += incident[1]
+        if (length := length + 1) != maximum:
+            # The largest frontiers are never expanded, so they are not put in order here.
+            expanded[side].update(near)
+            frontiers[side], reached[side] = set(neighbours), neighbours
+            frontiers[side] -= expanded[side]
     return None
 
 
