@@ -362,7 +362,7 @@ def _supervise(
 
                 grow(plan, report, stopped)
             supervisor.report_notice(NOTICE_SECONDS_MAX)
-        if not supervisor.all_refused():
+        if not (supervisor.all_refused() or stopped.is_set()):
             if not leader:
                 report("no server leads yet: a majority of the servers must be running")
             address = f"{plan.bolt_address}:{plan.servers[0].bolt_port}"

@@ -9,7 +9,7 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from running import SERVERS, START_SECONDS, Cluster, Place, eventually, free_ports
+from running import SERVERS, START_SECONDS, Cluster, Commands, Place, eventually, free_ports
 
 from rayft.actors.database.readers import sizing
 from rayft.actors.database.storage.data_directory import DataDirectory
@@ -107,6 +107,14 @@ def test_a_signal_in_the_middle_of_the_start_is_obeyed(place: Place, whole_group
     assert command.wait(seconds=30) == 0, command.output
     assert "ready" not in command.output
     place.wait_until_empty()
+
+
+@pytest.mark.extended
+def test_a_command_that_is_stopped_before_a_leader_never_says_ready(place: Place) -> None:
+    command = Commands(place).start(1)
+    command.wait_for("^server 1: Bolt on ")
+    assert command.stop() == 0, command.output
+    assert "ready: " not in command.output
 
 
 @pytest.mark.extended
