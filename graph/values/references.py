@@ -10,7 +10,8 @@ of the store for all nodes of the column and one for all relationships.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain, islice
 from typing import Any, Protocol
 
 import numpy as np
@@ -37,6 +38,9 @@ __all__ = [
     "tightened",
 ]
 
+_CONTAINERS = frozenset((dict, list, tuple))
+# So many values are searched for entities between two looks at the deadline.
+_SEARCHED_AT_ONCE = 16_384
 # Nesting of lists and maps that values may have: readers of Bolt recurse, and so do we.
 NESTING_LEVELS_MAX = 200
 # Elements of one value, nested ones included: `reduce(a = [1], i IN range(1, 60) | [a, a])` is
@@ -323,9 +327,25 @@ def _fetched(
     return found
 
 
-def has_references(value: Any, check: Callable[[], None]) -> bool:
-    """Whether a value refers to stored entities. Raises as ``materialise_column`` does."""
-    return _collect(value, set(), set(), Work(check))
+def has_references(values: Sequence[Any], check: Callable[[], None] | None = None) -> bool:
+    """Whether a stored entity stands anywhere in some values. What they share is read once."""
+    seen: set[int] = set()
+    pending: list[Iterator[Any]] = [iter(values)]
+    while pending:
+        piece = list(islice(pending[-1], _SEARCHED_AT_ONCE))
+        if len(piece) < _SEARCHED_AT_ONCE:
+            pending.pop()
+        elif check is not None:
+            check()
+        types = set(map(type, piece))
+        if not types.isdisjoint((NodeRef, PathRef, RelationshipRef)):
+            return True
+        if not types.isdisjoint(_CONTAINERS):
+            new = {id(v): v for v in piece if type(v) in _CONTAINERS and id(v) not in seen}
+            seen.update(new)
+            parts = [v.values() if type(v) is dict else v for v in new.values()]
+            pending.append(chain.from_iterable(parts))
+    return False
 
 
 def _collect(value: Any, nodes: set[int], relationships: set[int], work: Work) -> bool:

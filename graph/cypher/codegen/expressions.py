@@ -39,7 +39,7 @@ from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Comp
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN, SCALAR_OPERATORS, negate
 from rayft.graph.cypher.runtime.value_types import conforms
 from rayft.graph.cypher.syntax.trees import variables_in, walk
-from rayft.graph.values.references import boxed
+from rayft.graph.values.references import boxed, has_references
 from rayft.graph.values.semantics import as_list, equals
 from rayft.graph.values.vector import Kind
 
@@ -58,6 +58,9 @@ def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
     """Write the code that computes an expression for the row at hand."""
     method = _METHODS.get(type(expression), _vectorized)
     if g.repeats and not isinstance(expression, _LEAVES) and _is_constant(expression):
+        for part in walk(expression):
+            if isinstance(part, syntax.Parameter):
+                g.hoisted(g.call(_refuse_entities, _parameter(g, part, row).code))
         return _once(g, lambda: method(g, expression, row))
     return method(g, expression, row)
 
@@ -87,6 +90,12 @@ def is_volatile(expression: syntax.Expression) -> bool:
 def _is_constant(expression: syntax.Expression) -> bool:
     by_row = (syntax.Variable, syntax.CaseSubject)
     return not any(isinstance(e, by_row) for e in walk(expression)) and not is_volatile(expression)
+
+
+def _refuse_entities(parameter: Any) -> None:
+    """Leave a run to the operators if a write may change what is computed of a parameter."""
+    if type(parameter) not in COMPARED_AS_IN_PYTHON and has_references((parameter,)):
+        raise FallbackError
 
 
 def _once(g: Generator, compute: Callable[[], Value]) -> Value:

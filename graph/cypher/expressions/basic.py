@@ -82,7 +82,7 @@ class ParameterNode(Compiled):
 
     def __init__(self, name: str) -> None:
         super().__init__()
-        self.name = name
+        self.name, self.parameters = name, frozenset((name,))
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         return repeat(self.operand(chunk, context), chunk.length)
@@ -106,14 +106,14 @@ class ParameterNode(Compiled):
 class ConstantFold(Compiled):
     """An operation on constants alone: computed once per run, and not before a row asks.
 
-    An inner statement computes it each time if the ``parameters`` that it reads hold entities.
+    It is computed each time if its parameters hold entities, as in triggers and inner statements.
     """
 
-    __slots__ = ("inner", "parameters")
+    __slots__ = ("inner",)
 
-    def __init__(self, inner: Compiled, parameters: frozenset[str] = frozenset()) -> None:
+    def __init__(self, inner: Compiled) -> None:
         super().__init__(inner)
-        self.inner, self.parameters = inner, parameters
+        self.inner = inner
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         return repeat(self.operand(chunk, context), chunk.length)
@@ -122,8 +122,11 @@ class ConstantFold(Compiled):
         if chunk.length == 0:
             return Vector.nulls(Kind.OBJECT, 0)
         cached: Vector | None = context.cache.get(self)
-        if cached is None or (context.nesting and context.may_hold_entities(self.parameters)):
-            cached = context.cache[self] = self.inner.evaluate(one_row(), context)
+        if cached is None or context.may_hold_entities(self.parameters):
+            found = self.inner.evaluate(one_row(), context)
+            # The same list keeps its vector, by which IN knows that it has hashed it.
+            if cached is None or found.typed or found.data[0] is not cached.data[0]:
+                cached = context.cache[self] = found
         return cached
 
 

@@ -102,7 +102,7 @@ def compile_expression(expression: syntax.Expression, scope: Scope) -> Compiled:
             return node if node.constant or node.volatile else OncePerRow(node, names)
     node = compiler(expression, scope)
     if node.constant and not isinstance(node, (LiteralNode, ParameterNode, ConstantFold)):
-        return ConstantFold(node, _parameters_in(expression))
+        return ConstantFold(node)
     is_candidate = isinstance(node, ComprehensionNode | QuantifierNode | ReduceNode) or (
         isinstance(node, CallNode) and OncePerRun in map(type, node.arguments)
     )
@@ -120,11 +120,7 @@ def _once_per_run(node: Compiled, expression: syntax.Expression, scope: Scope) -
             function = scope.functions.get(part.name) or find_function(part.name.lower())
             if function is not None and function.reads_graph:
                 return node
-    return OncePerRun(node, _parameters_in(expression))
-
-
-def _parameters_in(expression: syntax.Expression) -> frozenset[str]:
-    return frozenset(part.name for part in walk(expression) if isinstance(part, syntax.Parameter))
+    return OncePerRun(node)
 
 
 def _literal(expression: syntax.Literal, scope: Scope) -> Compiled:

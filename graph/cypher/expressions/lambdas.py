@@ -10,7 +10,7 @@ body that does not use the bound variable has one value for all elements of a ro
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from itertools import repeat
 from typing import Any, cast
 
@@ -103,12 +103,11 @@ class OncePerRun(Compiled):
     The value is not kept if the ``parameters`` hold entities, which the statement may change.
     """
 
-    __slots__ = ("inner", "parameters")
+    __slots__ = ("inner",)
 
-    def __init__(self, inner: Compiled, parameters: Iterable[str]) -> None:
+    def __init__(self, inner: Compiled) -> None:
         super().__init__(inner)
         self.inner = inner
-        self.parameters = frozenset(parameters)
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         if not chunk.length:

@@ -1,8 +1,10 @@
 """Operations on strings that come as codes (``values/text_vector.py``).
 
 An operation whose other operands are constants is computed once for each distinct code, and its
-results are kept for the later chunks of the run. Equality and IN compare codes, and the tests for
-a part of a string search the stored bytes (``storage/cells/heap_texts.py``).
+results are kept for the later chunks of the run, unless a write may change those constants.
+
+Equality and IN compare codes, and the tests for a part of a string search the stored bytes
+(``storage/cells/heap_texts.py``).
 """
 
 from __future__ import annotations
@@ -59,7 +61,8 @@ def text_codes(
         return None
     known, count, codes = context.cache.get((node, text_codes), (None, 0, None))
     # The statement itself may have added one of the strings since they were looked up.
-    if known != dictionary or int(vector.codes.max()) >= count:
+    is_stale = known != dictionary or int(vector.codes.max()) >= count
+    if is_stale or context.may_hold_entities(node.parameters):
         count, codes = dictionary.heap.filled(), dictionary.codes_of(texts())
         codes = None if codes is None else np.sort(codes)
         context.cache[node, text_codes] = dictionary, count, codes
@@ -72,7 +75,7 @@ def searched(
 ) -> Vector | None:
     """``vector operator text`` for strings of the store and a constant; None for other strings."""
     dictionary = vector.dictionary
-    if not isinstance(dictionary, HeapTexts):
+    if not isinstance(dictionary, HeapTexts) or context.may_hold_entities(node.parameters):
         return None
     search: TextSearch | None = context.cache.get((node, TextSearch))
     if search is None or search.dictionary != dictionary:
@@ -99,6 +102,8 @@ def for_each_text(
     node: Compiled, vector: TextVector, operation: Operation, context: Context
 ) -> Vector:
     """Apply an operation, which depends on nothing but its string, to each distinct one."""
+    if context.may_hold_entities(node.parameters):
+        return _once_each(vector, operation)
     kept: _Results | None = context.cache.get((node, _Results))
     if kept is None or kept.dictionary != vector.dictionary:
         if _is_small(node, vector, context):

@@ -213,10 +213,7 @@ class Context:
         key = has_references, names
         if key not in self.cache:
             given = [*map(self.parameters.get, names)]
-            try:
-                self.cache[key] = has_references(given, self.deadline_check)
-            except GraphError:  # they are too large to go through
-                self.cache[key] = True
+            self.cache[key] = has_references(given, self.deadline_check)
         return bool(self.cache[key])
 
     def without_cache(self) -> Context:
@@ -268,17 +265,20 @@ class Compiled:
     """A compiled expression. Immutable; one object serves all threads.
 
     ``constant``: all rows have one value, as literals, parameters and what is computed of them
-    alone. ``volatile``: two evaluations may differ (``rand()``).
+    alone. ``volatile``: two evaluations may differ (``rand()``). ``parameters``: those that it
+    reads. If they hold entities, a write may change even a constant.
     """
 
-    __slots__ = ("constant", "volatile")
+    __slots__ = ("constant", "parameters", "volatile")
 
     constant: bool
+    parameters: frozenset[str]
     volatile: bool
 
     def __init__(self, *children: Compiled, volatile: bool = False) -> None:
         self.volatile = volatile or any(child.volatile for child in children)
         self.constant = not self.volatile and all(child.constant for child in children)
+        self.parameters = frozenset().union(*[child.parameters for child in children])
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         """The value for each row of the chunk.

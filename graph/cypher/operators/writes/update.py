@@ -9,9 +9,9 @@ counts every row.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from itertools import chain, compress
+from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -32,18 +32,21 @@ from rayft.graph.cypher.operators.writes.statement_writer import (
     stored,
     writer_of,
 )
-from rayft.graph.cypher.runtime.evaluation import Compiled, Context
+from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, boxed, concat_values
+from rayft.graph.values.references import (
+    NodeRef,
+    RelationshipRef,
+    boxed,
+    concat_values,
+    has_references,
+)
 from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["UpdateItems", "UpdateOperator", "UpdateStep", "entity_reads"]
-
-_NO_REFERENCE = (int, str, float, bool, type(None), bytes)
-_PLAIN = frozenset(_NO_REFERENCE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,17 +80,10 @@ class UpdateItems:
         """Apply all items to the rows of a chunk."""
         if not self.steps or not chunk.length:
             return
-        is_given = self._is_given_entities(execution.context)
+        is_given = execution.context.may_hold_entities(self.parameters)
         for rows in _one_by_one(chunk.length) if is_given else self._waves(execution, chunk):
             execution.budget.check()
             self._apply(execution, chunk if rows is None else chunk.take(rows, len(rows)))
-
-    def _is_given_entities(self, context: Context) -> bool:
-        """Whether a parameter holds entities, as those of an inner statement may."""
-        key = UpdateItems, self.parameters
-        if key not in context.cache:
-            context.cache[key] = _refers([*map(context.parameters.get, self.parameters)])
-        return bool(context.cache[key])
 
     def keeps(self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]) -> bool:
         """Whether no ``+=`` changes the ``columns`` (by key) that rows were found by."""
@@ -105,7 +101,7 @@ class UpdateItems:
 
     def _apply(self, execution: Execution, chunk: Chunk) -> None:
         writer = writer_of(execution)
-        pending, is_given = writer.new_step(), self._is_given_entities(execution.context)
+        pending, is_given = writer.new_step(), execution.context.may_hold_entities(self.parameters)
         for step in self.steps:
             if not pending.empty and (step.looks or (is_given and not step.is_joined)):
                 writer.apply(pending)
@@ -150,29 +146,9 @@ def entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
         vector = chunk.columns[name]
         if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
             entities.add(name)
-        elif vector.kind is Kind.OBJECT and _any_refers(vector):
+        elif vector.kind is Kind.OBJECT and has_references(vector.data.tolist()):
             return None
     return frozenset(entities)
-
-
-def _any_refers(vector: Vector) -> bool:
-    """Whether an entity stands in a value of the column; rows often share a long list."""
-    given = vector.data.tolist()
-    values: Iterable[Any] = dict(zip(map(id, given), given, strict=True)).values()
-    if set(map(type, values)) == {dict}:
-        values = list(chain.from_iterable(map(dict.values, values)))
-    return not _PLAIN.issuperset(map(type, values)) and any(map(_refers, values))
-
-
-def _refers(value: Any) -> bool:
-    """Whether an entity stands anywhere in a value."""
-    if isinstance(value, _NO_REFERENCE):
-        return False
-    if isinstance(value, dict):
-        return any(_refers(v) for v in value.values())
-    if isinstance(value, (list, tuple)):
-        return not _PLAIN.issuperset(map(type, value)) and any(_refers(v) for v in value)
-    return isinstance(value, (NodeRef, RelationshipRef, PathRef))
 
 
 def _conflict(written: list[Vector], read: list[Vector]) -> bool:

@@ -248,6 +248,20 @@ def test_a_property_of_an_inner_statements_parameter_is_no_constant(write, rows)
     assert one.column("MATCH (n) RETURN n.k") == [rows]
 
 
+@pytest.mark.parametrize(
+    "test",
+    ["= $n.s", "IN [$n.s]", "STARTS WITH $n.s", "=~ $n.s", "<> replace(t.s, $n.s, '')"],
+)
+def test_strings_are_compared_with_the_latest_property_of_a_parameter(test):
+    many = Graph("CREATE (:N)", "UNWIND range(1, 900) AS i CREATE (:T {s: ['a', 'b', 'b'][i % 3]})")
+    inner = (
+        "UNWIND ['a', 'b'] AS s CALL (s, n) { SET n.s = s WITH n MATCH (t:T)"
+        f" RETURN sum(toInteger(t.s {test})) AS c }} RETURN c"
+    )
+    outer = "MATCH (n:N) CALL apoc.cypher.doIt($q, {n: n}) YIELD value RETURN value.c"
+    assert many.column(outer, q=inner) == [300, 600]
+
+
 def test_entities_of_a_parameter_run_together_in_writes_that_nobody_reads(monkeypatch):
     monkeypatch.setattr("rayft.graph.cypher.operators.writes.row_by_row.RowByRow.run", None)
     monkeypatch.setattr("rayft.graph.cypher.operators.writes.update._one_by_one", None)

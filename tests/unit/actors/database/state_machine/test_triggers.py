@@ -604,3 +604,10 @@ def test_each_committed_change_has_one_record_whichever_leaders_die(seed: int) -
         )
         assert before == after == written == Counter(set(written) | acknowledged)
     assert acknowledged and inherited and len(written) < len(sent), "the leaders died amid work"
+
+
+@pytest.mark.parametrize("phase", PHASES)
+def test_a_predefined_variable_shows_what_its_trigger_has_written(phase: str) -> None:
+    adds = "UNWIND createdVertices AS v UNWIND [1, 2, 3] AS i SET v.k = createdVertices[0].k + 1"
+    bench = Bench(trigger(phase, adds), *["CREATE (:P {k: 0})"] * 20)
+    assert bench.rows("MATCH (p:P) RETURN DISTINCT p.k") == [3]
