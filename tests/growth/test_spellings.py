@@ -181,3 +181,35 @@ def test_only_a_condition_on_all_pairs_prunes_a_path(listed: str, path: str) -> 
             )
             found, expected = (_database().measure(text, {}, inf)[1] for text in (early, late))
             assert sorted(found) == sorted(expected), early
+
+
+@pytest.mark.parametrize(
+    "test",
+    [
+        "p.id IN [x IN l | x.id]",
+        "any(x IN l WHERE x.id = p.id)",
+        "NOT none(x IN l WHERE p.name = x.name)",
+        "p.age < 2 * reduce(t = 0.0, x IN l | t + x.age) / size(l) + 1",
+    ],
+)
+def test_a_list_that_rows_share_is_read_once(test: str) -> None:
+    rows = "MATCH (x:P) WHERE x.age < 9 WITH collect(x) AS l MATCH (p:P)"
+    _check(f"{rows} RETURN p.id, p IN l", f"{rows} RETURN p.id, {test}")
+
+
+@pytest.mark.parametrize(
+    ("text", "plain", "other"),
+    [
+        ("MATCH (p:P) WHERE @ RETURN p.id", "(p)-->()<--()", "NOT isEmpty([(p)-->()<--(o) | o])"),
+        ("MATCH p = (:P {id: 3})-[:K*..6]->(b) RETURN count(DISTINCT @)", "b", "last(nodes(p))"),
+        ("MATCH p = (:P {id: 3})-[:K*..6]->(b) RETURN DISTINCT @.id", "b", "nodes(p)[-1]"),
+        ("MATCH p = (b)-[:K*..6]->(:P {id: 3}) RETURN DISTINCT @.id", "b", "nodes(p)[0]"),
+        (
+            "MATCH (:P {id: 3})-[s:K*..6]->(b) WHERE @ RETURN DISTINCT b.id",
+            "all(r IN s WHERE r.at >= 200)",
+            "size([r IN s WHERE r.at < 200 OR r.missing = 1]) = 0",
+        ),
+    ],
+)
+def test_a_list_is_not_made_for_its_end_or_emptiness(text: str, plain: str, other: str) -> None:
+    _check(text.replace("@", plain), text.replace("@", other))

@@ -29,7 +29,6 @@ from rayft.graph.cypher.expressions.element_ids import numbers_asked
 from rayft.graph.cypher.expressions.expressions import (
     compile_expression,
     is_element_id,
-    junction_operands,
 )
 from rayft.graph.cypher.expressions.lambdas import quantify
 from rayft.graph.cypher.expressions.membership import Members, is_member
@@ -38,6 +37,7 @@ from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Compiled, Scope
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN, SCALAR_OPERATORS, negate
 from rayft.graph.cypher.runtime.value_types import conforms
+from rayft.graph.cypher.syntax.conditions import junction_operands
 from rayft.graph.cypher.syntax.trees import variables_in, walk
 from rayft.graph.values.references import boxed, has_references
 from rayft.graph.values.semantics import as_list, equals

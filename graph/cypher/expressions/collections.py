@@ -21,6 +21,7 @@ from rayft.graph.values.nested.base import NESTED_ROWS_MIN, VECTORS_MAX, NestedV
 from rayft.graph.values.nested.list_operations import sliced, typed_lists
 from rayft.graph.values.nested.structs import MapVector, StructVector, TupleVector
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, objects, tighten
+from rayft.graph.values.text_vector import distinct_codes
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = [
@@ -32,6 +33,7 @@ __all__ = [
     "SliceNode",
     "element_of",
     "properties_of",
+    "property_columns",
     "slice_of",
 ]
 
@@ -111,6 +113,20 @@ def properties_of(value: Any, context: Context) -> dict[str, Any] | None:
     return found
 
 
+def property_columns(entities: Vector, context: Context) -> dict[str, Vector] | None:
+    """All properties of many entities by key; None unless each has the same keys and is small."""
+    root, of_nodes = context.root, entities.kind is Kind.NODE
+    if entities.kind not in (Kind.NODE, Kind.RELATIONSHIP) or entities.null_mask().any():
+        return None
+    ids = distinct_codes(entities.data)[0]
+    held = dict(root.keys_held(ids, of_nodes=of_nodes))
+    if not _is_struct(len(entities), len(held)) or {*map(len, held.values())} != {len(ids)}:
+        return None
+    if any(root.may_be_large(k, of_nodes=of_nodes) or not root.has_short_values(k) for k in held):
+        return None
+    return {key: property_vector(entities, key, context) for key in held}
+
+
 class MapProjectionNode(Compiled):
     """``subject {.key, .*, key: value}``; null where the subject is null."""
 
@@ -124,13 +140,18 @@ class MapProjectionNode(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         length = chunk.length
         subject = self.subject.evaluate(chunk, context)
-        if _is_struct(length, len(self.items)) and ("*", None) not in self.items:
-            fields = {
-                key: property_vector(subject, key, context)
-                if node is None
-                else node.evaluate(chunk, context)
-                for key, node in self.items
-            }
+        stored: dict[str, Vector] | None = None
+        if _is_struct(length, len(self.items)):
+            stored = property_columns(subject, context) if ("*", None) in self.items else {}
+        if stored is not None:
+            fields: dict[str, Vector] = {}
+            for key, node in self.items:
+                if node is not None:
+                    fields[key] = node.evaluate(chunk, context)
+                else:
+                    fields |= (
+                        stored if key == "*" else {key: property_vector(subject, key, context)}
+                    )
             nulls = subject.null_mask()
             return _maps(fields, ~nulls if nulls.any() else None)
         subjects = boxed(subject)

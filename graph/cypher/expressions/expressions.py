@@ -15,6 +15,7 @@ from dataclasses import replace
 from typing import Any, TypeGuard
 
 from rayft.graph.cypher import syntax
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.expressions.arithmetic import (
     ArithmeticNode,
     LongArithmeticNode,
@@ -43,6 +44,7 @@ from rayft.graph.cypher.expressions.element_ids import NumbersAsked
 from rayft.graph.cypher.expressions.labels import MatchesLabelsNode
 from rayft.graph.cypher.expressions.lambdas import (
     ComprehensionNode,
+    OncePerList,
     OncePerRow,
     OncePerRun,
     QuantifierNode,
@@ -63,6 +65,7 @@ from rayft.graph.cypher.expressions.regex import RegexNode
 from rayft.graph.cypher.expressions.types import IsNormalizedNode, IsTypedNode
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, Compiled, Context, Scope
+from rayft.graph.cypher.syntax.conditions import as_membership, junction_operands
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms
 from rayft.graph.cypher.syntax.trees import (
     bound_variables,
@@ -81,7 +84,6 @@ __all__ = [
     "compile_equated",
     "compile_expression",
     "is_element_id",
-    "junction_operands",
     "true_rows",
 ]
 
@@ -106,6 +108,9 @@ def compile_expression(expression: syntax.Expression, scope: Scope) -> Compiled:
     is_candidate = isinstance(node, ComprehensionNode | QuantifierNode | ReduceNode) or (
         isinstance(node, CallNode) and OncePerRun in map(type, node.arguments)
     )
+    is_costly = is_candidate or (isinstance(node, CallNode) and node.function.vector is None)
+    if is_costly and not node.volatile and (names := variables_in(expression)):
+        return OncePerList(node, names)
     return _once_per_run(node, expression, scope) if is_candidate else node
 
 
@@ -266,19 +271,6 @@ def _number_of(expression: syntax.Expression, scope: Scope) -> Compiled:
     return _call(replace(expression, name="id"), scope)
 
 
-def junction_operands(expression: syntax.Expression, operator: str) -> list[syntax.Expression]:
-    """The operands of a chain of one operator, left to right, without recursion."""
-    operands: list[syntax.Expression] = []
-    stack = [expression]
-    while stack:
-        node = stack.pop()
-        if isinstance(node, syntax.Binary) and node.operator == operator:
-            stack.extend((node.right, node.left))
-        else:
-            operands.append(node)
-    return operands
-
-
 def _arithmetic(expression: syntax.Arithmetic, scope: Scope) -> Compiled:
     operands = [compile_expression(operand, scope) for operand in expression.operands]
     return LongArithmeticNode(operands, expression.operators)
@@ -356,11 +348,28 @@ def _quantifier(expression: syntax.Quantifier, scope: Scope) -> Compiled:
         compile_expression(expression.source, scope),
         compile_expression(expression.predicate, inner),
         _lambda_names(expression),
+        _optional(_lookup(expression), scope),
     )
+
+
+def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
+    """The same test with IN, if it computes nothing that must not be computed twice."""
+    found, plain = as_membership(test), {syntax.Parameter, syntax.Property, syntax.Variable}
+    if found is None or not {*map(type, (*walk(test.source), *walk(found.left)))} <= plain:
+        return None
+    return found if test.quantifier == "any" else syntax.Unary("NOT", found)
 
 
 def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     inner = scope.child({expression.accumulator: None, expression.variable: None})
+    total = syntax.Variable(expression.accumulator)
+    match expression.body:
+        # The elements that leave the accumulator as it is are filtered out first, all at once.
+        case syntax.Case(None, ((test, body),), other) if other == total:
+            is_apart = total.name not in {expression.variable, *variables_in(test)}
+            if is_apart and not is_random(expression):
+                kept = syntax.ListComprehension(expression.variable, expression.source, test, None)
+                return _reduce(replace(expression, source=kept, body=body), scope)
     read = [part.name for part in walk(expression.body) if isinstance(part, syntax.Variable)]
     return ReduceNode(
         expression.accumulator,

@@ -23,17 +23,23 @@ from rayft.graph.cypher.runtime.evaluation import (
     ROW_COLUMN,
     Compiled,
     Context,
+    counted_lists,
     large_vector_bytes,
     narrow,
     one_row,
     scatter,
     with_nulls,
 )
+from rayft.graph.cypher.runtime.grouping import Grouper, first_rows
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector
-from rayft.graph.values.nested.list_operations import as_lists, flattened
+from rayft.graph.values.nested.list_operations import (
+    COPIED_ELEMENTS_MAX,
+    as_lists,
+    flattened,
+)
 from rayft.graph.values.nested.list_tables import FlatLists
 from rayft.graph.values.nested.lists import ListVector
-from rayft.graph.values.nested.structs import StructVector
+from rayft.graph.values.nested.structs import StructVector, TupleVector
 from rayft.graph.values.references import (
     boxed,
     concat_values,
@@ -46,6 +52,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "ComprehensionNode",
+    "OncePerList",
     "OncePerRow",
     "OncePerRun",
     "QuantifierNode",
@@ -56,6 +63,8 @@ __all__ = [
 PIECE_ROWS = CHUNK_ROWS
 # Sums of integers whose magnitudes add up to less than this cannot overflow on the way.
 _SAFE_SUM = 2.0**62
+# Lists of this mean size are worth the search for the rows that share them.
+_SHARED_SIZE_MIN = 8
 
 
 def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, Vector]:
@@ -139,6 +148,51 @@ class OncePerRow(Compiled):
         return values.take(np.cumsum(begins) - 1)
 
 
+class OncePerList(Compiled):
+    """Evaluates an expression once for the rows that share their lists and its other variables."""
+
+    __slots__ = ("inner", "names")
+
+    def __init__(self, inner: Compiled, names: frozenset[str]) -> None:
+        super().__init__(inner)
+        self.inner = inner
+        self.names = names
+
+    def evaluate(self, chunk: Chunk, context: Context) -> Vector:
+        length = chunk.length
+        read = [chunk.columns[name] for name in self.names] if length >= NESTED_ROWS_MIN else []
+        if any(map(_has_shared_lists, read)):
+            grouper = Grouper(len(read), keeps_keys=False)
+            groups, count = grouper.assign(list(map(_identities, read)), length)
+            if 2 * count <= length:
+                firsts = narrow(chunk, self.names).take(first_rows(groups, 0, count), count)
+                return self.inner.evaluate(firsts, context).take(groups)
+        return self.inner.evaluate(chunk, context)
+
+
+def _has_shared_lists(vector: Vector) -> bool:
+    """Whether a vector has long lists, and some rows may have the same one."""
+    if type(vector) is Vector:
+        first = vector.data[0]
+        return type(first) is list and len(first) >= _SHARED_SIZE_MIN and first is vector.data[1]
+    if not isinstance(vector, ListVector) or vector.sizes.sum() < _SHARED_SIZE_MIN * len(vector):
+        return False
+    return bool((vector.numbers[1:] <= vector.numbers[:-1]).any())
+
+
+def _identities(vector: Vector) -> Vector:
+    """Keys that are equal only where no expression can tell the values apart, as 0.0 from -0.0."""
+    if isinstance(vector, ListVector):
+        return Vector(Kind.INT, vector.numbers, vector.present)
+    if vector.kind is Kind.FLOAT:
+        return Vector(Kind.INT, vector.data.view(np.int64), vector.valid)
+    if vector.kind is not Kind.OBJECT:
+        return vector
+    if type(vector) is not Vector:
+        return Vector(Kind.INT, np.arange(len(vector)))
+    return Vector(Kind.INT, np.fromiter(map(id, vector.data.tolist()), np.int64, len(vector)))
+
+
 class ComprehensionNode(Compiled):
     """``[variable IN source WHERE predicate | projection]``."""
 
@@ -188,9 +242,12 @@ class ComprehensionNode(Compiled):
 
 
 class QuantifierNode(Compiled):
-    """``all``, ``any``, ``none``, ``single`` over a list, three-valued."""
+    """``all``, ``any``, ``none``, ``single`` over a list, three-valued.
 
-    __slots__ = ("names", "predicate", "quantifier", "source", "variable")
+    ``lookup`` says the same with IN, if that is possible. It serves rows that share long lists.
+    """
+
+    __slots__ = ("lookup", "names", "predicate", "quantifier", "source", "variable")
 
     def __init__(
         self,
@@ -199,8 +256,10 @@ class QuantifierNode(Compiled):
         source: Compiled,
         predicate: Compiled,
         names: frozenset[str],
+        lookup: Compiled | None = None,
     ) -> None:
         super().__init__(source, predicate)
+        self.lookup = lookup
         self.constant = False
         self.quantifier = quantifier
         self.variable = variable
@@ -210,6 +269,9 @@ class QuantifierNode(Compiled):
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         lists, name = _lists(self.source, chunk, context), self.quantifier
+        is_many = len(lists) >= NESTED_ROWS_MIN
+        if self.lookup and is_many and lists.sizes.all() and _has_shared_lists(lists):
+            return self.lookup.evaluate(chunk, context)
         trues, nulls = np.zeros((2, len(lists)), dtype=np.int64)
         for rows, piece in _pieces(chunk, lists, self.names, self.variable, context):
             true, valid = as_bools(self.predicate.evaluate(piece, context))
@@ -272,6 +334,8 @@ class ReduceNode(Compiled):
         is_long = lists.sizes.max(initial=0) > 4
         if is_long and (sums := self._summed(chunk, lists, totals, context)) is not None:
             return sums
+        if is_long and (joined := self._joined(chunk, lists, totals, context)) is not None:
+            return joined
         used = _used_columns(chunk, self.names, self.variable)
         rows, position = np.arange(chunk.length), 0
         done: list[tuple[IntArray, Vector]] = []
@@ -309,6 +373,29 @@ class ReduceNode(Compiled):
             budget.expect(_made_bytes(totals) - (budget.lent_bytes - begun))
         return totals
 
+    def _joined(
+        self, chunk: Chunk, lists: ListVector, initial: Vector, context: Context
+    ) -> Vector | None:
+        """Lay end to end what the body appends to an empty list; None if it does anything else."""
+        body = self.body
+        if not isinstance(body, ArithmeticNode) or self.terms != [(1, body.right)]:
+            return None
+        if initial.typed or any(type(each) is not list or each for each in boxed(initial)):
+            return None
+        parts, counts, total = [], np.zeros(len(lists), np.int64), 0
+        for rows, piece in _pieces(chunk, lists, self.names, self.variable, context):
+            term = body.right.evaluate(piece, context)
+            is_plain = term.kind is not Kind.OBJECT or isinstance(term, ListVector | TupleVector)
+            if term.null_mask().any() or not (is_plain or {*map(type, term.data)} == {list}):
+                return None
+            added = as_lists(term)
+            total += int(added.sizes.sum())
+            if total > COPIED_ELEMENTS_MAX:
+                return None
+            parts.append(added.elements())
+            np.add.at(counts, rows, added.sizes)
+        return counted_lists(ListVector.of_elements(counts, concat_values(parts)), context)
+
     def _summed(
         self, chunk: Chunk, lists: ListVector, initial: Vector, context: Context
     ) -> Vector | None:
@@ -324,21 +411,31 @@ class ReduceNode(Compiled):
                 return None
             kind = max(kind, initial.kind)
             sums = sums or Vector.of(kind, initial.data.copy())
-            added = Vector.of(kind, np.stack([term.data for term in terms], axis=1)).data
-            with np.errstate(all="ignore"):
-                bound += np.abs(added * 1.0).sum() if kind is Kind.INT else 0
-                if kind is not sums.kind or (kind is Kind.INT and bound > _SAFE_SUM):
-                    return None
-                added *= [sign for sign, _ in self.terms]
-                np.add.at(sums.data, rows.repeat(len(terms)), added.ravel())
+            if kind is Kind.INT:
+                bound += len(rows) * sum(max(int(t.data.max()), -int(t.data.min())) for t in terms)
+            if kind is not sums.kind or (kind is Kind.INT and bound > _SAFE_SUM):
+                return None
+            _add_terms(sums, rows, [sign for sign, _ in self.terms], terms)
             for term in terms:
-                valid[rows[term.null_mask()]] = False
+                if term.valid is not None:
+                    valid[rows[~term.valid]] = False
         assert sums is not None, "some list has elements"
         sums = sums if valid.all() else sums.with_nulls(valid)
         if sums.kind is initial.kind or lists.sizes.all():
             return sums
         empty, filled = np.flatnonzero(lists.sizes == 0), np.flatnonzero(lists.sizes)
         return scatter([(empty, initial.take(empty)), (filled, sums.take(filled))], chunk.length)
+
+
+def _add_terms(sums: Vector, rows: IntArray, signs: list[int], terms: list[Vector]) -> None:
+    """Add to the sums of the ascending ``rows``. Only floats depend on the order of additions."""
+    if sums.kind is Kind.INT and rows[0] == rows[-1]:
+        sums.data[rows[0]] += np.dot(signs, [term.data.sum() for term in terms])
+        return
+    added = Vector.of(sums.kind, np.stack([term.data for term in terms], axis=1)).data
+    with np.errstate(all="ignore"):
+        added *= signs
+        np.add.at(sums.data, rows.repeat(len(terms)), added.ravel())
 
 
 def _terms(body: Compiled, accumulator: str) -> list[tuple[int, Compiled]] | None:

@@ -14,6 +14,7 @@ from operator import is_
 import numpy as np
 
 from rayft.graph.cypher.expressions.basic import repeat
+from rayft.graph.cypher.expressions.bloom_filter import BloomFilter
 from rayft.graph.cypher.expressions.comparison import compare_vectors, junction
 from rayft.graph.cypher.expressions.logic import as_bools
 from rayft.graph.cypher.functions.aggregates_state import grown
@@ -93,6 +94,7 @@ class _Index:
     """The elements of those lists of a table that rows have asked for."""
 
     __slots__ = (
+        "_filter",
         "_grouper",
         "_has_null",
         "_is_entered",
@@ -109,6 +111,7 @@ class _Index:
         self._is_member = np.zeros(0, np.bool_)  # by group
         self._is_usable = True
         self._members = 0
+        self._filter: BloomFilter | None = None  # once a list is entered
         # So many elements are compared before any is entered, which takes longer.
         self.credit = 2 * int(table.sizes.sum())
 
@@ -123,8 +126,10 @@ class _Index:
         if len(missing) and not self._enter(distinct_codes(missing)[0], values, context):
             self._is_usable = False
             return None
-        groups, nulls = self._groups(lists.numbers, values), values.null_mask()
-        found = self._is_member.take(groups) & ~nulls
+        found, nulls = np.zeros(len(lists), np.bool_), values.null_mask()
+        if self._filter is not None and len(rows := self._filter.candidates(lists.numbers, values)):
+            groups = self._groups(lists.numbers.take(rows), values.take(rows))
+            found[rows] = self._is_member.take(groups) & ~nulls.take(rows)
         if values.kind is Kind.FLOAT:
             found &= ~np.isnan(values.data)
         unknown = (nulls & (lists.sizes > 0)) | (self._has_null.take(lists.numbers) & ~found)
@@ -142,6 +147,8 @@ class _Index:
             if not _is_hashable(elements):
                 return False
             owners = numbers.take(rows)
+            self._filter = self._filter or BloomFilter(int(self.table.sizes.sum()))
+            self._filter.add(owners, elements)
             groups = self._groups(owners, elements)
             self._is_member[groups] = self._has_null[owners[elements.null_mask()]] = True
         self._is_entered[numbers] = True

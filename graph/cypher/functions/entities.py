@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.expressions.basic import check_alive, type_names
-from rayft.graph.cypher.expressions.collections import properties_of
+from rayft.graph.cypher.expressions.collections import properties_of, property_columns
 from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
@@ -24,6 +24,7 @@ from rayft.graph.values.element_ids import node_element_id, relationship_element
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.list_tables import FlatLists
 from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import MapVector
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, tighten
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, distinct_codes
 from rayft.graph.values.values import DeletedRelationship
@@ -188,10 +189,12 @@ def _are_many_entities(vector: Vector, length: int) -> bool:
 
 
 def _properties(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    """The vectorized ``properties()``. Rows of one entity share their map."""
+    """The vectorized ``properties()``. It makes at most one object for each entity."""
     vector, root = arguments[0], context.root
     if not _are_many_entities(vector, length):
         return None
+    if (columns := property_columns(vector, context)) is not None:
+        return MapVector(list(columns.values()), tuple(columns))
     (ids, places), of_nodes = np.unique(vector.data, return_inverse=True), vector.kind is Kind.NODE
     if not (root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)).all():
         return None

@@ -24,7 +24,7 @@ from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan.walk import chain_of, own_parts
-from rayft.graph.cypher.syntax import Binary, Expression, Literal, Variable
+from rayft.graph.cypher.syntax import Binary, Expression, Index, Literal, Variable
 from rayft.graph.cypher.syntax.trees import bound_variables, substitute
 from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
 
@@ -95,13 +95,16 @@ def _lists_among(path: p.BuildPath) -> set[str]:
 
 
 def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
-    """The step with the sizes of the path's ``lists`` in place of its length."""
-    if any(lists.intersection(bound_variables(each)) for each in descendants(own_parts(step))):
+    """The step with the sizes of the path's ``lists`` in place of its length, and its ends."""
+    read, nodes = lists.union(path.nodes), call("nodes", Variable(path.variable))
+    if any(read.intersection(bound_variables(each)) for each in descendants(own_parts(step))):
         return step
     sizes = [call("size", Variable(name)) for name in path.relationships if name in lists]
     sizes += [Literal(1)] * (len(path.relationships) - len(sizes))
     lengths = dict.fromkeys(lengths_of(path), length := reduce(partial(Binary, "+"), sizes))
-    lengths[call("size", call("nodes", Variable(path.variable)))] = Binary("+", length, Literal(1))
+    lengths[call("size", nodes)] = Binary("+", length, Literal(1))
+    for end, at in (("head", 0), ("last", -1)):
+        lengths[call(end, nodes)] = lengths[Index(nodes, Literal(at))] = Variable(path.nodes[at])
 
     def visit(node: Any) -> Any:
         if isinstance(node, Expression):

@@ -15,8 +15,8 @@ from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.access_paths.conditions import Conditions
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
-from rayft.graph.cypher.planner.access_paths.predicates import disjuncts
 from rayft.graph.cypher.syntax import Expression
+from rayft.graph.cypher.syntax.conditions import junction_operands
 from rayft.graph.cypher.syntax.trees import conjuncts
 
 __all__ = ["union_of", "with_disjunctions"]
@@ -50,10 +50,10 @@ def with_disjunctions(
     wanted: Conditions, best: AccessPath | None, access: Access
 ) -> AccessPath | None:
     """``best``, or a union for an OR among the predicates if that is expected to find less."""
-    others = [each for each in wanted.tests if len(disjuncts(each)) == 1]
+    others = [each for each in wanted.tests if len(junction_operands(each, "OR")) == 1]
     guarded: list[tuple[list[AccessPath], list[Expression]]] = []
     for predicate in wanted.tests:
-        branches = disjuncts(predicate)
+        branches = junction_operands(predicate, "OR")
         if not 2 <= len(branches) <= _BRANCHES_MAX:
             continue
         if _pages_by_key([wanted.given(conjuncts(each)) for each in branches]):

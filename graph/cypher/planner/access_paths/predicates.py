@@ -14,10 +14,11 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.types import COMPARISONS, is_constant
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides, links_of
 from rayft.graph.cypher.planner.context import as_existence
+from rayft.graph.cypher.syntax.conditions import as_membership, junction_operands
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["cannot_fail", "disjuncts", "factors", "members_of"]
+__all__ = ["cannot_fail", "factors", "members_of"]
 
 # A longer list of properties is not made a tree of ORs, which would be as deep.
 _PROPERTIES_MAX = 8
@@ -56,15 +57,8 @@ def factors(predicate: s.Expression | None) -> list[s.Expression]:
 def _factored(predicate: s.Expression) -> list[s.Expression]:
     """Conjuncts that together say what one predicate says."""
     match predicate:
-        case s.Quantifier("any", name, source, test):
-            for subject, value in equal_sides(test):
-                if _property(subject) and name not in free_variables(subject):
-                    if value == s.Variable(name):
-                        return [s.Binary("IN", subject, source)]
-                    if isinstance(value, s.Property) and value.subject == s.Variable(name):
-                        return [
-                            s.Binary("IN", subject, s.ListComprehension(name, source, None, value))
-                        ]
+        case s.Quantifier("any") if (found := as_membership(predicate)) and _property(found.left):
+            return [found]
         case s.Comparison() if len(free_variables(predicate)) > 1:
             return links if all(map(cannot_fail, links := links_of(predicate))) else [predicate]
         case s.Binary("IN", s.Literal() | s.Parameter() as given, s.ListLiteral(items)):
@@ -83,7 +77,7 @@ def _factored(predicate: s.Expression) -> list[s.Expression]:
 
 def _common_factors(predicate: s.Expression) -> list[s.Expression]:
     """What all branches of an OR require, then the rest: as ``property IN list`` if it can be."""
-    parts = [conjuncts(part) for part in disjuncts(predicate)]
+    parts = [conjuncts(part) for part in junction_operands(predicate, "OR")]
     common = [test for test in parts[0] if all(test in part for part in parts[1:])]
     left = [[test for test in part if test not in common] for part in parts]
     sides = [pair for part in left if len(part) == 1 for pair in equal_sides(part[0])]
@@ -92,10 +86,3 @@ def _common_factors(predicate: s.Expression) -> list[s.Expression]:
         return [*common, s.Binary("IN", sides[0][0], s.ListLiteral(tuple(b for _, b in sides)))]
     # The OR implies its common factors, so it may stay as it is beside them.
     return [*filter(cannot_fail, common), predicate]
-
-
-def disjuncts(predicate: s.Expression) -> list[s.Expression]:
-    """The operands of a tree of ORs."""
-    if isinstance(predicate, s.Binary) and predicate.operator == "OR":
-        return disjuncts(predicate.left) + disjuncts(predicate.right)
-    return [predicate]

@@ -3,6 +3,7 @@
     size(collect(x))                                 count(x)
     size([x IN collect(n) WHERE x.ok])               count(CASE WHEN n.ok THEN n END)
     size([(a)-->(b) | b.name])                       COUNT { (a)-->(b) }
+    isEmpty([(a)-->(b) | b])                         COUNT { (a)-->(b) } = 0
     size(COLLECT { ... })                            COUNT { ... }
     EXISTS { MATCH (a)-->(b) RETURN b }              EXISTS { (a)-->(b) }
     WHERE any(x IN [(a)-->(b) | b] WHERE x.ok)       WHERE EXISTS { (a)-->(b) WHERE b.ok }
@@ -77,13 +78,15 @@ def may_simplify(tree: Any) -> bool:
     return any(
         type(node) in _BEGINNINGS
         or (type(node) is s.RelationshipPattern and node.hops)
-        or (type(node) is s.FunctionCall and node.name == "size")
+        or (type(node) is s.FunctionCall and node.name in ("isempty", "size"))
         for node in descendants(tree)
     )
 
 
 def counted(call: s.FunctionCall, types: Types) -> s.Expression | None:
-    """The count that equals the ``size`` of a list, if there is one."""
+    """The count that equals the ``size`` of a list, or its test for ``isEmpty``, if any."""
+    if call.name == "isempty" and (size := counted(replace(call, name="size"), types)):
+        return s.Binary("=", size, s.Literal(0)) if type_of(call.arguments[0], types) else None
     match call.arguments[0] if call.name == "size" and len(call.arguments) == 1 else None:
         case s.FunctionCall(name="collect") as listed:
             return replace(listed, name="count")
@@ -120,6 +123,11 @@ def _as_existence(test: s.Expression, types: Types) -> s.Expression | None:
             is_total = type_of(test, types) and not has_pattern(passes)
             if is_total and (own := substituted(passes, {name: value})):
                 return s.PatternPredicate((pattern,), all_of([*conjuncts(where), own]), "subquery")
+        case s.Binary("=", s.FunctionCall("size", (s.ListComprehension() as kept,)), zero):
+            is_total = type_of(kept, types) and not has_pattern(kept)
+            if zero == s.Literal(0) and kept.predicate and is_total:
+                holds = s.Binary("AND", kept.predicate, s.IsNull(kept.predicate, True))
+                return s.Quantifier("none", kept.variable, kept.source, holds)
     return None
 
 

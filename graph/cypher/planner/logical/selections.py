@@ -113,8 +113,6 @@ def _part_with_test(part: s.SingleQuery, test: s.Expression) -> Any:
 def _rejects_nulls(test: s.Expression, names: Set[str]) -> bool:
     """Whether a total condition is not true where all of some variables are null."""
     match test:
-        case s.Variable(name):
-            return name in names
         case s.Binary("AND" | "OR" as operator, left, right):
             sides = [_rejects_nulls(side, names) for side in (left, right)]
             return any(sides) if operator == "AND" else all(sides)
@@ -122,7 +120,7 @@ def _rejects_nulls(test: s.Expression, names: Set[str]) -> bool:
             return _is_null(left, names) or _is_null(right, names)
         case s.IsNull(value, True) | s.HasLabels(value):
             return _is_null(value, names)
-    return False
+    return _is_null(test, names)
 
 
 def _is_null(value: s.Expression, names: Set[str]) -> bool:

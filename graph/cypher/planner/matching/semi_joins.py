@@ -21,9 +21,10 @@ from rayft.graph.cypher.planner.access_paths.access import node_access
 from rayft.graph.cypher.planner.access_paths.conditions import Conditions
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
-from rayft.graph.cypher.planner.access_paths.predicates import disjuncts, factors
+from rayft.graph.cypher.planner.access_paths.predicates import factors
 from rayft.graph.cypher.planner.context import PlannerContext, Scope
 from rayft.graph.cypher.planner.subqueries import applied
+from rayft.graph.cypher.syntax.conditions import junction_operands
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, has_pattern
 from rayft.graph.values.vector import Kind
@@ -41,7 +42,7 @@ def through_pattern(
 
     ``scope``: the other variables of the predicate, which are bound.
     """
-    branches = disjuncts(predicate)
+    branches = junction_operands(predicate, "OR")
     if len(branches) > _BRANCHES_MAX or not has_pattern(predicate) or is_random(predicate):
         return None
     if len(branches) == 1:

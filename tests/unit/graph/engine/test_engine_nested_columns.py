@@ -12,10 +12,12 @@ from engine_support import Graph
 from msgspec import msgpack
 
 from rayft.graph.cypher.codegen import ALWAYS
-from rayft.graph.cypher.expressions.lambdas import ComprehensionNode
+from rayft.graph.cypher.expressions.lambdas import ComprehensionNode, ReduceNode
+from rayft.graph.cypher.expressions.membership_columns import _Index
 from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
 from rayft.graph.values.arrays import stable_order
 from rayft.graph.values.nested import list_operations
 from rayft.graph.values.nested.base import NestedVector
@@ -119,6 +121,10 @@ EXPRESSIONS = [
     *("v IN [[1, 1], [2, 0.0], null]", "v IN [[1, null], [2, 0]]", "v IN [x, v]", "length(v)"),
     "[y IN v WHERE y <> x], [y IN v | [y, n.i]], [y IN v[..3] | [z IN v[..3] WHERE z = y]]",
     "all(y IN v WHERE y > x), any(y IN v WHERE y = x), none(y IN v WHERE y = x)",
+    "any(y IN v WHERE n.k = y.k), none(y IN v WHERE y.a = n.f)",
+    "[y IN v | [y, n.f]], [y IN v | [y, x]], apoc.coll.toSet([y IN v | y])",
+    "reduce(t = 0, y IN v | CASE WHEN y > x THEN t + 1 ELSE t END)",
+    "reduce(t = [], y IN v | t + [y, n.i]), reduce(t = [], y IN v | [y] + t)",
     "single(y IN v WHERE y = x)",
     "reduce(t = 0, y IN v | t + y)",
     "reduce(t = n.f, y IN v | t + y - n.i)",
@@ -160,6 +166,12 @@ def test_the_radix_sort_is_stable(seed):
     ]
     keys = [rng.choice(choices[each], 700) for each in rng.permutation(4)[: seed + 1]]
     assert (stable_order(keys) == np.lexsort(keys[::-1])).all()
+
+
+@pytest.mark.parametrize("where", ["true", "n:D AND size(keys(n)) = 8"])
+def test_all_properties_as_columns_are_those_of_single_entities(where):
+    maps = "properties(n), n {i: 1, z: 2, .*, k: 3}"
+    check(f"MATCH (n:N) WHERE {where} UNWIND range(1, 5) AS j WITH n ORDER BY j, n.i RETURN {maps}")
 
 
 def test_a_few_rows_do_not_keep_the_elements_of_their_chunk():
@@ -205,6 +217,34 @@ def test_a_comprehension_of_constants_is_computed_once():
     ) as run:
         assert graph().fork(CHUNK).value(text) == 10
     assert [call.args[1].length for call in run.call_args_list] == [1]
+
+
+@pytest.mark.parametrize(
+    ("owner", "method", "text"),
+    [
+        (Root, "node_properties", "UNWIND l AS n WITH n {.*} AS m RETURN sum(m.i)"),
+        (Root, "nodes", "UNWIND l AS n RETURN sum(properties(n).i)"),
+        (ReduceNode, "_step", "RETURN size(reduce(t = [], n IN l | t + range(1, n.i)))"),
+        (
+            ReduceNode,
+            "_step",
+            "RETURN reduce(t = 0, n IN l | CASE WHEN n:N THEN t + n.i ELSE t END)",
+        ),
+    ],
+)
+def test_no_step_is_taken_for_each_element(owner, method, text):
+    many = Graph("UNWIND range(1, 40) AS i CREATE (:N {i: i})")
+    with patch.object(owner, method, None):
+        assert many.value(f"MATCH (n:N) WITH collect(n) AS l {text}") == 820
+
+
+def test_few_values_that_are_no_members_are_looked_up():
+    text = (
+        "UNWIND range(1, 5000) AS i RETURN sum(toInteger([i, 1] IN [j IN range(1, 50) | [j, 1]]))"
+    )
+    with patch.object(_Index, "_groups", autospec=True, side_effect=_Index._groups) as looked_up:
+        assert Graph().value(text) == 50
+    assert 0 < sum(len(call.args[1]) for call in looked_up.call_args_list) < 1000
 
 
 SEEN = "size([m IN $l WHERE m.k >= 0])"

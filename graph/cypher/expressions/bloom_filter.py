@@ -1,0 +1,62 @@
+"""A Bloom filter for pairs of a list's number and a value, with one hash function.
+
+Most values that IN is asked for are no members. The filter tells that in a few passes over their
+integers and ids, so that only the others have to be looked up.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.values.nested.structs import StructVector
+from rayft.graph.values.vector import IntArray, Kind, Vector
+
+__all__ = ["BloomFilter"]
+
+# The filter has at least so many slots of a byte for each member, up to a limit.
+_SLOTS_PER_MEMBER, _SLOT_BITS_MAX = 256, 22
+# Fibonacci hashing multiplies by 2**64 divided by the golden ratio.
+_FACTOR = np.uint64(0x9E3779B97F4A7C15)
+_HASHED_KINDS = (Kind.INT, Kind.NODE, Kind.RELATIONSHIP)
+
+
+class BloomFilter:
+    """Answers only for values with the form of all members, since 1 equals 1.0."""
+
+    __slots__ = ("_bits", "_forms", "_is_used")
+
+    def __init__(self, members: int) -> None:
+        self._bits = min((_SLOTS_PER_MEMBER * members + 1).bit_length(), _SLOT_BITS_MAX)
+        self._is_used = np.zeros(1 << self._bits, np.bool_)
+        self._forms: set[Any] = set()
+
+    def add(self, numbers: IntArray, values: Vector) -> None:
+        form, columns = _integers(values)
+        self._forms.add(form)
+        self._is_used[self._slots(numbers, columns)] = True
+
+    def candidates(self, numbers: IntArray, values: Vector) -> IntArray:
+        """At least the rows whose pair was added, unless its value is null."""
+        form, columns = _integers(values)
+        if not columns or self._forms != {form}:
+            return np.arange(len(numbers))
+        return np.flatnonzero(self._is_used.take(self._slots(numbers, columns)))
+
+    def _slots(self, numbers: IntArray, columns: list[IntArray]) -> IntArray:
+        mixed = numbers.astype(np.uint64) * _FACTOR
+        for column in columns:
+            mixed += column.astype(np.uint64)
+            mixed *= _FACTOR
+        mixed >>= np.uint64(64 - self._bits)
+        return mixed.view(np.int64)
+
+
+def _integers(values: Vector) -> tuple[Any, list[IntArray]]:
+    """The keys and kinds of a vector's fields, and those fields that are integers or ids."""
+    keys, fields = (
+        (values.keys, values.fields) if isinstance(values, StructVector) else ((), [values])
+    )
+    form = keys, *[field.kind for field in fields]
+    return form, [field.data for field in fields if field.kind in _HASHED_KINDS]

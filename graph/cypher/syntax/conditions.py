@@ -1,0 +1,35 @@
+"""Readings of a condition that both the planner and the compilers of expressions need."""
+
+from __future__ import annotations
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.syntax.variables import free_variables
+
+__all__ = ["as_membership", "junction_operands"]
+
+
+def junction_operands(expression: s.Expression, operator: str) -> list[s.Expression]:
+    """The operands of a chain of one operator, left to right, without recursion."""
+    operands: list[s.Expression] = []
+    stack = [expression]
+    while stack:
+        node = stack.pop()
+        if isinstance(node, s.Binary) and node.operator == operator:
+            stack.extend((node.right, node.left))
+        else:
+            operands.append(node)
+    return operands
+
+
+def as_membership(test: s.Quantifier) -> s.Binary | None:
+    """``any(x IN l WHERE x.k = v)`` as ``v IN [x IN l | x.k]``, which ``none`` would negate."""
+    match test:
+        case s.Quantifier("any" | "none", name, source, s.Binary("=", own, value)):
+            own, value = (value, own) if name in free_variables(value) else (own, value)
+            if name in free_variables(value):
+                return None
+            if own == s.Variable(name):
+                return s.Binary("IN", value, source)
+            if isinstance(own, s.Property) and own.subject == s.Variable(name):
+                return s.Binary("IN", value, s.ListComprehension(name, source, None, own))
+    return None
