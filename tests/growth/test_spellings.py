@@ -146,6 +146,10 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             f"{_LIVES} OPTIONAL MATCH (c)<-[:IN]-(o) RETURN p.id, avg(o.age)",
         ),
         (
+            "MATCH (a:P)-[:K*3]->(b) RETURN sum(b.age)",
+            "MATCH (a:P)-[:K*3]->(b) WITH a, collect(b) AS l UNWIND l AS c RETURN sum(c.age)",
+        ),
+        (
             "RETURN COUNT { (:P)-[:K*2]->() } + COUNT { (:P)-[:K*3]->() }",
             "MATCH (:P)-[:K*2..3]->(b) RETURN count(b)",
         ),

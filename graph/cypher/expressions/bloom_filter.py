@@ -16,7 +16,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 __all__ = ["BloomFilter"]
 
 # The filter has at least so many slots of a byte for each member, up to a limit.
-_SLOTS_PER_MEMBER, _SLOT_BITS_MAX = 256, 22
+_SLOTS_PER_MEMBER, _SLOTS_MIN, _SLOT_BITS_MAX = 16, 1 << 15, 22
 # Fibonacci hashing multiplies by 2**64 divided by the golden ratio.
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)
 _HASHED_KINDS = (Kind.INT, Kind.NODE, Kind.RELATIONSHIP)
@@ -28,7 +28,7 @@ class BloomFilter:
     __slots__ = ("_bits", "_forms", "_is_used")
 
     def __init__(self, members: int) -> None:
-        self._bits = min((_SLOTS_PER_MEMBER * members + 1).bit_length(), _SLOT_BITS_MAX)
+        self._bits = min((_SLOTS_PER_MEMBER * members + _SLOTS_MIN).bit_length(), _SLOT_BITS_MAX)
         self._is_used = np.zeros(1 << self._bits, np.bool_)
         self._forms: set[Any] = set()
 

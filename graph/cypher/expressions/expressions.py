@@ -15,7 +15,6 @@ from dataclasses import replace
 from typing import Any, TypeGuard
 
 from rayft.graph.cypher import syntax
-from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.expressions.arithmetic import (
     ArithmeticNode,
     LongArithmeticNode,
@@ -362,24 +361,19 @@ def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
 
 def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     inner = scope.child({expression.accumulator: None, expression.variable: None})
-    total = syntax.Variable(expression.accumulator)
-    match expression.body:
-        # The elements that leave the accumulator as it is are filtered out first, all at once.
-        case syntax.Case(None, ((test, body),), other) if other == total:
-            is_apart = total.name not in {expression.variable, *variables_in(test)}
-            if is_apart and not is_random(expression):
-                kept = syntax.ListComprehension(expression.variable, expression.source, test, None)
-                return _reduce(replace(expression, source=kept, body=body), scope)
-    read = [part.name for part in walk(expression.body) if isinstance(part, syntax.Variable)]
-    return ReduceNode(
-        expression.accumulator,
-        compile_expression(expression.initial, scope),
-        expression.variable,
-        compile_expression(expression.source, scope),
-        compile_expression(expression.body, inner),
-        _lambda_names(expression),
-        is_linear=read.count(expression.accumulator) == 1,
+    total, name, names = expression.accumulator, expression.variable, _lambda_names(expression)
+    initial, source = (
+        compile_expression(e, scope) for e in (expression.initial, expression.source)
     )
+    body, step = expression.body, compile_expression(expression.body, inner)
+    match body:
+        # The elements that leave the accumulator as it is are filtered out first, all at once.
+        case syntax.Case(None, ((test, then),), syntax.Variable(other)) if other == total != name:
+            if isinstance(step, CaseNode) and not step.volatile and total not in variables_in(test):
+                body, (passes, step) = then, step.branches[0]
+                source = ComprehensionNode(name, source, passes, None, names)
+    is_linear = [*walk(body)].count(syntax.Variable(total)) == 1
+    return ReduceNode(total, initial, name, source, step, names, is_linear)
 
 
 def _call(expression: syntax.FunctionCall, scope: Scope) -> Compiled:

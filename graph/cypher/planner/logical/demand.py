@@ -44,7 +44,7 @@ def demanded(operations: Sequence[Operation]) -> list[Any]:
     lives = [frozenset(operations[-1].after.columns)]  # before each of the later clauses
     for at, (clause, before, _) in reversed([*enumerate(operations)]):
         if isinstance(clause, s.With) and later:
-            if unwound := _unwound(clause, later, lives[1], before):
+            if unwound := _unwound(operations[: at + 1], later, lives[1]):
                 clause, later, lives = unwound, later[1:], lives[1:]
             clause = _without_idle_parts(clause, later[0], lives[0], before)
             for item in clause.projection.items:
@@ -64,13 +64,13 @@ def _live_before(clause: Any, live: Names, before: Relation) -> Names:
     return mentioned(clause).union(before.imported, () if is_new_scope else live)
 
 
-def _ignores_order(clause: Any) -> bool:
+def _ignores_order(clause: Any, *tolerated: str) -> bool:
     """Whether a clause aggregates all rows to one in a way that their order cannot change."""
     if not isinstance(clause, _PROJECTIONS) or clause.projection.star or is_random(clause):
         return False
     values = [item.expression for item in clause.projection.items]
     names = {getattr(n, "name", "count") for n in descendants(tuple(values)) if is_aggregate(n)}
-    return all(map(aggregates, values)) and names == {"count"}
+    return all(map(aggregates, values)) and set() < names <= {"count", *tolerated}
 
 
 def _without_idle_parts(clause: s.With, following: Any, live: Names, before: Relation) -> s.With:
@@ -111,8 +111,9 @@ def _is_collected(value: s.Expression) -> bool:
     return isinstance(value, s.FunctionCall) and value.name == "collect"
 
 
-def _unwound(clause: s.With, later: Sequence[Any], live: Names, before: Relation) -> s.With | None:
+def _unwound(done: Sequence[Operation], later: Sequence[Any], live: Names) -> s.With | None:
     """One clause in place of a ``collect`` and its UNWIND. ``live``: the names behind both."""
+    *earlier, (clause, before, _) = done
     unwind, shape = later[0], clause.projection
     if not isinstance(unwind, s.Unwind) or not isinstance(unwind.source, s.Variable):
         return None
@@ -125,7 +126,9 @@ def _unwound(clause: s.With, later: Sequence[Any], live: Names, before: Relation
         return None
     # The rows of a group would come together, and with one of several equal keys, such as 1 or 1.0.
     kinds = {type(key) is s.Variable and before.columns.get(key.name) for key in keys.values()}
-    if keys and not (kinds <= {*ENTITIES} and _ignores_order(later[1])):
+    # Matches come in no promised order, so neither is it promised how their sums are rounded.
+    sums = ("avg", "sum") if all(type(each.clause) is s.Match for each in earlier) else ()
+    if keys and not (kinds <= {*ENTITIES} and _ignores_order(later[1], *sums)):
         return None
     is_there = s.IsNull(s.Variable(unwind.variable), True)
     return projecting(
