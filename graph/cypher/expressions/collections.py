@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import operator
 from collections.abc import Sequence
+from itertools import islice
 from typing import Any
 
 from rayft.graph.cypher.expressions.basic import check_alive, property_of, property_vector, repeat
@@ -119,9 +120,10 @@ def property_columns(entities: Vector, context: Context) -> dict[str, Vector] | 
     if entities.kind not in (Kind.NODE, Kind.RELATIONSHIP) or entities.null_mask().any():
         return None
     ids = distinct_codes(entities.data)[0]
-    held = dict(root.keys_held(ids, of_nodes=of_nodes))
-    if not _is_struct(len(entities), len(held)) or {*map(len, held.values())} != {len(ids)}:
-        return None
+    for some in (ids[:NESTED_ROWS_MIN], ids):  # the first few mostly show that keys differ
+        held = dict(islice(root.keys_held(some, of_nodes=of_nodes), VECTORS_MAX + 1))
+        if len(held) > VECTORS_MAX or {*map(len, held.values())} != {len(some)}:
+            return None
     if any(root.may_be_large(k, of_nodes=of_nodes) or not root.has_short_values(k) for k in held):
         return None
     return {key: property_vector(entities, key, context) for key in held}
