@@ -6,13 +6,16 @@ from collections.abc import Sequence
 from itertools import chain, repeat
 from operator import is_
 
+import numpy as np
+
 from rayft.graph.cypher.expressions.texts import for_each_text, in_case, is_coded
 from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.strings import CASES
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted, without_operands
 from rayft.graph.values.references import boxed, tighten
-from rayft.graph.values.text_vector import TextVector
-from rayft.graph.values.vector import Chunk, Vector
+from rayft.graph.values.temporal.vector import DAY, TemporalType, TemporalVector
+from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector, distinct_codes
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["CallNode"]
 
@@ -60,6 +63,16 @@ class CallNode(Compiled):
             vector = function.vector(context, vectors, length)
             if vector is not None:
                 return vector
+        if self.varying is not None and (repeated := _repeated(varying := vectors[self.varying])):
+            values, places = repeated
+            arguments = [values if each is varying else each.slice(0, 1) for each in vectors]
+            results = self._row_by_row(arguments, len(values), context)
+            is_text = results.kind is Kind.STRING
+            return (TextList().add(results) if is_text else results).take(places)
+        return self._row_by_row(vectors, length, context)
+
+    def _row_by_row(self, vectors: list[Vector], length: int, context: Context) -> Vector:
+        function = self.function
         call = function.implementation
         leading = (context,) if function.needs_context else ()
         if not vectors:
@@ -74,3 +87,23 @@ class CallNode(Compiled):
             rows = zip(*columns, strict=True)
             values = (None if any(map(is_, r, repeat(None))) else call(*leading, *r) for r in rows)
         return tighten(counted(values, context))
+
+
+def _repeated(vector: Vector) -> tuple[Vector, IntArray] | None:
+    """The distinct values among integers or dates of a short range, and each row's place there."""
+    if len(vector) < CODED_ROWS_MIN:
+        return None
+    if isinstance(vector, TemporalVector) and vector.type is TemporalType.DATE:
+        numbers = vector.cells[:, DAY]
+    elif vector.kind is Kind.INT:
+        numbers = vector.data
+    else:
+        return None
+    nulls = vector.null_mask()
+    present = numbers[~nulls]
+    if not len(present) or 2 * (int(present.max()) - int(present.min())) > len(vector):
+        return None
+    codes, places = distinct_codes(np.where(nulls, -1, numbers - present.min()))
+    rows = np.empty(len(codes), np.int64)
+    rows[places] = np.arange(len(vector))
+    return vector.take(rows), places

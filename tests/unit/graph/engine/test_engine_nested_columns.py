@@ -12,6 +12,7 @@ from engine_support import Graph
 from msgspec import msgpack
 
 from rayft.graph.cypher.codegen import ALWAYS
+from rayft.graph.cypher.expressions.calls import CallNode
 from rayft.graph.cypher.expressions.lambdas import ComprehensionNode, ReduceNode
 from rayft.graph.cypher.expressions.membership_columns import _Index
 from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
@@ -351,3 +352,21 @@ def test_the_rows_of_a_part_keep_their_form_if_that_is_asked_for(as_columns):
     assert (
         type(found.elements().get("at")) is TemporalVector if as_columns else type(found) is Vector
     )
+
+
+@pytest.mark.parametrize(
+    "call",
+    ["left(toString(d), 7)", "toString(d)", "apoc.date.format(k, 'd')", "toStringOrNull(k - 3)"],
+)
+def test_a_function_is_called_once_for_a_date_or_integer_that_repeats(call):
+    text = (
+        "UNWIND range(1, 1000) AS i WITH CASE WHEN i % 7 > 0 THEN i % 5 END AS k"
+        " WITH k, CASE WHEN k > 0 THEN date('1969-12-29') + duration({days: k}) END AS d"
+        f" RETURN {call}"
+    )
+    expected = answer(text, CHUNK)
+    plain = CallNode._row_by_row
+    with patch.object(CallNode, "_row_by_row", autospec=True, side_effect=plain) as by_rows:
+        assert answer(text, 1000) == expected
+    assert len(expected) == 1000
+    assert 0 < sum(each.args[2] for each in by_rows.call_args_list) < 50
