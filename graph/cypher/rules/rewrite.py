@@ -16,6 +16,7 @@ from rayft.graph.cypher.rules.eager_aggregates import eager_aggregates
 from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.index_order import index_order
 from rayft.graph.cypher.rules.kept_order import kept_order
+from rayft.graph.cypher.rules.known_distinct import known_distinct
 from rayft.graph.cypher.rules.late_paths import late_paths
 from rayft.graph.cypher.rules.least_lengths import least_lengths
 from rayft.graph.cypher.rules.memoize import memoize
@@ -51,6 +52,11 @@ def _at_each_node(rule: Callable[[p.Plan], p.Plan], *kinds: type) -> _Rule:
     return _with_any(lambda plan, _: bottom_up(plan, rule), *kinds)
 
 
+def _after_one_row(rule: Callable[[p.Plan], p.Plan], *kinds: type) -> _Rule:
+    """The same for a rule that relies on keys, which hold only for one row of the argument."""
+    return _with_any(lambda plan, given: bottom_up(plan, rule) if given.one_row else plan, *kinds)
+
+
 # A test runs statements with and without each of these.
 RULES: dict[str, _Rule] = {
     "consecutive_creates": _at_each_node(consecutive_creates, p.Create),
@@ -68,12 +74,11 @@ RULES: dict[str, _Rule] = {
     ),
     "late_paths": _at_each_node(late_paths, p.BuildPath),
     "limit_early": _at_each_node(limit_early, p.Limit, p.Aggregation),
-    "top_below_joins": _with_any(
-        lambda plan, given: bottom_up(plan, top_below_joins) if given.one_row else plan, p.Limit
-    ),
+    "top_below_joins": _after_one_row(top_below_joins, p.Limit),
     "separate_aggregates": _at_each_node(separate_aggregates, p.Aggregation),
     "prune_columns": lambda plan, given: prune_columns(plan, given.names),
     "reach": _with_any(lambda plan, _: reach(plan), p.Optional, p.VariableExpand),
+    "known_distinct": _after_one_row(known_distinct, p.Aggregation),
     "count_matches": _with_any(
         lambda plan, given: count_matches(plan, given.statistics),
         p.Aggregation,

@@ -260,7 +260,7 @@ def test_a_statement_that_stays_large_is_seldom_tried(finished: list[bool]) -> N
         "RETURN reduce(s = 0, i IN range(1, 9000000) | s + i)",
         "RETURN size(reduce(s = 'a', i IN range(1, 25) | s + s))",
         "RETURN reduce(a = [1], i IN range(1, 20) | [a, a])",
-        "WITH reduce(a = [1], i IN range(1, 20) | [a, a]) AS a RETURN count(DISTINCT a)",
+        "UNWIND reduce(a = [1], i IN range(1, 20) | [a, a]) AS a RETURN count(DISTINCT a)",
         "UNWIND range(1, 1000000000000) AS i WITH i WHERE i < 0 RETURN i LIMIT 1",
         "MATCH (:User {id: 1})-[:FOLLOWS*]-(x) RETURN count(*)",
         "MATCH (:User {id: 1})((a)-[:FOLLOWS]-()-[:FOLLOWS]-(b))+(x) RETURN count(*)",

@@ -95,6 +95,15 @@ STATEMENTS = {
         "MATCH (a)-->(t:T)-->(b) RETURN t.i, count(DISTINCT a), max(b.i), count(*)",
         "MATCH (a)-->(t:T)-->(b) WITH @ AS u, min(a.i) AS x, count(b) AS y RETURN x, y",
     ],
+    "known_distinct": [
+        "MATCH (t:T) OPTIONAL MATCH (t)-[r]-() WITH t, count(DISTINCT r) AS c RETURN t.i, c",
+        "MATCH (a)-[r]-(b) RETURN count(DISTINCT r), count(DISTINCT a), count(DISTINCT b)",
+        "MATCH (a)-[r]-(b) WITH a, count(DISTINCT r) AS c, count(DISTINCT b) AS d RETURN c, d",
+        "MATCH (t:T), (u:T) RETURN t.i < 99 AS k, count(DISTINCT u)",
+        "UNWIND [1, 1] AS k MATCH (t:T) RETURN k, count(DISTINCT t)",
+        "MATCH (t:T) CALL (t) { MATCH (t)-[r]-() RETURN count(DISTINCT r) AS c } RETURN c",
+        "MATCH (t:T) WITH t, @ AS u RETURN count(DISTINCT u), count(DISTINCT t)",
+    ],
     "count_matches": [
         f"{CHAIN} RETURN count(*), sum(id(t))",
         f"{CHAIN} WITH t, @ AS u RETURN count(DISTINCT u), count(*)",

@@ -1,0 +1,33 @@
+"""An aggregate needs no DISTINCT if its value and the grouping keys are a key of its rows.
+
+``MATCH (u:User)-[r:KNOWS]->(f) RETURN u, count(DISTINCT r) AS n``::
+
+    EagerAggregation u, count(DISTINCT r) AS n      EagerAggregation u, count(r) AS n
+    Filter u:User                                   Filter u:User
+    RelationshipScan (u)-[r:KNOWS]->(f)             RelationshipScan (u)-[r:KNOWS]->(f)
+
+People write DISTINCT against the product of several OPTIONAL MATCHes, which earlier rules remove.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.properties import key_of
+from rayft.graph.cypher.syntax import Variable
+
+__all__ = ["known_distinct"]
+
+
+def known_distinct(plan: p.Plan) -> p.Plan:
+    if not isinstance(plan, p.Aggregation) or not any(item.distinct for item in plan.aggregates):
+        return plan
+    if (key := key_of(plan.input)) is None:
+        return plan
+    varying = {*map(Variable, key)}.difference(value for _, value in plan.keys)
+    items = (
+        replace(item, distinct=False) if varying <= {*item.arguments[:1]} else item
+        for item in plan.aggregates
+    )
+    return replace(plan, aggregates=tuple(items))
