@@ -173,28 +173,43 @@ def distances_between(
     """The fewest steps from each origin to its target, or -1 if that is more than its limit.
 
     The searches go from both ends, and the side with fewer relationships takes the next step. A
-    search ends when its sides meet, or when one of them has nowhere to go.
+    search ends when its sides meet, or when one of them has nowhere to go. On one side,
+    searches from the same node are one.
     """
     found = np.where(origins.nodes == targets, 0, -1)
-    sides = Frontiers(stepper, origins), Frontiers(stepper, origins, targets)
+    sides = [Frontiers(stepper, origins), Frontiers(stepper, origins, targets)]
+    common, owners = 1, arange(len(found))  # that side, and the search of each origin in it
+    if len(found) > 1 and not origins.length and stepper.steps.alike:
+        starts, ends = distinct(origins.nodes), distinct(targets)
+        common, nodes = (0, starts) if len(starts) < len(ends) else (1, ends)
+        owners = nodes.searchsorted(sides[common].nodes)
+        some = Origins.at(origins.rows[: len(nodes)], nodes)
+        sides[common] = Frontiers(stepper, some, nodes if common else None)
+    shared, own = sides[common], sides[1 - common]
     for side in sides:
         side.remember()
     going = (found < 0) & (limits > 0)
     distance = 0
     while going.any():
-        for side in sides:
-            side.keep(going)
+        own.keep(going)
+        shared.keep(_marked(owners[going], len(found)))
         forwards = stepper.degree(sides[0].nodes, backwards=False)
         near, far = sides
         if forwards > len(going) and stepper.degree(far.nodes, backwards=True) < forwards:
-            near, far = far, near
+            near = far
         near.advance()
         near.remember()
         distance += 1
-        found[near.searches[far.seen(near.pairs)]] = distance
-        going = np.zeros(len(found), dtype=np.bool_)
-        going[near.searches] = True
+        meets = among(owners[own.searches] * stepper.width + own.nodes, shared.pairs)
+        found[own.searches[meets]] = distance
+        going = _marked(own.searches, len(found)) & _marked(shared.searches, len(found))[owners]
         going &= (found < 0) & (limits > distance)
     for side in sides:
         side.close()
     return found
+
+
+def _marked(places: IntArray, count: int) -> BoolArray:
+    marks = np.zeros(count, dtype=np.bool_)
+    marks[places] = True
+    return marks
