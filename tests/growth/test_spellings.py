@@ -217,3 +217,38 @@ def test_a_list_that_rows_share_is_read_once(test: str) -> None:
 )
 def test_a_list_is_not_made_for_its_end_or_emptiness(text: str, plain: str, other: str) -> None:
     _check(text.replace("@", plain), text.replace("@", other))
+
+
+@pytest.mark.parametrize(
+    ("plain", "other"),
+    [
+        ("a:P AND r:K AND s:K", "'P' IN labels(a) AND type(r) = 'K' AND 'K' = type(s)"),
+        (
+            "r:K AND s:K|IN",
+            "type(r) IN ['K', 'K', 'X'] AND (type(s) = 'K' OR type(s) IN ['IN', 'K'])",
+        ),
+        ("c:C|X", "'C' IN labels(c) OR 'X' IN labels(c)"),
+        ("r:IN OR s:IN", "type(r) = 'IN' OR type(s) = 'IN'"),
+        ("r:K AND r:IN", "type(r) = 'K' AND type(r) = 'IN'"),
+    ],
+)
+def test_a_name_in_a_string_is_a_label_or_type(plain: str, other: str) -> None:
+    text = "MATCH (a)-[r]->()-[s]->(c) WHERE {} RETURN count(*)"
+    _check(text.format(plain), text.format(other))
+
+
+@pytest.mark.parametrize("starts", ["a.id = 3", "a.id < 3"])
+@pytest.mark.parametrize(
+    "path",
+    [
+        "(a)-[:K*..4]->(b)",
+        "(b)-[:K*0..4]->(a)",
+        "(a)-[:K*2..4]-(b)",
+        "(b)-[r:K WHERE r.at < 400]->+(a)",
+        "(a)((x)-[:K]->(y) WHERE x.age < y.age + 9)+(b)",
+    ],
+)
+def test_searches_for_a_path_share_a_common_end(starts: str, path: str) -> None:
+    begin, end = f"MATCH (a:P) WHERE {starts}", "RETURN DISTINCT a.id, b.id"
+    tested = f"MATCH (b:P) WITH a, b SKIP 0 WITH * WHERE EXISTS {{ {path} }}"
+    _check(f"{begin} MATCH {path} {end}", f"{begin} {tested} {end}")

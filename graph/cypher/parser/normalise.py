@@ -20,6 +20,7 @@ share what analysis finds. What is not lifted, and why:
   there before the query runs;
 * 0 and 1 where ``COUNT { }`` or the size of a list is compared with them: plans differ by them;
 * 0, 1 and 2 soon after ``all(i IN range``, where they may say that steps are consecutive;
+* strings that are compared with ``type(r)`` or sought in ``labels(n)``: they become names;
 * true, false and null: there are few of them and plans differ by them.
 
 A text with ``s"..."`` in it is left alone. One that would not parse is returned as it is, or in a
@@ -69,6 +70,8 @@ _NAMES: Final = frozenset({"FOREACH", "INSERT"})
 _PARENTHESIS: Final = re.compile(r"\s*\(")
 _COUNT_COMPARED: Final = re.compile(r"(\}|\]\s*\))\s*(>=?|=|<>)\s*$")
 _OVER_PLACES: Final = re.compile(r"\((?i:(?<!each\()(?<!each \()\s*\w++\s+in\s+range)")
+_TYPE_BEFORE: Final = re.compile(r"\((?i:(?<=\btype\()\w++\)\s*+(=\s*+|in\s*+\[[^\]]*+))$")
+_NAMES_AFTER: Final = re.compile(r"(?i)\s*+(=\s*+type|in\s++labels)\(")
 # After one of these in WITH, what is in its WHERE may have to equal an item.
 _NARROWS: Final = frozenset(name.upper() for name in AGGREGATES) | {"DISTINCT"}
 _TYPES: Final[dict[type, str]] = {float: "f", int: "i", str: "s"}
@@ -195,6 +198,9 @@ def _begins_part(before: str, word: str, text: str, end: int) -> bool:
 
 
 def _shapes_plan(written: str, text: str, start: int) -> bool:
+    if written[0] in "'\"":
+        is_type = _TYPE_BEFORE.search(text, max(start - 256, 0), start)
+        return bool(is_type or _NAMES_AFTER.match(text, start + len(written)))
     if written not in ("0", "1", "2"):
         return False
     if written != "2" and _COUNT_COMPARED.search(text, max(start - 16, 0), start):

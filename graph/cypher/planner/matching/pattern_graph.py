@@ -10,7 +10,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.labels import label_test, named_by
-from rayft.graph.cypher.syntax.label_logic import allowed_types
+from rayft.graph.cypher.syntax.label_logic import allowed_types, joined
 from rayft.graph.cypher.syntax.variables import (
     all_of,
     free_variables,
@@ -173,6 +173,13 @@ def narrows(predicate: s.Expression, edges: list[Edge]) -> bool:
     return exact and bool(types)
 
 
+def _has_any(subject: s.Expression, values: tuple[s.Expression, ...]) -> s.MatchesLabels | None:
+    names = [v.value for v in values if isinstance(v, s.Literal) and type(v.value) is str]
+    if not names or len(names) < len(values) or not all(names):
+        return None
+    return s.MatchesLabels(subject, joined("|", map(s.LabelName, dict.fromkeys(names))))
+
+
 def named_types(edge: Edge, tests: list[s.Expression], bound: Set[str]) -> s.DynamicLabels | None:
     """The types that a test allows by a value of the ``bound`` variables, if the edge has none."""
     found = (named_by(test, s.Variable(edge.variable)) for test in tests if not edge.types)
@@ -208,6 +215,24 @@ class PatternGraph:
     def about(self, name: str) -> list[s.Expression]:
         """The predicates that mention a variable."""
         return [each.expression for each in self.predicates if name in each.variables]
+
+    def as_label_test(self, test: s.Expression) -> s.MatchesLabels | None:
+        """The label expression for ``'A' IN labels(n)``, ``type(r) = 'A'`` and their like."""
+        match test:
+            case s.Binary("OR", left, right):
+                other = self.as_label_test(right)
+                if other and (one := self.as_label_test(left)) and one.subject == other.subject:
+                    return replace(one, test=joined("|", (one.test, other.test)))
+            case s.Binary("IN", name, s.FunctionCall("labels", (s.Variable() as node,))):
+                return _has_any(node, (name,)) if node.name in self.nodes else None
+            case s.Binary("=", s.Literal() as name, s.FunctionCall() as called):
+                return self.as_label_test(s.Binary("=", called, name))
+            case s.Binary("=", s.FunctionCall() as called, name):
+                return self.as_label_test(s.Binary("IN", called, s.ListLiteral((name,))))
+            case s.Binary("IN", s.FunctionCall("type", (own,)), s.ListLiteral(names)):
+                singles = [s.Variable(e.variable) for e in self.edges if not (e.many or e.searched)]
+                return _has_any(own, names) if own in singles else None
+        return None
 
     def component(self, names: Iterable[str]) -> set[str]:
         """The nodes and edges that are connected with one of ``names``, and these themselves."""

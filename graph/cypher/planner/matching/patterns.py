@@ -144,7 +144,7 @@ class PatternSolver:
         self.names = self.names.union(self.graph.nodes, edges, self.bound, pattern_types(patterns))
         for predicate in (*self.inside, where):
             for conjunct in (conjuncts if self.context.as_written else factors)(predicate):
-                for expression in label_conjuncts(conjunct):
+                for expression in label_conjuncts(self.graph.as_label_test(conjunct) or conjunct):
                     self._add_predicate(expression)
         self.inside = []
 
