@@ -7,6 +7,7 @@ still lead to the directory that was opened.
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
 import weakref
@@ -115,19 +116,31 @@ class OpenDirectory:
     def sync_tree(self) -> None:
         """Call ``fsync`` on each file and folder in the directory and below it."""
         for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
-            for name in names:
-                with suppress(FileNotFoundError, PermissionError):  # no file of the database
-                    if stat.S_ISREG(os.stat(name, dir_fd=folder).st_mode):
-                        with open(os.open(name, os.O_RDONLY, dir_fd=folder), "rb") as file:
-                            os.fsync(file.fileno())
+            for name, _ in _regular_files(folder, names):
+                with (
+                    suppress(FileNotFoundError, PermissionError),  # no file of the database
+                    open(os.open(name, os.O_RDONLY, dir_fd=folder), "rb") as file,
+                ):
+                    os.fsync(file.fileno())
             os.fsync(folder)
 
     def used_bytes(self) -> int:
         """The sum of the sizes of all files in the directory and below it, without holes."""
         total = 0
         for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
-            for name in names:
-                with suppress(FileNotFoundError):  # removed meanwhile
-                    status = os.stat(name, dir_fd=folder)
-                    total += min(status.st_size, 512 * status.st_blocks or status.st_size)
+            for _, status in _regular_files(folder, names):
+                total += min(status.st_size, 512 * status.st_blocks or status.st_size)
         return total
+
+
+def _regular_files(folder: int, names: list[str]) -> Iterator[tuple[str, os.stat_result]]:
+    """Yield the names that lead to a file. One may be removed meanwhile, or be a broken link."""
+    for name in names:
+        try:
+            status = os.stat(name, dir_fd=folder)
+        except OSError as error:
+            if error.errno in (errno.EACCES, errno.ELOOP, errno.ENOENT, errno.ENOTDIR):
+                continue
+            raise
+        if stat.S_ISREG(status.st_mode):
+            yield name, status

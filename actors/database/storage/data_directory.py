@@ -299,7 +299,9 @@ def _sync_found_files(root: OpenDirectory) -> None:
     try:
         root.sync_tree()
     except OSError as error:
-        raise DiskFailure(f"cannot sync the files in {root.path}: {error}") from error
+        raise DiskFailure(
+            f"cannot sync the files in {root.path}: {error}. Check the disk and its free space."
+        ) from error
 
 
 def check_in_place(root: OpenDirectory) -> None:

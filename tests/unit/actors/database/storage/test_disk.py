@@ -205,3 +205,13 @@ def test_a_start_syncs_the_files_that_it_finds(
     monkeypatch.setattr(os, "fsync", no_space)
     with pytest.raises(DiskFailure, match="cannot sync the files"):
         DataDirectory.open(tmp_path, 1)
+
+
+@pytest.mark.parametrize("target", ["link", "nowhere", "identity.json/below"])
+def test_a_link_that_leads_to_no_file_is_passed_over(tmp_path: Path, target: str) -> None:
+    DataDirectory.open(tmp_path, 1).close()
+    size = sum(path.stat().st_size for path in tmp_path.iterdir())
+    (tmp_path / "link").symlink_to(target)
+    directory = DataDirectory.open(tmp_path, 1)
+    assert directory.bytes_on_disk() == size
+    directory.close()
