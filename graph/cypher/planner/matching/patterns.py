@@ -144,7 +144,9 @@ class PatternSolver:
         self.names = self.names.union(self.graph.nodes, edges, self.bound, pattern_types(patterns))
         for predicate in (*self.inside, where):
             for conjunct in (conjuncts if self.context.as_written else factors)(predicate):
-                for expression in label_conjuncts(self.graph.as_label_test(conjunct) or conjunct):
+                # For a deleted node, ``labels()`` fails, and a label test does not.
+                named = None if self.context.has_deleted else self.graph.as_label_test(conjunct)
+                for expression in label_conjuncts(named or conjunct):
                     self._add_predicate(expression)
         self.inside = []
 

@@ -397,3 +397,9 @@ def test_alternatives_of_which_one_has_an_index_for_a_value_from_before() -> Non
         "CREATE INDEX FOR (n:B) ON (n.k)", "CREATE (:A)-[:R {w: 1}]->(:B {k: 1}), (:C {k: 1})"
     )
     assert graph.run("MATCH ()-[r]->() MATCH (n:B|C {k: r.w}) RETURN n.k") == [(1,), (1,)]
+
+
+def test_a_condition_on_the_labels_of_a_deleted_node_fails() -> None:
+    text = "MATCH (a:A) DELETE a WITH a MATCH (a) WHERE 'A' IN labels(a) RETURN count(*)"
+    with pytest.raises(GraphError, match="has been deleted"):
+        Graph("CREATE (:A)").run(text)
