@@ -37,8 +37,7 @@ from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Compiled, Scope
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN, SCALAR_OPERATORS, negate
 from rayft.graph.cypher.runtime.value_types import conforms
-from rayft.graph.cypher.syntax.conditions import junction_operands
-from rayft.graph.cypher.syntax.trees import variables_in, walk
+from rayft.graph.cypher.syntax.trees import junction_operands, variables_in, walk
 from rayft.graph.values.references import boxed, has_references
 from rayft.graph.values.semantics import as_list, equals
 from rayft.graph.values.vector import Kind

@@ -12,6 +12,7 @@ from rayft.graph.cypher.expressions.texts import for_each_text, in_case, is_code
 from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.strings import CASES
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted, without_operands
+from rayft.graph.cypher.runtime.grouping import first_rows
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.temporal.vector import DAY, TemporalType, TemporalVector
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector, distinct_codes
@@ -104,6 +105,4 @@ def _repeated(vector: Vector) -> tuple[Vector, IntArray] | None:
     if not len(present) or 2 * (int(present.max()) - int(present.min())) > len(vector):
         return None
     codes, places = distinct_codes(np.where(nulls, -1, numbers - present.min()))
-    rows = np.empty(len(codes), np.int64)
-    rows[places] = np.arange(len(vector))
-    return vector.take(rows), places
+    return vector.take(first_rows(places, 0, len(codes))), places

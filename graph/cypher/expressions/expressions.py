@@ -64,12 +64,13 @@ from rayft.graph.cypher.expressions.regex import RegexNode
 from rayft.graph.cypher.expressions.types import IsNormalizedNode, IsTypedNode
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, Compiled, Context, Scope
-from rayft.graph.cypher.syntax.conditions import as_membership, junction_operands
+from rayft.graph.cypher.syntax.conditions import as_membership
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms
 from rayft.graph.cypher.syntax.trees import (
     bound_variables,
     children,
     is_aggregate,
+    junction_operands,
     variables_in,
     walk,
 )

@@ -5,20 +5,7 @@ from __future__ import annotations
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["as_membership", "junction_operands"]
-
-
-def junction_operands(expression: s.Expression, operator: str) -> list[s.Expression]:
-    """The operands of a chain of one operator, left to right, without recursion."""
-    operands: list[s.Expression] = []
-    stack = [expression]
-    while stack:
-        node = stack.pop()
-        if isinstance(node, s.Binary) and node.operator == operator:
-            stack.extend((node.right, node.left))
-        else:
-            operands.append(node)
-    return operands
+__all__ = ["as_membership"]
 
 
 def as_membership(test: s.Quantifier) -> s.Binary | None:

@@ -30,6 +30,7 @@ __all__ = [
     "conjuncts",
     "is_aggregate",
     "judges_each",
+    "junction_operands",
     "names_of_path",
     "rebuild",
     "returns_rows",
@@ -329,11 +330,16 @@ def substitute(expression: Expression, mapping: Mapping[Expression, Expression])
 
 def conjuncts(predicate: Expression | None) -> list[Expression]:
     """The operands of a tree of ANDs, left to right."""
+    return [] if predicate is None else junction_operands(predicate, "AND")
+
+
+def junction_operands(expression: Expression, operator: str) -> list[Expression]:
+    """The operands of a chain of one operator, left to right, without recursion."""
     found: list[Expression] = []
-    stack = [] if predicate is None else [predicate]
+    stack = [expression]
     while stack:
         node = stack.pop()
-        if isinstance(node, syntax.Binary) and node.operator == "AND":
+        if isinstance(node, syntax.Binary) and node.operator == operator:
             stack.extend((node.right, node.left))
         else:
             found.append(node)

@@ -173,8 +173,8 @@ def distances_between(
     """The fewest steps from each origin to its target, or -1 if that is more than its limit.
 
     The searches go from both ends, and the side with fewer relationships takes the next step. A
-    search ends when its sides meet, or when one of them has nowhere to go. On one side,
-    searches from the same node are one.
+    search ends when its sides meet, or when one of them has nowhere to go. Searches share their
+    frontier on the side that has fewer distinct nodes, unless their steps depend on the row.
     """
     found = np.where(origins.nodes == targets, 0, -1)
     sides = [Frontiers(stepper, origins), Frontiers(stepper, origins, targets)]

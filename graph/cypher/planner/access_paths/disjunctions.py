@@ -16,8 +16,7 @@ from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.access_paths.conditions import Conditions
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.syntax import Expression
-from rayft.graph.cypher.syntax.conditions import junction_operands
-from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.trees import conjuncts, junction_operands
 
 __all__ = ["union_of", "with_disjunctions"]
 

@@ -14,8 +14,8 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.types import COMPARISONS, is_constant
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides, links_of
 from rayft.graph.cypher.planner.context import as_existence
-from rayft.graph.cypher.syntax.conditions import as_membership, junction_operands
-from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.conditions import as_membership
+from rayft.graph.cypher.syntax.trees import conjuncts, junction_operands
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["cannot_fail", "factors", "members_of"]

@@ -11,6 +11,7 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.labels import label_test, named_by
 from rayft.graph.cypher.syntax.label_logic import allowed_types, joined
+from rayft.graph.cypher.syntax.trees import junction_operands
 from rayft.graph.cypher.syntax.variables import (
     all_of,
     free_variables,
@@ -177,7 +178,7 @@ def _has_any(subject: s.Expression, values: tuple[s.Expression, ...]) -> s.Match
     names = [v.value for v in values if isinstance(v, s.Literal) and type(v.value) is str]
     if not names or len(names) < len(values) or not all(names):
         return None
-    return s.MatchesLabels(subject, joined("|", map(s.LabelName, dict.fromkeys(names))))
+    return s.MatchesLabels(subject, joined("|", map(s.LabelName, names)))
 
 
 def named_types(edge: Edge, tests: list[s.Expression], bound: Set[str]) -> s.DynamicLabels | None:
@@ -219,10 +220,11 @@ class PatternGraph:
     def as_label_test(self, test: s.Expression) -> s.MatchesLabels | None:
         """The label expression for ``'A' IN labels(n)``, ``type(r) = 'A'`` and their like."""
         match test:
-            case s.Binary("OR", left, right):
-                other = self.as_label_test(right)
-                if other and (one := self.as_label_test(left)) and one.subject == other.subject:
-                    return replace(one, test=joined("|", (one.test, other.test)))
+            case s.Binary("OR"):
+                branches = junction_operands(test, "OR")
+                found = [*filter(None, map(self.as_label_test, branches))]
+                if len(found) == len(branches) and len({each.subject for each in found}) == 1:
+                    return replace(found[0], test=joined("|", [each.test for each in found]))
             case s.Binary("IN", name, s.FunctionCall("labels", (s.Variable() as node,))):
                 return _has_any(node, (name,)) if node.name in self.nodes else None
             case s.Binary("=", s.Literal() as name, s.FunctionCall() as called):

@@ -24,8 +24,7 @@ from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.planner.access_paths.predicates import factors
 from rayft.graph.cypher.planner.context import PlannerContext, Scope
 from rayft.graph.cypher.planner.subqueries import applied
-from rayft.graph.cypher.syntax.conditions import junction_operands
-from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.trees import conjuncts, junction_operands
 from rayft.graph.cypher.syntax.variables import all_of, has_pattern
 from rayft.graph.values.vector import Kind
 
