@@ -252,3 +252,24 @@ def test_searches_for_a_path_share_a_common_end(starts: str, path: str) -> None:
     begin, end = f"MATCH (a:P) WHERE {starts}", "RETURN DISTINCT a.id, b.id"
     tested = f"MATCH (b:P) WITH a, b SKIP 0 WITH * WHERE EXISTS {{ {path} }}"
     _check(f"{begin} MATCH {path} {end}", f"{begin} {tested} {end}")
+
+
+@pytest.mark.parametrize("step", ["-[:T{}]->", "<-[:T{}]-"])
+@pytest.mark.parametrize("dead_ends", [0, 1])
+def test_a_shared_search_stops_when_the_other_ends_lead_nowhere(step: str, dead_ends: int) -> None:
+    one, many = step.format(""), step.format("*")
+
+    def work(length: int) -> int:
+        ladder, given = Database(), {"n": 400, "dead": dead_ends}
+        for text in (
+            "CREATE CONSTRAINT FOR (a:A) REQUIRE a.id IS UNIQUE",
+            "UNWIND range(0, $n) AS i CREATE (:A {id: i})",
+            f"MATCH (a:A), (b:A {{id: a.id + 1}}) CREATE (a){one}(b), (a){one}(b)",
+            "UNWIND range(1, 50) AS i CREATE (b:B)"
+            f" FOREACH (j IN range(1, $dead) | CREATE (){one}(b))",
+        ):
+            ladder.load(text, given)
+        text = f"MATCH (a:A {{id: $start}}), (b:B) RETURN EXISTS {{ (a){many}(b) }}"
+        return ladder.measure(text, {"start": 400 - length}, inf)[0]
+
+    assert work(400) == work(40)

@@ -25,6 +25,8 @@ NO_PAIRS: IntArray = np.zeros(0, dtype=np.int64)
 # The pairs of the latest levels are kept apart until they are so many. Otherwise a search along a
 # chain would copy all that it has seen for every step.
 _RECENT_PAIRS_MAX = 4_096
+# A search that waits for a level counts as so many relationships.
+_WAITING_COST = 1 / 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,6 +188,10 @@ def distances_between(
         some = Origins.at(origins.rows[: len(nodes)], nodes)
         sides[common] = Frontiers(stepper, some, nodes if common else None)
     shared, own = sides[common], sides[1 - common]
+    # The shared side has few relationships, but each of its steps keeps all searches waiting. That
+    # counts against it, so that the other side gets its turn, and finds its dead ends.
+    waiting, waited = (len(found) - len(shared.nodes)) * _WAITING_COST, [0.0, 0.0]
+    start_count = len(sides[0].nodes)
     for side in sides:
         side.remember()
     going = (found < 0) & (limits > 0)
@@ -193,10 +199,11 @@ def distances_between(
     while going.any():
         own.keep(going)
         shared.keep(_marked(owners[going], len(found)))
-        forwards = stepper.degree(sides[0].nodes, backwards=False)
         near, far = sides
-        if forwards > len(going) and stepper.degree(far.nodes, backwards=True) < forwards:
+        cost = stepper.degree(near.nodes, backwards=False) + waited[0]
+        if cost > start_count and stepper.degree(far.nodes, backwards=True) + waited[1] < cost:
             near = far
+        waited[common] = waited[common] + waiting if near is shared else 0
         near.advance()
         near.remember()
         distance += 1
