@@ -19,7 +19,7 @@ from rayft.graph.cypher.runtime.evaluation import (
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.values import Node, Relationship, semantics
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN, VECTORS_MAX, NestedVector
-from rayft.graph.values.nested.list_operations import sliced, typed_lists
+from rayft.graph.values.nested.list_operations import as_lists, flattened, sliced, typed_lists
 from rayft.graph.values.nested.structs import MapVector, StructVector, TupleVector
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, objects, tighten
 from rayft.graph.values.text_vector import distinct_codes
@@ -212,6 +212,12 @@ def _indexed(subject: Vector, index: Vector, length: int) -> Vector | None:
             return repeat(subject.get(key), length)
         if isinstance(subject, TupleVector) and type(key) is int and -width <= key < width:
             return repeat(subject.field(key), length)
+    if len(subject) == 1 and len(index) >= NESTED_ROWS_MIN:  # a table in which rows look values up
+        (table,) = boxed(subject)
+        if type(table) is dict and index.kind is Kind.STRING:
+            return tighten([*map(table.get, index.data.tolist())])
+        if type(table) is list and len(table) <= length:
+            subject = flattened(as_lists(subject))
     if index.kind is not Kind.INT or not isinstance(subject, NestedVector):
         return None
     lists, index = typed_lists(repeat(subject, length)), repeat(index, length)

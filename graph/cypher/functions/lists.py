@@ -15,6 +15,7 @@ from rayft.graph.cypher.functions.definition import (
 )
 from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, walks
 from rayft.graph.cypher.functions.list_columns import element_at, ranges, tails
+from rayft.graph.cypher.functions.plain_lists import DISTINCT, GREATEST, LEAST, SORTED
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, paced
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.errors import too_large
@@ -101,7 +102,7 @@ def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list
     return list(numbers)
 
 
-@FAMILY.add("toSet coll.distinct", 1)
+@FAMILY.add("toSet coll.distinct", 1, vector=DISTINCT)
 @walks
 def to_set(value: Any) -> list[Any]:
     """Elements are the same as for DISTINCT: 1 and 1.0 are, and null is itself."""
@@ -159,19 +160,19 @@ def remove(value: Any, index: Any) -> list[Any]:
     return items
 
 
-@FAMILY.add("coll.sort", 1)
+@FAMILY.add("coll.sort", 1, vector=SORTED)
 @walks
 def sort(value: Any) -> list[Any]:
     return sorted_in_pieces(expect_list("coll.sort", value), order_key)
 
 
-@FAMILY.add("coll.max", 1)
+@FAMILY.add("coll.max", 1, vector=GREATEST)
 @walks
 def greatest(value: Any) -> Any:
     return max(expect_list("coll.max", value), key=order_key, default=None)
 
 
-@FAMILY.add("coll.min", 1)
+@FAMILY.add("coll.min", 1, vector=LEAST)
 @walks
 def least(value: Any) -> Any:
     return min(expect_list("coll.min", value), key=order_key, default=None)

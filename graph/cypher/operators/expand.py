@@ -30,6 +30,8 @@ from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.adjacency import spans
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -55,6 +57,8 @@ _SORTED = 4
 _FEW_PAIRS = 16
 # So many relationships are found and filtered in the time that one more expansion takes.
 _ROWS_PER_CALL = 64
+# Longer lists of relationships are sooner hashed than compared position by position.
+_POSITIONS_MAX = 16
 _FIRST: BoolArray = np.ones(1, dtype=np.bool_)
 
 Found = tuple[IntArray, IntArray, IntArray]  # positions, relationships, neighbours
@@ -91,8 +95,7 @@ def differs(
 ) -> BoolArray | None:
     """Where a found relationship is none of those in the columns; ``None``: everywhere."""
     mask: BoolArray | None = None
-    for name in names:
-        vector = chunk.columns[name]
+    for vector in [each for name in names for each in _by_position(chunk.columns[name])]:
         if vector.kind is Kind.RELATIONSHIP:
             # A single row is compared with all that was found, and need not be repeated.
             vector = vector if chunk.length == 1 else vector.take(rows)
@@ -108,6 +111,14 @@ def differs(
             other[doubted] = [r not in held[row] for row, r in found]
         mask = other if mask is None else mask & other
     return mask
+
+
+def _by_position(vector: Vector) -> list[Vector]:
+    """Many short lists as a column for each position, and any other column as it is."""
+    if not isinstance(vector, ListVector) or len(vector) < NESTED_ROWS_MIN:
+        return [vector]
+    width = int(vector.sizes.max())
+    return [*map(vector.at, range(width))] if 0 < width <= _POSITIONS_MAX else [vector]
 
 
 def _held(value: Any) -> frozenset[int]:

@@ -12,11 +12,15 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.base.distinct import numbered
+from rayft.graph.cypher.runtime.grouping import Grouper, first_rows
+from rayft.graph.storage.base.distinct import numbered, spans
 from rayft.graph.storage.base.layers import SLICE_KEYS
-from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_tables import segments
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, objects, tighten
 from rayft.graph.values.semantics import equals, group_key
-from rayft.graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
 
 __all__ = ["JoinTable"]
 
@@ -57,13 +61,9 @@ class JoinTable:
             codes = _mapped(self._codes.get, _hashable(keys), repeat(_NO_CODE))
         else:
             codes = _places(self._integers, keys[0])
-        counts = self._counts.take(codes)
-        ends = counts.cumsum()
-        shifts, total = self._starts.take(codes) + counts - ends, int(counts.sum())
-        for start in range(0, total, most):
-            pairs = np.arange(start, min(start + most, total))
-            asking = ends.searchsorted(pairs, "right")
-            yield asking, self._rows.take(pairs + shifts.take(asking))
+        for rows, offsets, counts in segments(self._counts.take(codes), repeat(most)):
+            found = self._rows.take(spans(self._starts.take(codes[rows]) + offsets, counts))
+            yield np.arange(rows.start, rows.stop).repeat(counts), found
 
 
 def _mapped(code: Callable[[Any, int], int], keys: list[Any], defaults: Iterator[int]) -> IntArray:
@@ -112,4 +112,15 @@ def _hashable(keys: Sequence[Vector]) -> list[Any]:
 def _hashable_column(vector: Vector) -> list[Any]:
     if vector.kind in (Kind.STRING, Kind.INT):
         return vector.to_list()
+    if len(vector) < NESTED_ROWS_MIN or not (vector.typed or isinstance(vector, TemporalVector)):
+        return _keys(vector)
+    keys = []
+    for start in range(0, len(vector), CHUNK_ROWS):  # equal values become one object
+        some = vector.slice(start, min(start + CHUNK_ROWS, len(vector)))
+        groups, size = Grouper(1, keeps_keys=False).assign([some], len(some))
+        keys += objects(_keys(some.take(first_rows(groups, 0, size)))).data.take(groups).tolist()
+    return keys
+
+
+def _keys(vector: Vector) -> list[Any]:
     return [group_key(v) if equals(v, v) is True else None for v in boxed(vector)]

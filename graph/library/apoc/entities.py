@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -21,6 +22,7 @@ from rayft.graph.library.apoc.support.selection import (
 from rayft.graph.library.apoc.support.values import properties_from
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import NodeRef, RelationshipRef
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["ENTITIES"]
 
@@ -103,11 +105,27 @@ def node_labels(context: Context, node: Any) -> list[str]:
     return list(_labels(context, node))
 
 
-def _degree(context: Context, node: Any, types: str | None, direction: str | None) -> int:
-    total = 0
+def _degrees(context: Context, ids: IntArray, types: str | None, direction: str | None) -> IntArray:
+    totals = np.zeros(len(ids), np.int64)
     for step in steps_of(types) if direction is None else [Step(types or None, direction)]:
-        total += int(context.root.degree(ids_of([node]), step.direction, step.types)[0])
-    return total
+        context.deadline_check()
+        totals += context.root.degree(ids, step.direction, step.types)
+    return totals
+
+
+def _degree(context: Context, node: Any, types: str | None, direction: str | None) -> int:
+    return _degrees(context, ids_of([node]), types, direction).item()
+
+
+def _degree_column(
+    direction: str | None, context: Context, arguments: Sequence[Vector], length: int
+) -> Vector | None:
+    nodes, types = (*arguments, Vector.constant("", 1))[:2]
+    if nodes.kind is not Kind.NODE or len(nodes) != length or nodes.null_mask().any():
+        return None
+    if types.kind is not Kind.STRING or len(types) != 1:
+        return None
+    return Vector(Kind.INT, _degrees(context, nodes.data, types.data[0], direction))
 
 
 for _name, _way, _text in (
@@ -116,7 +134,10 @@ for _name, _way, _text in (
     ("degree.out", "out", "How many relationships begin at a node."),
 ):
     ENTITIES.function(
-        f"apoc.node.{_name}(node :: NODE, relTypes = '' :: STRING) :: INTEGER", _text, context=True
+        f"apoc.node.{_name}(node :: NODE, relTypes = '' :: STRING) :: INTEGER",
+        _text,
+        context=True,
+        vector=partial(_degree_column, _way),
     )(lambda context, node, types, way=_way: _degree(context, node, types, way))
 
 

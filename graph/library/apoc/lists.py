@@ -19,6 +19,14 @@ from rayft.graph.cypher.functions.demands import (
     prints,
     walks,
 )
+from rayft.graph.cypher.functions.plain_lists import (
+    DISTINCT,
+    GREATEST,
+    LEAST,
+    NUMBERS,
+    SORTED,
+    PlainLists,
+)
 from rayft.graph.cypher.runtime.evaluation import Context, counted
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
@@ -32,6 +40,7 @@ from rayft.graph.storage.base.sorting import sorted_in_pieces
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import LIST, MAP, compare, order_key, rank_of
 from rayft.graph.values.sizes import check_size
+from rayft.graph.values.vector import Kind
 
 __all__ = ["LISTS"]
 
@@ -53,6 +62,11 @@ def _keys(items: List) -> set[Any]:
     return {identity(item) for item in items}
 
 
+def _lacking(items: List, others: List) -> list[Any]:
+    """The elements of a plain list that another one lacks."""
+    return [*itertools.filterfalse({*others}.__contains__, items)]
+
+
 def _whole(value: float) -> float:
     """Convert a float to an integer if it has no fraction."""
     return int(value) if math.isfinite(value) and value == int(value) else value
@@ -61,14 +75,24 @@ def _whole(value: float) -> float:
 # ----------------------------------------------------------------------------- numbers
 
 
-@LISTS.function("apoc.coll.avg(coll :: LIST<INTEGER | FLOAT>) :: FLOAT", "The average of numbers.")
 def average(coll: List) -> float | None:
     return math.fsum(coll) / len(coll) if coll else None
 
 
-@LISTS.function("apoc.coll.sum(coll :: LIST<INTEGER | FLOAT>) :: FLOAT", "The sum of numbers.")
 def total(coll: List) -> float | None:
     return float(sum(map(float, coll))) if coll else None
+
+
+LISTS.function(
+    "apoc.coll.avg(coll :: LIST<INTEGER | FLOAT>) :: FLOAT",
+    "The average of numbers.",
+    vector=PlainLists(average, (Kind.INT,)),  # an exact sum of floats may fail
+)(average)
+LISTS.function(
+    "apoc.coll.sum(coll :: LIST<INTEGER | FLOAT>) :: FLOAT",
+    "The sum of numbers.",
+    vector=PlainLists(total, NUMBERS),
+)(total)
 
 
 @LISTS.function(
@@ -111,13 +135,15 @@ def _extreme(coll: List, sign: int) -> Any:
     return best
 
 
-@LISTS.function("apoc.coll.max(values :: LIST<ANY>) :: ANY", "The greatest element.")
+@LISTS.function(
+    "apoc.coll.max(values :: LIST<ANY>) :: ANY", "The greatest element.", vector=GREATEST
+)
 @walks
 def greatest(values: List) -> Any:
     return _extreme(values, 1)
 
 
-@LISTS.function("apoc.coll.min(values :: LIST<ANY>) :: ANY", "The least element.")
+@LISTS.function("apoc.coll.min(values :: LIST<ANY>) :: ANY", "The least element.", vector=LEAST)
 @walks
 def least(values: List) -> Any:
     return _extreme(values, -1)
@@ -263,6 +289,7 @@ def elements(call: Call, values: List, limit: int, offset: int) -> Iterator[tupl
     "apoc.coll.contains(coll :: LIST<ANY>, value :: ANY) :: BOOLEAN",
     "Whether the list has an element with a value.",
     nulls=True,
+    vector=PlainLists(lambda coll, sought: sought[0] in coll, seeks=True),
 )
 @walks
 def contains(coll: List | None, value: Any) -> bool:
@@ -273,6 +300,7 @@ def contains(coll: List | None, value: Any) -> bool:
     "apoc.coll.containsAll(coll1 :: LIST<ANY>, coll2 :: LIST<ANY>) :: BOOLEAN",
     "Whether the list has all of some values.",
     nulls=True,
+    vector=PlainLists(lambda coll, values: bool(coll) and {*coll}.issuperset(values)),
 )
 @walks
 def contains_all(coll: List | None, values: List | None) -> bool:
@@ -327,6 +355,7 @@ def different(values: List | None) -> bool:
     "apoc.coll.containsDuplicates(coll :: LIST<ANY>) :: BOOLEAN",
     "Whether two elements are equal.",
     nulls=True,
+    vector=PlainLists(lambda coll: len({*coll}) < len(coll)),
 )
 @walks
 def contains_duplicates(coll: List | None) -> bool:
@@ -413,7 +442,9 @@ def duplicates_with_count(coll: List | None) -> list[dict[str, Any]]:
 # ----------------------------------------------------------------------------- sets
 
 
-@LISTS.function("apoc.coll.toSet(coll :: LIST<ANY>) :: LIST<ANY>", "The different elements.")
+@LISTS.function(
+    "apoc.coll.toSet(coll :: LIST<ANY>) :: LIST<ANY>", "The different elements.", vector=DISTINCT
+)
 @walks
 def to_set(values: List) -> list[Any]:
     return list(_distinct(values).values())
@@ -423,6 +454,7 @@ def to_set(values: List) -> list[Any]:
     "apoc.coll.union(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
     "The different elements of two lists.",
     nulls=True,
+    vector=DISTINCT,
 )
 @walks
 def union(first: List | None, second: List | None) -> List | None:
@@ -446,6 +478,7 @@ def union_all(first: List | None, second: List | None) -> List | None:
 @LISTS.function(
     "apoc.coll.subtract(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
     "The different elements of the first list that the second does not have.",
+    vector=PlainLists(lambda a, b: dict.fromkeys(_lacking(a, b)), selects=True),
 )
 @walks
 def subtract(first: List, second: List | None) -> list[Any]:
@@ -456,6 +489,7 @@ def subtract(first: List, second: List | None) -> list[Any]:
 @LISTS.function(
     "apoc.coll.removeAll(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
     "The elements of the first list that the second does not have.",
+    vector=PlainLists(_lacking, selects=True),
 )
 @walks
 def remove_all(first: List, second: List | None) -> list[Any]:
@@ -467,6 +501,7 @@ def remove_all(first: List, second: List | None) -> list[Any]:
     "apoc.coll.intersection(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
     "The different elements that both lists have.",
     nulls=True,
+    vector=PlainLists(lambda a, b: dict.fromkeys(filter({*b}.__contains__, a)), selects=True),
 )
 @walks
 def intersection(first: List | None, second: List | None) -> list[Any]:
@@ -604,7 +639,12 @@ def combinations(context: Context, coll: List | None, fewest: int, most: int) ->
 # ----------------------------------------------------------------------------- order
 
 
-@LISTS.function("apoc.coll.sort(coll :: LIST<ANY>) :: LIST<ANY>", "The list in order.", nulls=True)
+@LISTS.function(
+    "apoc.coll.sort(coll :: LIST<ANY>) :: LIST<ANY>",
+    "The list in order.",
+    nulls=True,
+    vector=SORTED,
+)
 @walks
 def ordered(coll: List | None) -> list[Any]:
     return sorted_in_pieces(coll or (), order_key)

@@ -73,7 +73,7 @@ text.replace(text :: STRING, regex :: STRING, replacement :: STRING) :: STRING =
 """  # noqa: E501 - a table
 
 
-def source_of(name: str) -> tuple[Callable[..., Any], dict[str, bool], str]:
+def source_of(name: str) -> tuple[Callable[..., Any], dict[str, Any], str]:
     """What implements a function of APOC, how it is called, and what it does."""
     space = next(space for space in NAMESPACES if name in space.sources)
     text = next(each.text for each in space.descriptions if each.name == name)

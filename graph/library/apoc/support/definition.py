@@ -24,7 +24,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from neo4j.time import DateTime
 
-from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.definition import Function, VectorImplementation
 from rayft.graph.cypher.functions.demands import (
     admit,
     demand_of,
@@ -171,7 +171,7 @@ class Namespace:
         self.descriptions: list[Description] = []
         self.procedures: dict[str, Procedure] = {}
         # What implements a function, with how it is called, and a procedure: for other names of it.
-        self.sources: dict[str, tuple[Callable[..., Any], dict[str, bool]]] = {}
+        self.sources: dict[str, tuple[Callable[..., Any], dict[str, Any]]] = {}
         self.steps: dict[str, Callable[..., Any]] = {}
 
     def function(
@@ -182,6 +182,7 @@ class Namespace:
         nulls: bool = False,
         context: bool = False,
         volatile: bool = False,
+        vector: VectorImplementation | None = None,
     ) -> Callable[[AnyFunction], AnyFunction]:
         """Declare a function.
 
@@ -189,6 +190,7 @@ class Namespace:
             nulls: it is called also if its first argument is null; else the result is null then.
             context: its first parameter is the ``Context`` of the run.
             volatile: two calls may give different results.
+            vector: its form for whole columns, which gets the arguments unchecked.
         """
         name, _, rest = signature.partition("(")
         arguments = _Arguments(name, rest.rpartition(") :: ")[0])
@@ -216,7 +218,7 @@ class Namespace:
             shown = re.sub(r"= '([^']*)' ::", r"= \1 ::", signature)
             description = Description("", shown, text)
             self.descriptions.append(description)
-            options = {"nulls": nulls, "context": context, "volatile": volatile}
+            options = {"nulls": nulls, "context": context, "volatile": volatile, "vector": vector}
             self.sources[name] = implementation, options
             self.functions[name.lower()] = Function(
                 name,
@@ -226,6 +228,7 @@ class Namespace:
                 nulls=True,
                 needs_context=True,
                 volatile=volatile,
+                vector=vector,
                 reads_graph=context or bool(arguments.maps),
             )
             return implementation

@@ -15,6 +15,7 @@ from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.cypher.expressions.calls import CallNode
 from rayft.graph.cypher.expressions.lambdas import ComprehensionNode, ReduceNode
 from rayft.graph.cypher.expressions.membership_columns import _Index
+from rayft.graph.cypher.functions import plain_lists
 from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
@@ -156,6 +157,49 @@ def test_columns_give_what_single_values_give(use, step, first):
         check(f"{source} {use}")
 
 
+LIST_FUNCTIONS = [
+    "coll.distinct(v), coll.sort(v), coll.min(v), coll.max(v), collections.max(v)",
+    *(f"apoc.coll.{name}(v)" for name in ("avg", "sum", "min", "sort", "containsDuplicates")),
+    *(f"apoc.coll.{name}(v, v[1..3] + x)" for name in ("union", "subtract", "intersection")),
+    "apoc.coll.removeAll(v, [1, 2]), apoc.coll.containsAll(v, [x]), apoc.coll.contains(v, x)",
+]
+
+
+@pytest.mark.parametrize("calls", LIST_FUNCTIONS)
+@pytest.mark.parametrize(
+    "element",
+    ["y % 4", "[0.0, -0.0, 0.1, 1.0][y % 4]", "'s' + y % 3", "n", "y > 9", "n.f * y", "n.k"],
+)
+def test_functions_of_plain_lists_give_what_single_calls_give(calls, element, monkeypatch):
+    monkeypatch.setattr(plain_lists, "_PIECE_ELEMENTS", 64)
+    listed = f"[y IN range(n.i, n.i + n.i % 7 - 1) | {element}]"
+    check(f"{computed(listed, f'[y IN [n.i / 2] | {element}][0]')} RETURN {calls}")
+
+
+@pytest.mark.parametrize(
+    "calls", [*LIST_FUNCTIONS, "apoc.node.degree(n, 'R>|R'), apoc.node.degree.in(n)"]
+)
+def test_a_function_of_a_column_is_not_called_for_each_row(calls):
+    text = f"{computed('range(0, n.i % 5)', 'n.i % 3')} RETURN {calls}"
+    expected = answer(text, 1)
+    with patch.object(CallNode, "_row_by_row", None):
+        assert answer(text, ROWS) == expected
+
+
+@pytest.mark.parametrize("key", ["n.k", "n.s", "n.m"])
+@pytest.mark.parametrize(
+    "table", ["[5, 7, null]", "[[1], 'a']", "[]", "{a: 1, `b a`: 2.0}", "null"]
+)
+def test_rows_look_values_up_in_a_constant(table, key):
+    check(f"MATCH (n:N) RETURN {table}[{key}]")
+
+
+@pytest.mark.parametrize("keys", ["a.d = b.d", "a.f = b.f", "a.f = b.k AND a.d = b.d"])
+def test_a_join_by_dates_or_floats_finds_the_equal_pairs(keys):
+    text = "MATCH (a:N), (b:N) {} WHERE " + keys + " RETURN a.i, b.i ORDER BY a.i, b.i"
+    assert answer(text.format(""), CHUNK) == answer(text.format("WITH * SKIP 0"), CHUNK)
+
+
 @pytest.mark.parametrize("seed", range(6))
 def test_the_radix_sort_is_stable(seed):
     rng = np.random.default_rng(seed)
@@ -191,6 +235,7 @@ def test_a_few_rows_do_not_keep_the_elements_of_their_chunk():
         "RETURN count([n.i, n.i % 7] IN [i IN range(0, 50) | [i, i]]), count([n.k] = [1])",
         "RETURN sum(reduce(t = 1, x IN [y IN range(0, n.i) WHERE y > 3] | t * x % 11))",
         "MATCH p = (n)-[*2]-() RETURN count(any(x IN nodes(p) WHERE x.d > n.d))",
+        "MATCH (n)-[*0..1]-()--(o) RETURN sum(n.i * o.i)",
         "WHERE datetime('2020-02-01') <= n.d < datetime('2021-01-01') RETURN count(*)",
         "RETURN max(CASE WHEN n.k > 0 THEN n.d ELSE datetime('2020-02-01') END).year",
         "RETURN max(datetime({epochMillis: n.i}) + duration({days: n.i})).day",

@@ -1,0 +1,103 @@
+"""Functions of lists for whole columns, where Python's equality and order are those of Cypher.
+
+That holds for integers, floats or strings of one type, without null and NaN. For equality it also
+holds for the ids of entities. So no element needs a key, a check of its type or a reference.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import chain, pairwise
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.cypher.expressions.basic import repeat
+from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_operations import singletons, typed_lists
+from rayft.graph.values.nested.lists import ListVector, object_lists
+from rayft.graph.values.references import concat_values, tighten
+from rayft.graph.values.vector import CHUNK_ROWS, Kind, Vector
+
+__all__ = ["DISTINCT", "GREATEST", "LEAST", "NUMBERS", "SORTED", "PlainLists"]
+
+NUMBERS = (Kind.INT, Kind.FLOAT)
+_ORDERED = (*NUMBERS, Kind.STRING)
+# The lists of one row have at most so many elements, and those of a piece twice as many.
+_PIECE_ELEMENTS = CHUNK_ROWS
+# An element of a result, while the pieces are joined.
+_ELEMENT_BYTES = 16
+
+
+@dataclass(frozen=True, slots=True)
+class PlainLists:
+    """The vector form of a function whose ``operation`` takes lists with elements of some kinds.
+
+    ``selects``: the result is a list of some of those elements. ``seeks``: the last argument is a
+    single value, which the operation gets as a list.
+    """
+
+    operation: Callable[..., Any]
+    kinds: tuple[Kind, ...] = (*_ORDERED, Kind.NODE, Kind.RELATIONSHIP)
+    selects: bool = False
+    seeks: bool = False
+
+    def __call__(self, context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+        if length < NESTED_ROWS_MIN:
+            return None
+        given = [repeat(argument, length) for argument in arguments]
+        if self.seeks:
+            given[-1] = singletons(given[-1])
+        columns = [lists for each in given if (lists := _without_nulls(each)) is not None]
+        sizes = np.sum([lists.sizes for lists in columns], axis=0)
+        if len(columns) < len(given) or sizes.max() > _PIECE_ELEMENTS:
+            return None
+        cuts = 1 + np.flatnonzero(np.diff(sizes.cumsum() // _PIECE_ELEMENTS))
+        pieces, counts, total = [], list[int](), 0
+        for start, stop in pairwise([0, *cuts.tolist(), length]):
+            context.deadline_check()
+            some = [lists.take(slice(start, stop)) for lists in columns]
+            elements = [lists.elements() for lists in some]
+            longest = max(elements, key=len)
+            kind = longest.kind
+            if kind not in self.kinds or not all(_is_plain(each, kind) for each in elements):
+                return None
+            results = [*map(self.operation, *map(_listed, some, elements))]
+            if self.selects:
+                counts += map(len, results)
+                selected = np.fromiter(chain.from_iterable(results), longest.data.dtype)
+                pieces.append(Vector(kind, selected))
+            else:
+                pieces.append(tighten(results))
+            total += len(pieces[-1])
+            context.budget.expect(_ELEMENT_BYTES * total)
+        found = concat_values(pieces)
+        if not self.selects:
+            return found
+        lists = ListVector.of_elements(np.array(counts), found, None, context.deadline_check)
+        return counted_lists(lists, context)
+
+
+def _without_nulls(vector: Vector) -> ListVector | None:
+    has_objects = type(vector) is Vector and vector.kind is Kind.OBJECT
+    lists = object_lists(vector.data) if has_objects else typed_lists(vector)
+    return None if lists is None or lists.null_mask().any() else lists
+
+
+def _is_plain(elements: Vector, kind: Kind) -> bool:
+    if elements.kind is not kind or elements.null_mask().any():
+        return not len(elements)
+    return kind is not Kind.FLOAT or not np.isnan(elements.data).any()
+
+
+def _listed(lists: ListVector, elements: Vector) -> list[list[Any]]:
+    values = elements.data.tolist()
+    return [values[start:stop] for start, stop in pairwise([0, *lists.sizes.cumsum().tolist()])]
+
+
+DISTINCT = PlainLists(lambda *lists: dict.fromkeys(chain(*lists)), selects=True)
+GREATEST = PlainLists(lambda items: max(items) if items else None, _ORDERED)
+LEAST = PlainLists(lambda items: min(items) if items else None, _ORDERED)
+SORTED = PlainLists(sorted, _ORDERED, selects=True)
