@@ -171,6 +171,41 @@ def test_a_question_in_other_words(plain: str, other: str) -> None:
     _check(plain, other)
 
 
+_THREE = "(a:P)-[q:K]->(b)-[r:K]->(c)-[s:K]->(d)"
+_REPEATED = "(a:P)-[:K*3]->(d)", "(a:P)-[:K]->{3}(d)"
+_EARLY = "q.at < 50 AND r.at < 50 AND s.at < 50"
+
+
+@pytest.mark.parametrize(
+    ("plain", "test", "paths"),
+    [
+        (_EARLY, "all(x IN relationships(p) WHERE x.at < 50)", (*_REPEATED, _THREE)),
+        (_EARLY, "all(x IN relationships(p) WHERE 2 * x.at < 100)", _REPEATED),
+        (
+            "a.age < 9 AND b.age < 9 AND c.age < 9 AND d.age < 9",
+            "none(a IN nodes(p) WHERE a.age >= 9)",
+            (*_REPEATED, _THREE),
+        ),
+        (
+            "a.age % 9 = b.age % 9 AND b.age % 9 = c.age % 9 AND c.age % 9 = d.age % 9",
+            "all(i IN range(1, length(p)) WHERE nodes(p)[i - 1].age % 9 = nodes(p)[i].age % 9)",
+            _REPEATED,
+        ),
+    ],
+)
+def test_a_condition_prunes_a_path_of_fixed_length(plain, test, paths) -> None:
+    for path in paths:
+        end = "RETURN a.id, d.id"
+        _check(f"MATCH {_THREE} WHERE {plain} {end}", f"MATCH p = {path} WHERE {test} {end}")
+
+
+@pytest.mark.parametrize("first", ["a", "b"])
+@pytest.mark.parametrize("path", ["(a:P)-[s:K*2..3]->(b:P)", "(a:P)<-[s:K*0..2]-()-[:K]->(b:P)"])
+def test_a_repeated_step_begins_at_the_end_that_gives_the_order(first: str, path: str) -> None:
+    end = f"RETURN a.id, b.id, [r IN s | r.at] AS t ORDER BY {first}.id, a.id, b.id, t LIMIT 5"
+    _check(f"MATCH {path} WHERE {first}.id < 40 {end}", f"MATCH {path} {end}")
+
+
 @pytest.mark.parametrize("listed", ["[r IN s | r.at]", "[n IN nodes(p) | n.age]"])
 @pytest.mark.parametrize(
     "path", ["(a:P {id: 3})-[s:K*0..3]->(b)", "(a)-[s:K*..2]->()-->(b:P {id: 3})"]

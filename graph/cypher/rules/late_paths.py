@@ -10,7 +10,8 @@
     NodeByLabelScan a:User                     NodeByLabelScan a:User
 
 ``columns.py`` then drops this ``BuildPath``. An expansion gives its lists of relationships without
-making them (``values/nested/``), so ``size(r)`` costs the same for any length.
+making them (``values/nested/``), so ``size(r)`` costs the same for any length. The nodes and
+relationships of a fixed path are lists of its variables.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan.walk import chain_of, own_parts
-from rayft.graph.cypher.syntax import Binary, Expression, Index, Literal, Variable
+from rayft.graph.cypher.syntax import Binary, Expression, Index, ListLiteral, Literal, Variable
 from rayft.graph.cypher.syntax.trees import bound_variables, substitute
 from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
 
@@ -39,7 +40,7 @@ def late_paths(plan: p.Plan) -> p.Plan:
         return plan
     step = _with_sort_keys(plan) if isinstance(plan, p.Extend) else plan
     path = step.input
-    if not isinstance(path, p.BuildPath) or path.acyclic or not (lists := _lists_among(path)):
+    if not isinstance(path, p.BuildPath) or path.acyclic or (lists := _lists_among(path)) is None:
         return plan
     step = _with_lengths(step, path, lists)
     if isinstance(step, p.Project):
@@ -81,8 +82,8 @@ def _lengths_first(step: p.Project, path: p.BuildPath, lists: set[str]) -> p.Pla
     return replace(step, input=replace(path, input=lengths), items=items)
 
 
-def _lists_among(path: p.BuildPath) -> set[str]:
-    """Those of a path's columns of relationships that hold lists; none if that is not known."""
+def _lists_among(path: p.BuildPath) -> set[str] | None:
+    """Those of a path's columns of relationships that hold lists; None if that is not known."""
     unknown, lists = set(path.relationships), set()
     for step in reversed(chain_of(path.input)):
         found = unknown & bound_by(step)
@@ -91,12 +92,12 @@ def _lists_among(path: p.BuildPath) -> set[str]:
         elif found and not isinstance(step, (p.Expand, p.RelationshipScan)):
             break
         unknown -= found
-    return set() if unknown else lists
+    return None if unknown or not path.relationships else lists
 
 
 def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
     """The step with the sizes of the path's ``lists`` in place of its length, and its ends."""
-    read, nodes = lists.union(path.nodes), call("nodes", Variable(path.variable))
+    read, nodes = {*path.nodes, *path.relationships}, call("nodes", Variable(path.variable))
     if any(read.intersection(bound_variables(each)) for each in descendants(own_parts(step))):
         return step
     sizes = [call("size", Variable(name)) for name in path.relationships if name in lists]
@@ -105,6 +106,10 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
     lengths[call("size", nodes)] = Binary("+", length, Literal(1))
     for end, at in (("head", 0), ("last", -1)):
         lengths[call(end, nodes)] = lengths[Index(nodes, Literal(at))] = Variable(path.nodes[at])
+    if not lists:
+        steps = call("relationships", Variable(path.variable))
+        lengths[nodes] = ListLiteral(tuple(map(Variable, path.nodes)))
+        lengths[steps] = ListLiteral(tuple(map(Variable, path.relationships)))
 
     def visit(node: Any) -> Any:
         if isinstance(node, Expression):

@@ -35,10 +35,10 @@ def beginning_at(
 
     ``above``: predicates that the rows must pass later.
     """
-    if not isinstance(plan, (p.Expand, p.RelationshipScan)) or statistics.dangling:
+    if type(plan) not in (p.Expand, p.RelationshipScan, p.VariableExpand) or statistics.dangling:
         return None
-    scan, run = below_run(plan, p.Expand, p.Filter)
-    edges: list[Any] = [step for step in run if isinstance(step, p.Expand)]
+    scan, run = below_run(plan, p.Expand, p.Filter, p.VariableExpand)
+    edges: list[Any] = [step for step in run if not isinstance(step, p.Filter)]
     tests = [step.predicate for step in run if isinstance(step, p.Filter)]
     if isinstance(scan, p.RelationshipScan) and scan.source != scan.target:
         edges.insert(0, replace(as_expansion(scan), rows=1.0))
@@ -47,14 +47,14 @@ def beginning_at(
     elif not isinstance(scan, p.AllNodesScan):
         return None
     own, last = bound_by(scan).union(*map(bound_by, edges)), edges[-1]
-    is_tree = all(not e.into and not e.names and read_for(e, ()) <= own for e in edges)
+    is_tree = all(_may_turn(e) and read_for(e, ()) <= own for e in edges)
     is_wide = all(isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests)
     if not is_tree or not is_wide or is_random(tuple(tests)):
         return None
     ends = last.source, last.target
     labels = [n for n in labels_in((*above, *tests), variable) if statistics.indexes("node", n)]
     first: p.Plan
-    if variable == last.relationship:
+    if variable == last.relationship and isinstance(last, p.Expand):
         size = statistics.relationships_of(last.types)
         first = p.RelationshipScan(scan.input, variable, *ends, last.types, last.direction)
     elif variable in ends and labels:
@@ -62,8 +62,16 @@ def beginning_at(
         first = p.NodeLabelScan(scan.input, variable, labels[0])
     else:
         return None
-    is_soon = plan.rows >= _MATCHES_MIN * size
+    # From the other end, most paths would miss a beginning that has few nodes.
+    is_repeated = p.VariableExpand in map(type, edges)
+    is_soon = min(plan.rows, scan.rows if is_repeated else size) >= _MATCHES_MIN * size
     return _followed(replace(first, rows=size), own, edges, tests) if is_soon else None
+
+
+def _may_turn(e: p.Expand | p.VariableExpand) -> bool:
+    if isinstance(e, p.Expand):
+        return not (e.into or e.names)
+    return bool(e.maximum) and not any((e.into, e.test, e.pair_test, e.longest, e.mode, e.length))
 
 
 def as_expansion(scan: p.RelationshipScan) -> p.Expand:
@@ -74,6 +82,7 @@ def as_expansion(scan: p.RelationshipScan) -> p.Expand:
 
 def turned(link: Any) -> Any:
     """An expansion or a link from its other end."""
+    link = replace(link, reverse=not link.reverse) if type(link) is p.VariableExpand else link
     return replace(link, source=link.target, target=link.source, direction=flipped(link.direction))
 
 

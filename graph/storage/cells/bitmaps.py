@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from itertools import accumulate
+from math import gcd
 
 import numpy as np
 
@@ -126,6 +127,8 @@ class Bitmap(Chunked):
             found.append(every if chunk.common_cell() else chunk.arrays[0].nonzero()[0] + first)
         starts = [0, *accumulate(map(len, found))]
         step = -(-starts.pop() // limit) or 1
+        while step > 5 and gcd(step, 30) > 1:  # values often repeat with a round period
+            step += 1
         return _joined([ids[-at % step :: step] for ids, at in zip(found, starts, strict=True)])
 
 

@@ -133,7 +133,8 @@ def _as_existence(test: s.Expression, types: Types) -> s.Expression | None:
 
 def _unrolled(path: s.PathPattern) -> s.PathPattern | None:
     """A path with the first part that it repeats a fixed number of times written out."""
-    if path.shortest or path.selector or path.mode:
+    # A condition on a named path may prune it while it grows, which needs the repetition.
+    if path.variable or path.shortest or path.selector or path.mode:
         return None
     for at, step in enumerate(path.relationships):
         if step.hops is None or not (times := step.hops[0]) or times != step.hops[1]:

@@ -66,6 +66,7 @@ from rayft.graph.cypher.planner.matching.shortest import plan_shortest
 from rayft.graph.cypher.planner.matching.step_predicates import (
     length_bound,
     move_into_steps,
+    of_each_element,
     prune_while_growing,
 )
 from rayft.graph.cypher.syntax.label_logic import allowed_types
@@ -143,7 +144,10 @@ class PatternSolver:
         edges = [edge.variable for edge in self.graph.edges]
         self.names = self.names.union(self.graph.nodes, edges, self.bound, pattern_types(patterns))
         for predicate in (*self.inside, where):
-            for conjunct in (conjuncts if self.context.as_written else factors)(predicate):
+            tests = (conjuncts if self.context.as_written else factors)(predicate)
+            if self.graph.paths and not (self.context.as_written or self.context.has_deleted):
+                tests = [one for test in tests for one in of_each_element(self.graph, test)]
+            for conjunct in tests:
                 # For a deleted node, ``labels()`` fails, and a label test does not.
                 named = None if self.context.has_deleted else self.graph.as_label_test(conjunct)
                 for expression in label_conjuncts(named or conjunct):

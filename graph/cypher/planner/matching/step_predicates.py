@@ -23,6 +23,7 @@ from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
 from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call, is_condition
 from rayft.graph.cypher.plan import EDGE, FROM, PREVIOUS, STEP, STEP_COLUMNS, WALKED
 from rayft.graph.cypher.planner.access_paths.conditions import readings
+from rayft.graph.cypher.planner.logical.names import substituted
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, Predicate
 from rayft.graph.cypher.syntax.trees import REDUCED_PAIR, bound_variables, conjuncts
 from rayft.graph.cypher.syntax.variables import (
@@ -33,12 +34,13 @@ from rayft.graph.cypher.syntax.variables import (
     rewrite,
 )
 
-__all__ = ["length_bound", "move_into_steps", "prune_while_growing"]
+__all__ = ["length_bound", "move_into_steps", "of_each_element", "prune_while_growing"]
 # For each list along a path: the columns of two consecutive elements, and how many more elements it
 # has than the path has relationships.
 _Lists = dict[s.Expression, tuple[tuple[str, str], int]]
 _RELATIONSHIPS, _NODES = ((PREVIOUS, EDGE), 0), ((FROM, STEP), 1)
 _TYPES = {PREVIOUS: RELATIONSHIP, EDGE: RELATIONSHIP, FROM: NODE, STEP: NODE}
+_STEPS_MAX = 8
 
 
 def move_into_steps(
@@ -67,6 +69,23 @@ def move_into_steps(
             alone = {n: replace(each, source=s.ListLiteral((s.Variable(n),))) for n in singles}
             at = graph.predicates.index(predicate)
             graph.predicates[at : at + 1] = [Predicate(t, needs | {n}) for n, t in alone.items()]
+
+
+def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expression]:
+    """A total predicate on all nodes or relationships of a short, fixed path, as one for each."""
+    if not isinstance(test, s.Quantifier) or test.quantifier not in ("all", "none"):
+        return [test]
+    singles = {edge.variable for edge in graph.edges if not (edge.many or edge.searched)}
+    each = test.predicate if test.quantifier == "all" else s.Unary("NOT", test.predicate)
+    for path in graph.paths if _may_move(test) else ():
+        whole, steps = s.Variable(path.variable), path.relationships
+        lists = {call("nodes", whole): path.nodes, call("relationships", whole): steps}
+        if test.source in lists and 0 < len(steps) <= _STEPS_MAX and singles.issuperset(steps):
+            found = [substituted(each, {test.variable: s.Variable(n)}) for n in lists[test.source]]
+            types = dict.fromkeys(path.nodes, NODE) | dict.fromkeys(steps, RELATIONSHIP)
+            if all(one and is_condition(one, types) for one in found):
+                return [part for one in found for part in conjuncts(one)]
+    return [test]
 
 
 def _may_move(test: s.Expression) -> bool:
