@@ -199,6 +199,18 @@ def test_a_condition_prunes_a_path_of_fixed_length(plain, test, paths) -> None:
         _check(f"MATCH {_THREE} WHERE {plain} {end}", f"MATCH p = {path} WHERE {test} {end}")
 
 
+@pytest.mark.parametrize(
+    "path", ["(a {id: 30})-[:K*0..4]-(b)", "(a)-->()-[:K*..4]->(b:P {id: 30})"]
+)
+@pytest.mark.parametrize("part", ["1..-1", "1..", "..-1", "2..", "1..-2"])
+def test_a_condition_on_the_nodes_between_the_ends_prunes_a_path(path: str, part: str) -> None:
+    test = f"WHERE none(n IN nodes(p)[{part}] WHERE n.age > 15) RETURN a.id, b.id"
+    work, found = _database().measure(f"MATCH p = {path} {test}", {}, inf)
+    whole, expected = _database().measure(f"MATCH p = {path} WITH * SKIP 0 WITH * {test}", {}, inf)
+    assert sorted(found) == sorted(expected)
+    assert "2" in part or _FACTOR * work < whole
+
+
 @pytest.mark.parametrize("first", ["a", "b"])
 @pytest.mark.parametrize("path", ["(a:P)-[s:K*2..3]->(b:P)", "(a:P)<-[s:K*0..2]-()-[:K]->(b:P)"])
 def test_a_repeated_step_begins_at_the_end_that_gives_the_order(first: str, path: str) -> None:

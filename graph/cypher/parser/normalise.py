@@ -20,6 +20,7 @@ share what analysis finds. What is not lifted, and why:
   there before the query runs;
 * 0 and 1 where ``COUNT { }`` or the size of a list is compared with them: plans differ by them;
 * 0, 1 and 2 soon after ``all(i IN range``, where they may say that steps are consecutive;
+* the same after ``..-``, as in ``nodes(p)[1..-1]``, where a condition may prune the path;
 * strings that are compared with ``type(r)`` or sought in ``labels(n)``: they become names;
 * true, false and null: there are few of them and plans differ by them.
 
@@ -203,6 +204,8 @@ def _shapes_plan(written: str, text: str, start: int) -> bool:
         return bool(is_type or _NAMES_AFTER.match(text, start + len(written)))
     if written not in ("0", "1", "2"):
         return False
+    if text.endswith("..-", 0, start):
+        return True
     if written != "2" and _COUNT_COMPARED.search(text, max(start - 16, 0), start):
         return True
     return _OVER_PLACES.search(text, max(start - 256, 0), start) is not None

@@ -36,6 +36,7 @@ from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.nested.structs import MapVector
 from rayft.graph.values.references import (
     NodeRef,
     RelationshipRef,
@@ -250,6 +251,15 @@ def _add(
         return
     if step.action == "property":
         _set(pending, kind, ids, step.key, vector)
+        return
+    if isinstance(vector, MapVector) and not vector.null_mask().any():
+        if step.action == "replace":
+            kept = np.flatnonzero(_last_of_each(ids))
+            ids, vector = ids.take(kept), vector.take(kept)
+            _remove_others(pending, kind, ids, [dict.fromkeys(vector.keys)] * len(ids), execution)
+        for key, column in zip(vector.keys, vector.fields, strict=True):
+            execution.budget.check()
+            _set(pending, kind, ids, key, column)
         return
     maps = maps_of(vector, execution.context.root)
     if step.action == "replace":

@@ -6,7 +6,8 @@ way ``WHERE length(p) <= $depth`` ends the trails, since a pattern's bounds cann
 
 ``all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)`` fails for every path of which a part
 fails. So each new step is tested with the one before it. The list may hold the relationships or the
-nodes of the path, or a value of each. ``allReduce`` is tested on the path so far in the same way.
+nodes of the path, or a value of each. ``allReduce`` is tested on the path so far in the same way,
+and a predicate on ``nodes(p)[1..-1]`` at each node from which the path goes on.
 
 The predicate stays unless those tests say all of it, as they do for the pairs of one repeated step.
 It also stays if it may fail, since only a path that matches may raise an error.
@@ -130,7 +131,7 @@ def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> dict[s.Exp
 def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> None:
     """Add to the tests of ``edge`` what the graph's predicates imply for its parts."""
     own: _Lists = {s.Variable(edge.variable): _RELATIONSHIPS}
-    paths = [own]
+    paths, begin = [own], (FROM, edge.left) if edge.left in bound else (STEP, edge.right)
     for path in graph.paths:
         name = s.Variable(path.variable)
         lists = {call("relationships", name): _RELATIONSHIPS, call("nodes", name): _NODES}
@@ -140,6 +141,7 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
             paths.append(lists)
     for each in [predicate.expression for predicate in graph.predicates]:
         tests = [test for lists in paths for test in _pair_tests(each, lists)]
+        tests += _inner_tests(each, paths, *begin)
         for test in tests or (_prefix_tests(each, own) if edge.left in bound else ()):
             names = free_variables(test)
             if names - {*STEP_COLUMNS} - bound or not _may_move(each) or asserts(each):
@@ -153,6 +155,21 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
                 edge.test = all_of([*conjuncts(edge.test), test])
             if is_total and bool(of_nodes) != bool(of_relationships) and _pair_tests(each, own):
                 graph.discard([each])
+
+
+def _inner_tests(test: s.Expression, paths: list[_Lists], column: str, end: str) -> list[Any]:
+    """What a quantifier over the nodes between a path's ends asks of a step's ``column``."""
+    match test:
+        case s.Quantifier(
+            "all" | "none",
+            name,
+            s.FunctionCall("tail", (nodes,))
+            | s.Slice(nodes, None | s.Literal(0 | 1), None | s.Literal(-1)),
+        ) if any(lists.get(nodes) == _NODES for lists in paths):
+            found = rename_variables(test.predicate, {name: column})
+            found = found if test.quantifier == "all" else s.Unary("NOT", found)
+            return [s.Binary("OR", s.Binary("=", s.Variable(column), s.Variable(end)), found)]
+    return []
 
 
 def _prefix_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:

@@ -9,6 +9,7 @@ import pytest
 from engine_support import Graph
 
 from rayft.graph.cypher.plan.walk import chain_of
+from rayft.graph.cypher.planner.samples import Sample
 
 _SCRIPT = (
     "CREATE INDEX FOR (n:Country) ON (n.name)",
@@ -129,3 +130,8 @@ def test_a_plan_does_not_outlive_the_growth_of_a_label():
     assert scanned() == "New"
     graph.run("MATCH (o:Old) SET o:New")
     assert scanned() == "Few"
+
+
+def test_a_sample_meets_all_values_that_repeat_with_a_round_period():
+    graph = Graph("UNWIND range(1, 20000) AS i CREATE (:P {minute: i % 60})")
+    assert 50 < Sample(graph.root).values("node", "P", "minute")[1] < 70

@@ -200,6 +200,15 @@ def test_a_join_by_dates_or_floats_finds_the_equal_pairs(keys):
     assert answer(text.format(""), CHUNK) == answer(text.format("WITH * SKIP 0"), CHUNK)
 
 
+@pytest.mark.parametrize("sign", ["=", "+="])
+@pytest.mark.parametrize("value", ["n.k", "n.d", "n.m", "[n.i, 1]", "n", "{a: n.i}"])
+def test_a_column_of_maps_is_written_like_single_maps(sign, value):
+    check(
+        f"MATCH (n:N), (o:N {{i: n.i / 3}}) WITH o, {{z: n.s, k: {value}, i: n.i}} AS m"
+        f" ORDER BY n.i SET o {sign} m RETURN o.z, o.k, o.i, o.f"
+    )
+
+
 @pytest.mark.parametrize("seed", range(6))
 def test_the_radix_sort_is_stable(seed):
     rng = np.random.default_rng(seed)
