@@ -212,10 +212,26 @@ def test_a_condition_on_the_nodes_between_the_ends_prunes_a_path(path: str, part
 
 
 @pytest.mark.parametrize("first", ["a", "b"])
-@pytest.mark.parametrize("path", ["(a:P)-[s:K*2..3]->(b:P)", "(a:P)<-[s:K*0..2]-()-[:K]->(b:P)"])
+@pytest.mark.parametrize(
+    "path", ["(a:P)-[s:K*2..3]->(b:P)", "(a:P)<-[s:K*0..2]-()-[:K*..2]->(b:P)"]
+)
 def test_a_repeated_step_begins_at_the_end_that_gives_the_order(first: str, path: str) -> None:
     end = f"RETURN a.id, b.id, [r IN s | r.at] AS t ORDER BY {first}.id, a.id, b.id, t LIMIT 5"
     _check(f"MATCH {path} WHERE {first}.id < 40 {end}", f"MATCH {path} {end}")
+
+
+def test_a_repeated_step_does_not_begin_among_nodes_that_it_may_never_reach() -> None:
+    database = Database()
+    for text in (
+        "CREATE INDEX FOR (n:P) ON n.i",
+        "UNWIND range(1, 300) AS i CREATE (:U)-[:T]->(:P {i: i})",
+        "UNWIND range(1, 20) AS i CREATE (:P {i: -i})",
+        "MATCH (a:P), (b:P) WHERE a.i < 0 AND b.i < 0 CREATE (a)-[:T]->(b)",
+    ):
+        database.load(text, {})
+    text = "MATCH (:U)-[:T*..3]->(p:P) RETURN p.i ORDER BY p.i{} LIMIT 5"
+    indexed, unindexed = (database.measure(text.format(t), {}, inf)[0] for t in ("", " + 0"))
+    assert indexed <= _FACTOR * unindexed
 
 
 @pytest.mark.parametrize("listed", ["[r IN s | r.at]", "[n IN nodes(p) | n.age]"])

@@ -10,6 +10,7 @@ import numpy as np
 
 from rayft.graph.cypher.expressions.texts import for_each_text, in_case, is_coded
 from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.plain_lists import PlainLists
 from rayft.graph.cypher.functions.strings import CASES
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted, without_operands
 from rayft.graph.cypher.runtime.grouping import first_rows
@@ -24,12 +25,14 @@ __all__ = ["CallNode"]
 class CallNode(Compiled):
     """Evaluates a call of a function."""
 
-    __slots__ = ("arguments", "function", "varying")
+    __slots__ = ("arguments", "function", "is_costly", "varying")
 
     def __init__(self, function: Function, arguments: Sequence[Compiled]) -> None:
         super().__init__(*arguments, volatile=function.volatile)
         self.function = function
         self.arguments = tuple(arguments)
+        # Whether each row takes steps in Python, so that it pays to find equal arguments.
+        self.is_costly = isinstance(function.vector, PlainLists | None)
         # The place of the one argument on which the result depends, if there is only one.
         places = [place for place, each in enumerate(arguments) if not each.constant]
         is_pure = not function.volatile and not function.reads_graph
@@ -59,18 +62,21 @@ class CallNode(Compiled):
         return for_each_text(self, texts, called, context)
 
     def _results(self, vectors: list[Vector], length: int, context: Context) -> Vector:
-        function = self.function
-        if function.vector is not None:
-            vector = function.vector(context, vectors, length)
-            if vector is not None:
-                return vector
-        if self.varying is not None and (repeated := _repeated(varying := vectors[self.varying])):
-            values, places = repeated
-            arguments = [values if each is varying else each.slice(0, 1) for each in vectors]
-            results = self._row_by_row(arguments, len(values), context)
-            is_text = results.kind is Kind.STRING
-            return (TextList().add(results) if is_text else results).take(places)
-        return self._row_by_row(vectors, length, context)
+        form = self.function.vector
+        if self.is_costly and (found := self._once_for_each_value(vectors, context)) is not None:
+            return found
+        if form is not None and (found := form(context, vectors, length)) is not None:
+            return found
+        found = None if self.is_costly else self._once_for_each_value(vectors, context)
+        return self._row_by_row(vectors, length, context) if found is None else found
+
+    def _once_for_each_value(self, vectors: list[Vector], context: Context) -> Vector | None:
+        if self.varying is None or not (repeated := _repeated(varying := vectors[self.varying])):
+            return None
+        values, places = repeated
+        arguments = [values if each is varying else each.slice(0, 1) for each in vectors]
+        results = self._row_by_row(arguments, len(values), context)
+        return (TextList().add(results) if results.kind is Kind.STRING else results).take(places)
 
     def _row_by_row(self, vectors: list[Vector], length: int, context: Context) -> Vector:
         function = self.function

@@ -62,7 +62,6 @@ from rayft.graph.cypher.expressions.logic import (
 from rayft.graph.cypher.expressions.membership import MembershipNode
 from rayft.graph.cypher.expressions.regex import RegexNode
 from rayft.graph.cypher.expressions.types import IsNormalizedNode, IsTypedNode
-from rayft.graph.cypher.functions.plain_lists import PlainLists
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, Compiled, Context, Scope
 from rayft.graph.cypher.syntax.conditions import as_membership
@@ -109,9 +108,7 @@ def compile_expression(expression: syntax.Expression, scope: Scope) -> Compiled:
     is_candidate = isinstance(node, ComprehensionNode | QuantifierNode | ReduceNode) or (
         isinstance(node, CallNode) and OncePerRun in map(type, node.arguments)
     )
-    is_costly = is_candidate or (
-        isinstance(node, CallNode) and isinstance(node.function.vector, PlainLists | None)
-    )
+    is_costly = is_candidate or (isinstance(node, CallNode) and node.is_costly)
     if is_costly and not node.volatile and (names := variables_in(expression)):
         return OncePerList(node, names)
     return _once_per_run(node, expression, scope) if is_candidate else node

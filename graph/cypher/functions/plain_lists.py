@@ -16,7 +16,7 @@ import numpy as np
 from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
-from rayft.graph.values.nested.list_operations import singletons, typed_lists
+from rayft.graph.values.nested.list_operations import flattened, singletons, typed_lists
 from rayft.graph.values.nested.lists import ListVector, object_lists
 from rayft.graph.values.references import concat_values, tighten
 from rayft.graph.values.vector import CHUNK_ROWS, Kind, Vector
@@ -83,7 +83,10 @@ class PlainLists:
 def _without_nulls(vector: Vector) -> ListVector | None:
     has_objects = type(vector) is Vector and vector.kind is Kind.OBJECT
     lists = object_lists(vector.data) if has_objects else typed_lists(vector)
-    return None if lists is None or lists.null_mask().any() else lists
+    if lists is None or lists.null_mask().any():
+        return None
+    is_shared = lists.table.sizes.sum() <= min(_PIECE_ELEMENTS, lists.sizes.sum() // 2)
+    return flattened(lists) if is_shared else lists
 
 
 def _is_plain(elements: Vector, kind: Kind) -> bool:

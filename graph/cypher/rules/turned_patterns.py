@@ -26,6 +26,7 @@ __all__ = ["as_expansion", "beginning_at", "node_scan", "turned"]
 
 # The least number of expected matches for each node or relationship of the new beginning.
 _MATCHES_MIN = 0.125
+_HOPS_MAX = 3
 
 
 def beginning_at(
@@ -62,16 +63,17 @@ def beginning_at(
         first = p.NodeLabelScan(scan.input, variable, labels[0])
     else:
         return None
-    # From the other end, most paths would miss a beginning that has few nodes.
-    is_repeated = p.VariableExpand in map(type, edges)
-    is_soon = min(plan.rows, scan.rows if is_repeated else size) >= _MATCHES_MIN * size
+    if p.VariableExpand in map(type, edges) and [getattr(scan, "label", None)] != labels[:1]:
+        return None  # from nodes of another kind, most paths may never reach the old beginning
+    is_soon = plan.rows >= _MATCHES_MIN * size
     return _followed(replace(first, rows=size), own, edges, tests) if is_soon else None
 
 
 def _may_turn(e: p.Expand | p.VariableExpand) -> bool:
     if isinstance(e, p.Expand):
         return not (e.into or e.names)
-    return bool(e.maximum) and not any((e.into, e.test, e.pair_test, e.longest, e.mode, e.length))
+    is_short = e.maximum is not None and e.maximum <= _HOPS_MAX
+    return is_short and not any((e.into, e.test, e.pair_test, e.longest, e.mode, e.length))
 
 
 def as_expansion(scan: p.RelationshipScan) -> p.Expand:

@@ -148,6 +148,8 @@ def stored(vector: Vector) -> Vector:
 
     Rows that share a list share its copy.
     """
+    if vector.kind in (Kind.NODE, Kind.RELATIONSHIP):  # of which only a null can be written
+        return Vector.objects(boxed(vector))
     if vector.kind is not Kind.OBJECT:
         return vector
     values = vector.data.tolist()

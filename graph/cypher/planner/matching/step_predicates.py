@@ -7,7 +7,7 @@ way ``WHERE length(p) <= $depth`` ends the trails, since a pattern's bounds cann
 ``all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)`` fails for every path of which a part
 fails. So each new step is tested with the one before it. The list may hold the relationships or the
 nodes of the path, or a value of each. ``allReduce`` is tested on the path so far in the same way,
-and a predicate on ``nodes(p)[1..-1]`` at each node from which the path goes on.
+and a total predicate on ``nodes(p)[1..-1]`` at each node from which the path goes on.
 
 The predicate stays unless those tests say all of it, as they do for the pairs of one repeated step.
 It also stays if it may fail, since only a path that matches may raise an error.
@@ -168,7 +168,8 @@ def _inner_tests(test: s.Expression, paths: list[_Lists], column: str, end: str)
         ) if any(lists.get(nodes) == _NODES for lists in paths):
             found = rename_variables(test.predicate, {name: column})
             found = found if test.quantifier == "all" else s.Unary("NOT", found)
-            return [s.Binary("OR", s.Binary("=", s.Variable(column), s.Variable(end)), found)]
+            found = s.Binary("OR", s.Binary("=", s.Variable(column), s.Variable(end)), found)
+            return [found] if is_condition(found, _TYPES) else []  # others may be costly
     return []
 
 

@@ -209,6 +209,18 @@ def test_a_column_of_maps_is_written_like_single_maps(sign, value):
     )
 
 
+@pytest.mark.parametrize("item", ["n.i = o", "n += {i: o}"])
+def test_a_node_that_was_not_found_removes_a_property(item):
+    text = f"MATCH (n:N) OPTIONAL MATCH (n)-[:NONE]->(o) SET {item} RETURN count(n.i)"
+    assert graph().fork(CHUNK).value(text) == 0
+
+
+def test_a_constant_list_is_searched_once_for_each_repeated_value():
+    text = "UNWIND range(1, 1000) AS i RETURN sum(toInteger(apoc.coll.contains([1, 2], i % 10)))"
+    with patch.object(plain_lists, "_listed", None):
+        assert Graph().value(text) == 200
+
+
 @pytest.mark.parametrize("seed", range(6))
 def test_the_radix_sort_is_stable(seed):
     rng = np.random.default_rng(seed)
