@@ -283,7 +283,7 @@ def test_the_files_of_an_export(roots: tuple[Root, Root], form: str, tmp_path: P
         writer = WRITERS[form](tmp_path / str(number))
         costs.append(cost_of(partial(export, writer, nodes, relationships)))
     # pathlib interns the names of files, so one turn may pay for the growth of Python's table.
-    many = min(costs[2:], key=lambda cost: cost.peak_bytes)
+    many = costs[2]._replace(peak_bytes=min(cost.peak_bytes for cost in costs[2:]))
     assert_alike(costs[1], many, 500 * len(ids), 5_000 * len(ids))
 
 
