@@ -1,4 +1,4 @@
-"""Arrays of positions: ranges end to end, the order by several keys, and shared objects."""
+"""Arrays of positions: ranges end to end, pieces, the order by several keys, and shared objects."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import numpy.typing as npt
 
 from rayft.graph.values.vector import IntArray, ObjectArray
 
-__all__ = ["distinct_objects", "spans", "stable_order"]
+__all__ = ["distinct_objects", "pieces", "spans", "stable_order"]
 
 # Fewer rows are sooner sorted key by key.
 _PACKED_ROWS_MIN = 512
@@ -22,6 +22,16 @@ def spans(starts: IntArray, counts: IntArray) -> IntArray:
     index: IntArray = (starts - ends + counts).repeat(counts)
     index += np.arange(len(index))
     return index
+
+
+def pieces(sizes: npt.NDArray[Any], total_max: int) -> Iterator[slice]:
+    """Cut rows into pieces whose ``sizes`` add up to ``total_max`` at most, or that are one row."""
+    ends, start = sizes.cumsum(), 0
+    while start < len(ends):
+        done = ends[start - 1] if start else 0
+        stop = max(int(ends.searchsorted(done + total_max, side="right")), start + 1)
+        yield slice(start, stop)
+        start = stop
 
 
 def distinct_objects(values: ObjectArray) -> tuple[ObjectArray, IntArray]:

@@ -15,6 +15,7 @@ import numpy as np
 
 from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.list_operations import flattened, singletons, typed_lists
 from rayft.graph.values.nested.lists import ListVector, object_lists
@@ -25,7 +26,7 @@ __all__ = ["DISTINCT", "GREATEST", "LEAST", "NUMBERS", "SORTED", "PlainLists"]
 
 NUMBERS = (Kind.INT, Kind.FLOAT)
 _ORDERED = (*NUMBERS, Kind.STRING)
-# The lists of one row have at most so many elements, and those of a piece twice as many.
+# At most so many elements become objects at a time.
 _PIECE_ELEMENTS = CHUNK_ROWS
 # An element of a result, while the pieces are joined.
 _ELEMENT_BYTES = 16
@@ -54,11 +55,10 @@ class PlainLists:
         sizes = np.sum([lists.sizes for lists in columns], axis=0)
         if len(columns) < len(given) or sizes.max() > _PIECE_ELEMENTS:
             return None
-        cuts = 1 + np.flatnonzero(np.diff(sizes.cumsum() // _PIECE_ELEMENTS))
-        pieces, counts, total = [], list[int](), 0
-        for start, stop in pairwise([0, *cuts.tolist(), length]):
+        parts, counts, total = [], list[int](), 0
+        for rows in pieces(sizes, _PIECE_ELEMENTS):
             context.deadline_check()
-            some = [lists.take(slice(start, stop)) for lists in columns]
+            some = [lists.take(rows) for lists in columns]
             elements = [lists.elements() for lists in some]
             longest = max(elements, key=len)
             kind = longest.kind
@@ -68,12 +68,12 @@ class PlainLists:
             if self.selects:
                 counts += map(len, results)
                 selected = np.fromiter(chain.from_iterable(results), longest.data.dtype)
-                pieces.append(Vector(kind, selected))
+                parts.append(Vector(kind, selected))
             else:
-                pieces.append(tighten(results))
-            total += len(pieces[-1])
+                parts.append(tighten(results))
+            total += len(parts[-1])
             context.budget.expect(_ELEMENT_BYTES * total)
-        found = concat_values(pieces)
+        found = concat_values(parts)
         if not self.selects:
             return found
         lists = ListVector.of_elements(np.array(counts), found, None, context.deadline_check)

@@ -30,6 +30,7 @@ from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.adjacency import spans
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import RelationshipRef, boxed
@@ -70,24 +71,23 @@ def expand_pieces(
     """``root.expand`` in pieces of bounded size; positions are into ``ids``."""
     if len(ids) == 1 or len(ids) * root.degree_max(direction, types) <= _EXPAND_ROWS_MAX:
         return (root.expand(ids, direction, types),)
-    ends = np.cumsum(root.degree_bounds(ids, direction, types))
-    if ends[-1] <= _EXPAND_ROWS_MAX:
+    degrees = root.degree_bounds(ids, direction, types)
+    if degrees.sum() <= _EXPAND_ROWS_MAX:
         return (root.expand(ids, direction, types),)
-    return _bounded(root, ids, ends, direction, types)
+    return _bounded(root, ids, degrees, direction, types)
 
 
 def _bounded(
-    root: GraphReads, ids: IntArray, ends: IntArray, direction: str, types: tuple[str, ...] | None
+    root: GraphReads,
+    ids: IntArray,
+    degrees: IntArray,
+    direction: str,
+    types: tuple[str, ...] | None,
 ) -> Iterator[Found]:
-    """Expand nodes in bounded pieces. ``ends`` has the running total of their degrees."""
-    start = 0
-    while start < len(ids):
-        done = int(ends[start - 1]) if start else 0
-        stop = int(np.searchsorted(ends, done + _EXPAND_ROWS_MAX, side="right"))
-        stop = max(stop, start + 1)
-        rows, relationships, neighbours = root.expand(ids[start:stop], direction, types)
-        yield rows + start, relationships, neighbours
-        start = stop
+    """Expand nodes in bounded pieces."""
+    for piece in pieces(degrees, _EXPAND_ROWS_MAX):
+        rows, relationships, neighbours = root.expand(ids[piece], direction, types)
+        yield rows + piece.start, relationships, neighbours
 
 
 def differs(

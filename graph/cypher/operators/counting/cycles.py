@@ -16,9 +16,10 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from rayft.graph.cypher.operators.counting.factors import Floats, Pairs
-from rayft.graph.cypher.operators.counting.network import Network, pieces
+from rayft.graph.cypher.operators.counting.network import Network
 from rayft.graph.cypher.operators.counting.room import Room
 from rayft.graph.storage.base.distinct import spans
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Matches", "matches"]

@@ -14,11 +14,11 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.counting.factors import Floats, Weights
-from rayft.graph.cypher.operators.counting.network import pieces
 from rayft.graph.cypher.operators.counting.room import NoRoomError, Room
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.plan import CountedPattern
 from rayft.graph.cypher.runtime.budget import vector_bytes
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.references import concat_values
 from rayft.graph.values.vector import IntArray, Vector
 

@@ -27,8 +27,9 @@ from rayft.graph.cypher.operators.counting.factors import (
     places_in,
     sparse_of,
 )
-from rayft.graph.cypher.operators.counting.network import Network, pieces
+from rayft.graph.cypher.operators.counting.network import Network
 from rayft.graph.cypher.operators.counting.room import Room
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Axes", "counted", "pair_bounds", "simplify", "zero"]

@@ -5,12 +5,12 @@ Its *count* is the sum, over all ways to give each variable a node, of the produ
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 
-from rayft.graph.cypher.operators.counting.factors import Floats, Pairs, Weights
+from rayft.graph.cypher.operators.counting.factors import Pairs, Weights
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Network", "pieces"]
+__all__ = ["Network"]
 
 
 class Network:
@@ -84,13 +84,3 @@ class Network:
             for other in [other for other in links if one < other]:
                 ends = self.weights[one].nodes, self.weights[other].nodes
                 self.set_link(one, other, links[other].within(*ends))
-
-
-def pieces(sizes: IntArray | Floats, total_max: int) -> Iterator[slice]:
-    """Cut rows into pieces whose ``sizes`` add up to ``total_max`` at most, or that are one row."""
-    ends, start = sizes.cumsum(), 0
-    while start < len(ends):
-        done = ends[start - 1] if start else 0
-        stop = max(int(ends.searchsorted(done + total_max, side="right")), start + 1)
-        yield slice(start, stop)
-        start = stop

@@ -33,13 +33,14 @@ from rayft.graph.cypher.operators.counting.elimination import (
 from rayft.graph.cypher.operators.counting.factors import EXACT_MAX, Floats, Weights, places_in
 from rayft.graph.cypher.operators.counting.loading import CompiledPattern, Factors, Terms
 from rayft.graph.cypher.operators.counting.measures import Measurer
-from rayft.graph.cypher.operators.counting.network import Network, pieces
+from rayft.graph.cypher.operators.counting.network import Network
 from rayft.graph.cypher.operators.counting.room import CannotCountError, NoRoomError, Room
 from rayft.graph.cypher.plan import OUTPUTS_MAX, CountMatches
 from rayft.graph.cypher.plan.terms import Term
 from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, too_large
 from rayft.graph.storage.base.distinct import numbered, spans
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["CountMatchesOperator"]

@@ -62,8 +62,7 @@ def move_into_steps(
         if found is None or not needs <= bound or not _may_move(each):
             continue
         column, parts, singles = found
-        test = rename_variables(each.predicate, {each.variable: column})
-        test = test if each.quantifier == "all" else s.Unary("NOT", test)
+        test = rename_variables(_required(each), {each.variable: column})
         edge.test = all_of([test] if edge.test is None else [edge.test, test])
         predicate.tested.add(edge.variable)
         if parts <= predicate.tested:
@@ -77,7 +76,7 @@ def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expressio
     if not isinstance(test, s.Quantifier) or test.quantifier not in ("all", "none"):
         return [test]
     singles = {edge.variable for edge in graph.edges if not (edge.many or edge.searched)}
-    each = test.predicate if test.quantifier == "all" else s.Unary("NOT", test.predicate)
+    each = _required(test)
     for path in graph.paths if _may_move(test) else ():
         whole, steps = s.Variable(path.variable), path.relationships
         lists = {call("nodes", whole): path.nodes, call("relationships", whole): steps}
@@ -87,6 +86,11 @@ def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expressio
             if all(one and is_condition(one, types) for one in found):
                 return [part for one in found for part in conjuncts(one)]
     return [test]
+
+
+def _required(test: s.Quantifier) -> s.Expression:
+    """What ``all`` or ``none`` requires of each element."""
+    return test.predicate if test.quantifier == "all" else s.Unary("NOT", test.predicate)
 
 
 def _may_move(test: s.Expression) -> bool:
@@ -166,8 +170,7 @@ def _inner_tests(test: s.Expression, paths: list[_Lists], column: str, end: str)
             s.FunctionCall("tail", (nodes,))
             | s.Slice(nodes, None | s.Literal(0 | 1), None | s.Literal(-1)),
         ) if any(lists.get(nodes) == _NODES for lists in paths):
-            found = rename_variables(test.predicate, {name: column})
-            found = found if test.quantifier == "all" else s.Unary("NOT", found)
+            found = rename_variables(_required(test), {name: column})
             found = s.Binary("OR", s.Binary("=", s.Variable(column), s.Variable(end)), found)
             return [found] if is_condition(found, _TYPES) else []  # others may be costly
     return []
@@ -210,10 +213,10 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
             return rename_variables(each.projection, {each.variable: column})
         return s.Variable(column)
 
-    found = rewrite(test.predicate, element)
+    found = rewrite(_required(test), element)
     if name in free_variables(found):
         return []
-    return [found if test.quantifier == "all" else s.Unary("NOT", found)]
+    return [found]
 
 
 def _shifted(value: s.Expression) -> tuple[s.Expression, int]:
