@@ -101,6 +101,9 @@ class RestrictedRoot(RestrictedIndexReads):
     def adjacency_matrix(self, ids: Any, direction: str, types: Types = None) -> None:
         return None
 
+    def topology_version(self, types: Types) -> None:
+        return None
+
     def ends_have_label(self, matrix: Any, side: int, label: str, asked: int) -> bool:
         return False
 

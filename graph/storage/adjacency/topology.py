@@ -275,6 +275,17 @@ class Topology:
                 both[fewer] -= np.bincount(rows[neighbours == nodes[rows]], minlength=len(nodes))
         return both
 
+    def version(self, types: Selection) -> object:
+        """A token that is replaced when a relationship of these types is created or deleted."""
+        return self._holder(("version", types))  # a write drops a holder without a matrix
+
+    def _holder(self, key: tuple[str, Selection]) -> MatrixCopy:
+        copy = self._matrices.get(key)
+        if copy is None:
+            copy = MatrixCopy()
+            self._matrices = dict([*[*self._matrices.items()][1 - _MATRICES_MAX :], (key, copy)])
+        return copy
+
     def has_matrix(self, direction: str, types: Selection) -> bool:
         copy = self._matrices.get((direction, types))
         return copy is not None and copy.matrix is not None
@@ -288,11 +299,7 @@ class Topology:
         With None it would scan the table, which takes about as long as making the matrix.
         """
         total = self.count(table, types)
-        key, count = (direction, types), total * len(self.sides(direction))
-        copy = self._matrices.get(key)
-        if copy is None:
-            copy = MatrixCopy()
-            self._matrices = dict([*[*self._matrices.items()][1 - _MATRICES_MAX :], (key, copy)])
+        copy, count = self._holder((direction, types)), total * len(self.sides(direction))
         matrix = copy.matrix
         if matrix is None:
             price = count // _ENTERED + table.count // _PASSED

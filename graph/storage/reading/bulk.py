@@ -360,6 +360,11 @@ class Reads(RootState):
             share = float(entries / max(len(sample) * count, 1))
         return self.topology.matrix(self.table, direction, selection, share)
 
+    def topology_version(self, types: tuple[str, ...] | None) -> object | None:
+        """A key for caches: roots that return the same one have the same relationships of these
+        types. It can be weakly referenced. A restricted view returns None."""
+        return self.topology.version(self._selection(types))
+
     def ends_have_label(self, matrix: AdjacencyMatrix, side: int, label: str, asked: int) -> bool:
         """Whether all sources (``side`` 0) or targets of a matrix are known to have a label.
 
