@@ -29,7 +29,7 @@ format
 4        users' functions that require a right; addresses and nested metadata in the change log;
          typed requests between gateways and servers (``rpc/codec.py``); reports of memory;
          vouching; several databases; staged write sets
-5 to 7   what the constants below name
+5 to 8   what the constants below name
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -85,7 +85,7 @@ __all__ = [
 _Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
-NEWEST = 7
+NEWEST = 8
 # The format of release 0.4.0. Servers and gateways talk to no older one.
 OLDEST_PEER = 5
 
