@@ -33,7 +33,7 @@ def query_texts(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) 
         raise call_failed(name, "'queryString' must not be null")
     skip, limit = _number(name, options, "skip") or 0, _number(name, options, "limit")
     analyzer = options.get("analyzer")
-    if analyzer is not None and analyzer not in ANALYZERS:
+    if analyzer is not None and not (isinstance(analyzer, str) and analyzer in ANALYZERS):
         raise call_failed(name, f"Could not create fulltext analyzer: {analyzer}")
     kind = Kind.NODE if entity == NODE else Kind.RELATIONSHIP
     stop = None if limit is None else skip + limit

@@ -18,6 +18,7 @@ from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
 from rayft.graph.library.procedures.vector_procedures import hits_chunk, search_limit, search_vector
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.index.analyzers import ANALYZERS
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import Scores
@@ -45,6 +46,7 @@ class _Source(NamedTuple):
     searched: Index
     query: Any
     is_plain: bool = True
+    analyzer: str | None = None  # for the query; by default the index's own
 
 
 def _called(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
@@ -65,16 +67,22 @@ def _called(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
 
 
 def _clause(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
-    listed, limit, ids = arguments
+    listed, (skip, limit), ids = arguments
     sources = []
-    for name, form, query in listed:
+    for name, form, query, analyzer in listed:
         index = _index(call, name, entity, (VECTOR if form == "vector" else FULLTEXT,))
-        sources.append(_Source(index, query, form == "text"))
-    return [hits_chunk(entity, *_ranked(call, sources, search_limit(limit), ids))]
+        if analyzer is not None and not (isinstance(analyzer, str) and analyzer in ANALYZERS):
+            raise CypherArgumentError(
+                f"There is no analyzer {analyzer!r}."
+                " CALL db.index.fulltext.listAvailableAnalyzers() lists those that exist."
+            )
+        sources.append(_Source(index, query, form == "text", analyzer))
+    found, scores = _ranked(call, sources, search_limit(limit, skip), ids)
+    return [hits_chunk(entity, found[skip:], scores[skip:])]
 
 
-def _index(call: Call, name: str, entity: str, kinds: tuple[str, ...]) -> Index:
-    index = call.root.schema.indexes.get(name)
+def _index(call: Call, name: object, entity: str, kinds: tuple[str, ...]) -> Index:
+    index = call.root.schema.indexes.get(name) if isinstance(name, str) else None
     if index is None or index.info.kind not in kinds or index.info.entity != entity:
         raise SchemaError(
             f"There is no {' or '.join(kinds)} index '{name}' on {entity}s. SHOW INDEXES lists"
@@ -105,7 +113,7 @@ def _ranked(call: Call, sources: list[_Source], count: int, ids: Sequence[int] |
 
 
 def _hits(call: Call, source: _Source, count: int, among: IntArray | None) -> Hits:
-    index, query, is_plain = source
+    index, query, is_plain, analyzer = source
     root, info, check = call.root, index.info, call.budget.check
     check()
     index.wait(check)
@@ -122,7 +130,9 @@ def _hits(call: Call, source: _Source, count: int, among: IntArray | None) -> Hi
             f" {type_name(query)}."
         )
     parts, left = [_NO_HITS], count
-    for found in find_texts(root, info, query, check, None, count, is_plain=is_plain, owners=among):
+    for found in find_texts(
+        root, info, query, check, analyzer, count, is_plain=is_plain, owners=among
+    ):
         parts.append((found.numbers[:left], found.scores[:left]))
         left -= len(found.numbers)
         if left <= 0:
@@ -154,7 +164,7 @@ RANKED_PROCEDURES: Procedures = {
 RANKED_CLAUSES: Procedures = {
     hidden: Procedure(
         hidden,
-        (("sources", "list"), ("limit", "any"), ("ids", "list")),
+        (("sources", "list"), ("skipAndLimit", "list"), ("ids", "list")),
         ((entity, entity), ("score", "float")),
         compute=partial(_clause, entity),
         defaults=(None,),

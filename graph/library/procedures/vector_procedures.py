@@ -156,11 +156,16 @@ _COMPARISONS: dict[str, Callable[[Any, Any], bool | None]] = {
 }
 
 
-def search_limit(limit: Any) -> int:
-    """How many hits a search gives at most. Raises ``CypherArgumentError`` for a bad limit."""
-    if type(limit) is not int or limit < 0:
-        raise CypherArgumentError(f"The LIMIT of SEARCH must be an integer from 0 on: {limit}")
-    return min(limit, _NEIGHBOURS_MAX)
+def search_limit(limit: Any, skip: Any = 0) -> int:
+    """The number of hits that a search must find, including those that it skips.
+
+    Raises:
+        CypherArgumentError: ``limit`` or ``skip`` is negative, or is not an integer.
+    """
+    for word, value in (("LIMIT", limit), ("SKIP", skip)):
+        if type(value) is not int or value < 0:
+            raise CypherArgumentError(f"The {word} of SEARCH must be an integer from 0 on: {value}")
+    return min(int(skip + limit), _NEIGHBOURS_MAX)
 
 
 def search_vector(index: VectorIndex, query: Any) -> Floats:
@@ -181,7 +186,7 @@ def _search(entity: str, name: str) -> Procedure:
     """The procedure to which the parser rewrites SEARCH (``parser/clauses/search.py``)."""
 
     def search(call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
-        index_name, query, limit, tests = arguments
+        index_name, query, limit, tests, skip = arguments
         index = call.root.schema.indexes.get(index_name)
         if index is None or index.info.kind != VECTOR or index.info.entity != entity:
             raise SchemaError(
@@ -197,7 +202,7 @@ def _search(entity: str, name: str) -> Procedure:
                     " AMONG MATCHES in place of IN.",
                     code="Neo.ClientError.Statement.PropertyNotFound",
                 )
-        count = search_limit(limit)
+        count = search_limit(limit, skip)
         assert isinstance(index, VectorIndex)
         if query is None or not count:
             return [hits_chunk(entity, np.empty(0, np.int64), np.empty(0, np.float32))]
@@ -214,11 +219,16 @@ def _search(entity: str, name: str) -> Procedure:
                 kept &= np.array([bool(holds(each, value)) for each in read(ids, key).to_list()])
             return kept
 
-        return [
-            hits_chunk(entity, *nearest(root, index.info, vector, count, keep if tests else None))
-        ]
+        found, scores = nearest(root, index.info, vector, count, keep if tests else None)
+        return [hits_chunk(entity, found[skip:], scores[skip:])]
 
-    inputs = (("index", "string"), ("vector", "any"), ("limit", "any"), ("tests", "list"))
+    inputs = (
+        ("index", "string"),
+        ("vector", "any"),
+        ("limit", "any"),
+        ("tests", "list"),
+        ("skip", "any"),
+    )
     return Procedure(name, inputs, ((entity, entity), ("score", "float")), compute=search)
 
 

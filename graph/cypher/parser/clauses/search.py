@@ -6,7 +6,7 @@
 
 It is written as a call, whose rows MATCH and its WHERE then test::
 
-    CALL `@search nodes`('plots', $v, 5, [['year', '>', 2000]]) YIELD node AS m, score AS s
+    CALL `@search nodes`('plots', $v, 5, [['year', '>', 2000]], 0) YIELD node AS m, score AS s
     MATCH (m:Film)
 
 The WHERE inside the brackets chooses among all vectors, so it loses none of the five; what it may
@@ -16,11 +16,12 @@ such WHERE, and the call is that of ``db.index.fulltext.queryNodes``.
 With AMONG MATCHES in place of IN, the call gets the ids that the pattern matches, and ranks only
 those. Ids take far less memory than rows, so the pattern is matched again from the few best::
 
-    CALL `@rayft.search.nodes`([['plots', 'vector', $v]], 5,
+    CALL `@rayft.search.nodes`([['plots', 'vector', $v, null]], [0, 5],
         COLLECT { MATCH (p)-->(m) RETURN DISTINCT id(m) }) YIELD node AS m, score AS s
     MATCH (p)-->(m)
 
-The same procedure answers for PLAIN TEXT and for several indexes.
+The same procedure answers for PLAIN TEXT and for several indexes. Its arguments are the sources
+(index, form, query, analyzer), the values of SKIP and LIMIT, and the ids.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ from rayft.graph.cypher.syntax import (
     Query,
     Return,
     SingleQuery,
+    Unary,
     Variable,
 )
 from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
@@ -73,9 +75,10 @@ _FLIPPED: Final = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 class _Source(NamedTuple):
     """An index, and what it is asked for. ``form`` is "vector", "lucene" or "text"."""
 
-    name: str
+    name: Expression
     form: str
     query: Expression
+    analyzer: Expression
 
 
 def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
@@ -151,7 +154,7 @@ def _brackets(
     sources = [_source(parser)]
     while parser.accept(","):
         sources.append(_source(parser))
-    name, form, query = sources[0]
+    name, form, query, analyzer = sources[0]
     is_ranked = is_among or len(sources) > 1 or form == "text"
     if (is_ranked or form != "vector") and parser.kinds[parser.at] == "WHERE":
         parser.error(
@@ -159,17 +162,20 @@ def _brackets(
             f" which SEARCH {variable} AMONG MATCHES (...) applies before its LIMIT"
         )
     tests = tuple(_tests(parser, variable, parser.expression())) if parser.accept("WHERE") else ()
+    has_skip = parser.accept_any("SKIP") or parser.accept_any("OFFSET")
+    skip = parser.expression() if has_skip else Literal(0)
     parser.expect("LIMIT")
     limit = parser.expression()
     parser.expect(")")
     if is_ranked:
-        listed = [ListLiteral((Literal(s.name), Literal(s.form), s.query)) for s in sources]
-        return RANKED_SEARCHES[entity], (ListLiteral(tuple(listed)), limit)
+        listed = [ListLiteral((s.name, Literal(s.form), s.query, s.analyzer)) for s in sources]
+        return RANKED_SEARCHES[entity], (ListLiteral(tuple(listed)), ListLiteral((skip, limit)))
     if form == "vector":
         called = SEARCH_NODES if entity == "node" else SEARCH_RELATIONSHIPS
-        return called, (Literal(name), query, limit, ListLiteral(tests))
+        return called, (name, query, limit, ListLiteral(tests), skip)
     called = _TEXT_NODES if entity == "node" else _TEXT_RELATIONSHIPS
-    return called, (Literal(name), query, MapLiteral((("limit", limit),)))
+    options = (("skip", skip), ("limit", limit), ("analyzer", analyzer))
+    return called, (name, query, MapLiteral(options))
 
 
 def _source(parser: Parser) -> _Source:
@@ -177,14 +183,19 @@ def _source(parser: Parser) -> _Source:
     if form == "vector" and not parser.accept_word("VECTOR"):
         parser.fail("VECTOR INDEX", "FULLTEXT INDEX")
     parser.expect("INDEX")
-    name = parser.any_name("the name of an index")
+    name = parser.written_parameter() or Literal(parser.any_name("the name of an index"))
     parser.expect("FOR")
     begin = parser.at
     if form == "lucene" and parser.accept_word("PLAIN") and parser.accept_any("TEXT"):
         form = "text"
     else:
         parser.at = begin  # a variable may be called plain
-    return _Source(name, form, parser.expression())
+    query = parser.expression()
+    if form == "vector" or not parser.accept("WITH"):
+        return _Source(name, form, query, Literal(None))
+    if not parser.accept_word("ANALYZER"):
+        parser.fail("ANALYZER")
+    return _Source(name, form, query, parser.expression())
 
 
 def _candidates(
@@ -220,7 +231,11 @@ def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Express
     key: str | None = None
     operator = ""
     value: Expression = Literal(None)
-    if isinstance(where, IsNull):
+    if isinstance(where, Property):
+        key, operator, value = _key(variable, where), "=", Literal(True)
+    elif isinstance(where, Unary) and where.operator == "NOT":
+        key, operator, value = _key(variable, where.operand), "=", Literal(False)
+    elif isinstance(where, IsNull):
         key, operator = _key(variable, where.operand), "IS NOT NULL" if where.negated else "IS NULL"
     elif isinstance(where, Binary) and where.operator in (*_FLIPPED, "IN"):
         key, operator, value = _key(variable, where.left), where.operator, where.right
@@ -229,7 +244,8 @@ def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Express
     if key is None:
         parser.error(
             f"The WHERE of SEARCH compares properties of `{variable}` with values by =, <, <=, >,"
-            " >=, IN or IS NULL, joined by AND. Put other conditions in the WHERE of MATCH,"
+            " >=, IN or IS NULL, or tests Boolean properties, joined by AND."
+            " Put other conditions in the WHERE of MATCH,"
             f" and write SEARCH {variable} AMONG MATCHES (...)",
         )
     yield ListLiteral((Literal(key), Literal(operator), value))

@@ -213,3 +213,49 @@ def test_recall_and_work_for_any_share_of_the_index(monkeypatch) -> None:
             assert len(found) == 5 and sum(scored) <= scored_max
             right += np.isin(found, ids[np.argsort(vectors[ids] @ query)[-5:]]).sum()
         assert right / 50 >= 0.95
+
+
+@pytest.mark.parametrize("scope", ["IN", "AMONG MATCHES"])
+@pytest.mark.parametrize(
+    ("brackets", "expected"),
+    [
+        (f"{NEAR} SKIP 2 LIMIT 2", [4, 5]),
+        (f"{NEAR} SKIP 2 LIMIT 0", []),
+        ("VECTOR INDEX $vectors FOR [1, 0] OFFSET $one LIMIT 1", [3]),
+        ("FULLTEXT INDEX $texts FOR 'heathrow worth' SKIP 1 LIMIT 5", [50]),
+        ("FULLTEXT INDEX names FOR 'londons' LIMIT 5", []),
+        ("FULLTEXT INDEX names FOR 'londons' WITH ANALYZER 'english' SKIP 0 LIMIT 5", [40]),
+        (f"{WORDS} 'londons?' WITH ANALYZER 'english', {NEAR} LIMIT 1", [40]),
+    ],
+)
+def test_skip_analyzers_and_index_names_as_parameters(graph, scope, brackets, expected):
+    text = f"MATCH (b) SEARCH b {scope} ({brackets}) SCORE AS s RETURN b.id ORDER BY s DESC"
+    assert graph.column(text, vectors="places", texts="names", one=1) == expected
+
+
+@pytest.mark.parametrize("scope", ["IN", "AMONG MATCHES"])
+@pytest.mark.parametrize("bad", [-1, "nothing", [1], {}])
+@pytest.mark.parametrize(
+    ("brackets", "cause"),
+    [
+        (f"{NEAR} SKIP $bad", "skip"),
+        ("FULLTEXT INDEX names FOR 'a' SKIP $bad", "skip"),
+        ("FULLTEXT INDEX names FOR 'a' WITH ANALYZER $bad", "analyzer"),
+        ("FULLTEXT INDEX $bad FOR 'a'", "index"),
+        ("VECTOR INDEX $bad FOR [1, 0]", "index"),
+    ],
+)
+def test_a_bad_value_in_the_brackets_is_named(graph, scope, bad, brackets, cause):
+    with pytest.raises(GraphError, match=f"(?i){cause}") as raised:
+        graph.run(f"MATCH (b) SEARCH b {scope} ({brackets} LIMIT 1) RETURN b", bad=bad)
+    assert "Syntax" not in raised.value.code
+
+
+def test_a_boolean_property_filters_a_vector_search():
+    graph = Graph(
+        "CREATE VECTOR INDEX places FOR (n:A) ON n.e WITH [n.seen]",
+        "UNWIND range(0, 8) AS i CREATE (:A {id: i, e: [30, i], seen: [null, true, false][i % 3]})",
+    )
+    text = f"MATCH (b) SEARCH b IN ({NEAR} WHERE {{}} LIMIT 2) RETURN b.id ORDER BY b.id"
+    assert graph.column(text.format("b.seen")) == [1, 4]
+    assert graph.column(text.format("NOT b.seen")) == [2, 5]
