@@ -26,6 +26,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.numbering import Numbering
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -209,7 +210,7 @@ def project(
         readers["ids"] = lambda page: page
     if weight is not None:
         readers["weights"] = lambda page: _weights(root.relationship_property(page, weight), weight)
-    positions = positions_by_id(root, ids, budget)
+    positions = positions_by_id(ids, budget)
 
     def pages() -> Iterator[Graph]:
         for near, far, found in relationship_pages(root, budget, positions, types, readers, only):
@@ -218,12 +219,12 @@ def project(
     counts = counts_of(root)
     count = counts.relationship_count if types is None else sum(map(counts.type_count, types))
     if is_paged(len(ids), count):
-        return PagedGraph(ids, pages, 4 * root.next_node_id)
+        return PagedGraph(ids, pages, positions.size_bytes)
     held = []
     for page in pages():
         budget.charge(page.size_bytes - ids.nbytes)
         held.append((page.sources, page.targets, page.relationships, page.weights))
-    budget.release(4 * root.next_node_id)
+    budget.release(positions.size_bytes)
     columns: list[Any] = [
         None if c[0] is None else np.concatenate(c) for c in zip(*held, strict=True)
     ]
@@ -250,18 +251,18 @@ def node_ids(root: GraphReads, labels: Sequence[str] | None, budget: Budget) -> 
     return ids
 
 
-def positions_by_id(root: GraphReads, ids: IntArray, budget: Budget) -> PositionArray:
-    """For each id of a node its place in ``ids``, or -1."""
-    budget.charge(4 * root.next_node_id)
-    positions = np.full(root.next_node_id + 1, -1, dtype=np.int32)
-    positions[ids] = np.arange(len(ids), dtype=np.int32)
+def positions_by_id(ids: IntArray, budget: Budget) -> Numbering:
+    """Number the nodes ``ids``, and charge the budget for that."""
+    budget.expect(4 * len(ids))
+    positions = Numbering(ids)
+    budget.charge(positions.size_bytes)
     return positions
 
 
 def relationship_pages(
     root: GraphReads,
     budget: Budget,
-    positions: PositionArray,
+    positions: Numbering,
     types: Sequence[str] | None,
     readers: Mapping[str, Callable[[IntArray], Any]],
     only: IntArray | None = None,

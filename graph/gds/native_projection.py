@@ -42,6 +42,7 @@ from rayft.graph.gds.jobs import running
 from rayft.graph.gds.packed_projection import ALL, Relationships
 from rayft.graph.gds.parts import Array
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.numbering import Numbering
 from rayft.graph.storage.reading.interface import GraphReads
 
 __all__ = ["counts_of", "native_configuration", "project"]
@@ -154,7 +155,7 @@ def project(
     _check_names(root, configuration)
     with running(execution, "Loading", configuration) as job:
         draft = _read_nodes(execution, configuration["nodeProjection"])
-        positions = positions_by_id(root, draft.ids, budget)
+        positions = positions_by_id(draft.ids, budget)
         types = configuration["relationshipProjection"]
         for done, (type_name, entry) in enumerate(types.items()):
             budget.progress = (done + 1) / (len(types) + 1)
@@ -192,7 +193,7 @@ def _read_nodes(execution: Execution, labels: Entries) -> Draft:
 
 
 def _read_type(
-    root: GraphReads, budget: Budget, positions: Array, entry: Configuration, strict: bool
+    root: GraphReads, budget: Budget, positions: Numbering, entry: Configuration, strict: bool
 ) -> Iterator[Relationships]:
     ways = _aggregations(entry)
     readers = {

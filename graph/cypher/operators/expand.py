@@ -28,7 +28,7 @@ from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.adjacency import spans
-from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
@@ -389,6 +389,9 @@ def _by_runs(
     """
     runs, relationships, neighbours = root.expand(begin[heads], direction, types)
     nodes = root.next_node_id
+    if len(heads) * nodes >= 2**63:  # a run and an id would not fit into one key
+        ids, numbers = numbered(np.concatenate([neighbours, end]))
+        nodes, neighbours, end = len(ids), numbers[: len(neighbours)], numbers[len(neighbours) :]
     found = runs * nodes + neighbours
     order = np.argsort(found, kind="stable")
     found = found[order]
