@@ -13,6 +13,7 @@ from rayft.graph.cypher.operators.paths import variable
 from rayft.graph.cypher.operators.paths.ends import EndsOperator
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
+from rayft.graph.cypher.operators.paths.step_traits import step_traits
 from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
 from rayft.graph.cypher.syntax import Expression
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -102,7 +103,7 @@ def step_value(
     scope: Columns = {**columns, **_STEP_KINDS}
     needed = tuple(sorted(free - set(p.STEP_COLUMNS)))
     uses = free & set(p.STEP_COLUMNS)
-    return StepValue(compiler.expression(expression, scope), needed, uses)
+    return StepValue(compiler.expression(expression, scope), needed, uses, *step_traits(expression))
 
 
 def _variable_expand(

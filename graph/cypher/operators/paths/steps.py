@@ -20,6 +20,8 @@ from rayft.graph.cypher.plan import EDGE, FROM, STEP, WALKED, WEIGHT
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.traversal.layouts import Way
+from rayft.graph.traversal.stored import StepRules, StoredNetwork
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -27,6 +29,8 @@ __all__ = ["FLIPPED", "StepValue", "Steps", "Walker"]
 
 FLIPPED = {"out": "in", "in": "out", "both": "both"}
 FloatArray = npt.NDArray[np.float64]
+# Longer strings and lists are not kept as keys of the cache.
+_KEY_LENGTH_MAX = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +40,16 @@ class StepValue:
     expression: Compiled
     columns: tuple[str, ...]
     uses: frozenset[str]  # of the step's own columns
+    is_cheap: bool = False  # see ``step_traits``
+    text: str | None = None
+
+    def cache_key(self, execution: Execution) -> str | None:
+        """Identifies the expression with its parameters, if its results may be cached."""
+        given = execution.context.parameters
+        values = [given.get(name) for name in sorted(self.expression.parameters)]
+        if self.text is None or not all(map(_is_small, values)):
+            return None
+        return f"{self.text}{values!r}"
 
     def vector(
         self, execution: Execution, chunk: Chunk, rows: IntArray, step: dict[str, Vector]
@@ -60,6 +74,37 @@ class Steps:
     weight: StepValue | None = None
     longest: tuple[Compiled, bool] | None = None  # see ``plan.VariableExpand``
     pair_test: StepValue | None = None  # likewise
+    heaviest: Compiled | None = None  # a constant that a filter above bounds the total weight by
+
+    def network(
+        self, execution: Execution, chunk: Chunk, row: int, reverse: bool = False
+    ) -> StoredNetwork:
+        """The steps for one row. ``reverse``: ``direction`` is from the pattern's right end.
+
+        A ``greedy`` test is left out, since a network knows no paths.
+        """
+        steps = replace(self, test=None) if self.greedy else self
+        values = [value for value in (steps.test, steps.weight) if value is not None]
+
+        def allowed(left: IntArray, ids: IntArray, right: IntArray) -> BoolArray | None:
+            return steps.allowed(execution, chunk, np.full(len(ids), row), ids, (left, right))
+
+        def weights(left: IntArray, ids: IntArray, right: IntArray) -> FloatArray:
+            assert steps.weight is not None
+            step = step_columns(ids, (left, right))
+            return _weights(steps.weight.vector(execution, chunk, np.full(len(ids), row), step))
+
+        rules = None
+        if values or steps.distinct_from:
+            keys = [v.cache_key(execution) if v else "" for v in (steps.test, steps.weight)]
+            rules = StepRules(
+                allowed if steps.test is not None or steps.distinct_from else None,
+                None if steps.weight is None else weights,
+                all(value.is_cheap and not value.expression.volatile for value in values),
+                None if None in keys or steps.distinct_from else tuple(keys),
+            )
+        root, ways = execution.context.root, (Way(DIRECTIONS[self.direction], self.types),)
+        return StoredNetwork(root, execution.budget, ways, rules, backwards=reverse)
 
     def bounded(self, execution: Execution) -> Steps:
         """The steps with ``longest`` as their maximum, if its value in this run is lower."""
@@ -100,6 +145,15 @@ class Steps:
             passed = true_rows(self.test.vector(execution, chunk, rows, step))
             mask = passed if mask is None else mask & passed
         return mask
+
+
+def _is_small(value: object) -> bool:
+    """Whether a value is a short scalar or a short list of them, which ``repr`` identifies."""
+    items = value if type(value) is list and len(value) <= _KEY_LENGTH_MAX else [value]
+    return all(
+        len(item) <= _KEY_LENGTH_MAX if type(item) is str else type(item) in (bool, int, float)
+        for item in items
+    )
 
 
 def step_columns(relationships: IntArray, ends: tuple[IntArray, IntArray]) -> dict[str, Vector]:

@@ -1,0 +1,1 @@
+"""Searches of the graph, which Cypher, APOC and the algorithms share (see ``DESIGN.md``)."""

@@ -1,0 +1,90 @@
+"""Shortest paths between two nodes, by a breadth-first search from both ends.
+
+The side with the smaller frontier takes the next step. The first step that reaches a node of the
+other side ends the search: no path is shorter, or the sides would have met before. A shortest path
+repeats no node, so relationship uniqueness needs no check.
+
+When the two sides have done as much work as a complete search by SciPy would take, that search
+answers instead. Its tree also serves later pairs that have the same end.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from rayft.graph.traversal.breadth import FULL_SEARCH_WORK, BreadthFirst
+from rayft.graph.traversal.compiled import scipy_breadth_first
+from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.tree import SearchTree
+from rayft.graph.values.references import PathRef
+
+__all__ = ["PairSearch"]
+
+# Sides that have not met after this many steps are in a deep graph. In a shallow one they see only
+# a small part of what a complete search would.
+_DEEP_STEPS = 6
+
+
+class PairSearch:
+    """Searches one network for pairs of different nodes, up to ``length_max`` steps apart."""
+
+    __slots__ = ("_backward", "_forward", "_last_target", "_length_max", "_tree")
+
+    def __init__(self, forward: Network, backward: Network, length_max: int | None) -> None:
+        self._forward, self._backward, self._length_max = forward, backward, length_max
+        # The last complete search: whether it went backwards, its start, and its result.
+        self._tree: tuple[bool, int, SearchTree] | None = None
+        self._last_target = -1
+
+    def path(self, source: int, target: int) -> PathRef | None:
+        """One shortest path, or None if there is none."""
+        found = self._search(source, target)
+        if not isinstance(found, SearchTree):
+            return found
+        if found.nodes.item(0) == source:
+            return found.path_to(target)
+        path = found.path_to(source)
+        return None if path is None else PathRef(path.nodes[::-1], path.relationships[::-1])
+
+    def distance(self, source: int, target: int) -> int:
+        """The length of a shortest path, or -1 if there is none."""
+        found = self._search(source, target)
+        if not isinstance(found, SearchTree):
+            return -1 if found is None else len(found.relationships)
+        place = found.place(target if found.nodes.item(0) == source else source)
+        return found.depths.item(place.item()) if len(place) else -1
+
+    def _search(self, source: int, target: int) -> PathRef | SearchTree | None:
+        if self._tree is not None and self._tree[1] == (target if self._tree[0] else source):
+            return self._tree[2]
+        backwards, self._last_target = target == self._last_target, target
+        ahead = BreadthFirst(self._forward, [source], with_paths=True)
+        back = BreadthFirst(self._backward, [target], with_paths=True)
+        length = work = 0
+        while length != self._length_max:
+            near, far = (back, ahead) if len(back.frontier) < len(ahead.frontier) else (ahead, back)
+            if not len(near.frontier):
+                break
+            work -= near.network.work
+            if (step := near.advance(far.numbers)) is not None:
+                left, relationship, right = step if near is ahead else step[::-1]
+                (before, first), (after, last) = ahead.way_back(left), back.way_back(right)
+                return PathRef((*before[::-1], *after), (*first[::-1], relationship, *last))
+            work += near.network.work
+            if (length := length + 1) >= _DEEP_STEPS:
+                # The side that has taken the step is the one whose subgraph may have become due.
+                for side in (backwards, near is back):
+                    if tree := self._complete(side, target if side else source, work):
+                        return tree
+        return None
+
+    def _complete(self, backwards: bool, start: int, work: int) -> SearchTree | None:
+        """The complete tree from one end, if ``work`` has paid for it."""
+        compact = (self._backward if backwards else self._forward).compact()
+        if compact is None or work < compact.scipy_work(FULL_SEARCH_WORK // 2):
+            return None
+        if (position := compact.subgraph.position(start)) < 0:
+            return None
+        tree = scipy_breadth_first(compact, np.array([position]), self._length_max)
+        self._tree = backwards, start, tree.in_ids(compact.subgraph)
+        return self._tree[2]

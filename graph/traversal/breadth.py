@@ -1,0 +1,297 @@
+"""Breadth-first search.
+
+``BreadthFirst`` takes one level at a time: a narrow one in plain Python, a wide one with arrays.
+``growing_trees`` runs it, and starts again in a subgraph or in SciPy once the work so far has paid
+for that. All methods visit the nodes in the order of a first-in, first-out queue, so a reader
+cannot tell where one took over from another.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import groupby
+from math import inf
+
+import numpy as np
+
+from rayft.graph.storage.adjacency import Edges, Incident
+from rayft.graph.traversal.compiled import scipy_breadth_first
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
+from rayft.graph.traversal.network import Network, SubgraphNetwork
+from rayft.graph.traversal.numbering import NodeNumbers
+from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
+from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.values.vector import IntArray
+
+__all__ = [
+    "FULL_SEARCH_WORK",
+    "BreadthFirst",
+    "breadth_first_tree",
+    "growing_trees",
+    "reachable",
+    "reached_subgraph",
+]
+
+# SciPy's work for each node and entry of a subgraph: to prepare a search, and to search it all.
+_PREPARING_WORK, FULL_SEARCH_WORK = 1, 8
+# A lazy search reports its tree whenever that has grown by this factor.
+_GROWTH = 4
+_NARROW_NODE_BYTES, _WIDE_NODE_BYTES, _UNCHARGED_BYTES_MAX = 48, 24, 1 << 16
+_LEVEL_BYTES, _INCIDENT_BYTES = 100, 400
+
+Level = list[int] | IntArray
+# The steps to a level. Narrow: all steps of each node before it. Wide: for each of its nodes, the
+# place of the parent in the level before, and the relationship.
+_Steps = list[Incident] | tuple[IntArray, IntArray]
+
+
+class BreadthFirst:
+    """A search from some starts. Its ``frontier`` has the nodes that are ``depth`` steps away.
+
+    ``numbers`` gives the place of each node reached. Only a search ``with_paths`` has links.
+    """
+
+    __slots__ = (
+        "_held",
+        "_levels",
+        "_steps",
+        "_uncharged_bytes",
+        "depth",
+        "frontier",
+        "network",
+        "numbers",
+    )
+
+    def __init__(self, network: Network, starts: Level, *, with_paths: bool = False) -> None:
+        self.network, self.numbers = network, NodeNumbers(network)
+        self.frontier: Level
+        if isinstance(starts, list) or len(starts) <= network.narrow_nodes_max:
+            self.frontier = self.numbers.add_few(_listed(starts))
+        else:
+            self.frontier = starts.take(self.numbers.add(starts))
+        self.depth = self._uncharged_bytes = 0
+        self._levels = [self.frontier]
+        self._steps: list[_Steps] | None = [] if with_paths else None
+        self._held: HeldMemory | None = None
+
+    def advance(self, goals: NodeNumbers | None = None) -> tuple[int, int, int] | None:
+        """Go on to the next level, unless a step leads to one of ``goals``.
+
+        That step ends the search. It is returned as the node left, the relationship and the goal.
+        """
+        network = self.network
+        if len(self.frontier) > network.narrow_nodes_max:
+            return self._advance_wide(goals)
+        incident, entries_max = network.incident, network.narrow_entries_max
+        incidents: list[Incident] = []
+        neighbours: list[int] = []
+        for node in _listed(self.frontier):
+            incidents.append(steps := incident(node))
+            if len(neighbours) + len(ends := steps[1]) > entries_max:
+                return self._advance_wide(goals)
+            if goals is not None and goals.has_any(ends):
+                network.count_narrow_step(len(incidents), len(neighbours))
+                goal = next(filter(goals.has, ends))
+                return node, steps[0][[*ends].index(goal)], goal
+            neighbours += ends
+        network.count_narrow_step(len(incidents), len(neighbours))
+        level = self.numbers.add_few(neighbours)
+        kept_bytes = 0 if self._steps is None else _INCIDENT_BYTES * len(incidents)
+        self._enter(level, incidents, _NARROW_NODE_BYTES * len(level) + kept_bytes)
+        return None
+
+    def _advance_wide(self, goals: NodeNumbers | None) -> tuple[int, int, int] | None:
+        frontier = np.asarray(self.frontier, dtype=np.int64)
+        parts: list[Edges] = []
+        for places, relationships, neighbours in self.network.expand(frontier):
+            if goals is not None and len(met := (goals.find(neighbours) >= 0).nonzero()[0]):
+                at = met.item(0)
+                return frontier.item(places.item(at)), relationships.item(at), neighbours.item(at)
+            new = self.numbers.add(neighbours)
+            if self._steps is None:
+                parts.append((NO_IDS, NO_IDS, neighbours.take(new)))
+            else:
+                parts.append((places.take(new), relationships.take(new), neighbours.take(new)))
+        places, relationships, level = _joined(parts)
+        self._enter(level, (places, relationships), _WIDE_NODE_BYTES * len(level))
+        return None
+
+    def _enter(self, level: Level, steps: _Steps, size_bytes: int) -> None:
+        self.frontier = level
+        self.depth += 1
+        self._levels.append(level)
+        if self._steps is not None:
+            self._steps.append(steps)
+        self._uncharged_bytes += _LEVEL_BYTES + size_bytes
+        if self._uncharged_bytes > _UNCHARGED_BYTES_MAX:
+            self._held = self._held or HeldMemory(self.network.budget)
+            self._held.add(self._uncharged_bytes)
+            self._uncharged_bytes = 0
+
+    def way_back(self, node: int) -> tuple[list[int], list[int]]:
+        """The nodes and relationships from a node of the frontier back to a start."""
+        assert self._steps is not None, "the search keeps no paths"
+        nodes, relationships = [node], []
+        for depth in range(self.depth, 0, -1):
+            if isinstance(steps := self._steps[depth - 1], list):
+                place = 0
+                while node not in steps[place][1]:
+                    place += 1
+                ids, ends = steps[place]
+                relationships.append(ids[[*ends].index(node)])
+            else:
+                at = int(np.equal(self._levels[depth], node).argmax())
+                place = steps[0].item(at)
+                relationships.append(steps[1].item(at))
+            nodes.append(node := int(self._levels[depth - 1][place]))
+        return nodes, relationships
+
+    def tree(self) -> SearchTree:
+        """All nodes reached so far, in the order of their visit."""
+        levels = self._levels.copy()
+        depths = np.arange(len(levels)).repeat([*map(len, levels)])
+        links = partial(_links, levels, self._steps)
+        return SearchTree(self.network.budget, _flattened(levels), links, depths=depths)
+
+
+def _listed(level: Level) -> list[int]:
+    return level if isinstance(level, list) else level.tolist()
+
+
+def _joined(parts: list[Edges]) -> Edges:
+    if len(parts) == 1:
+        return parts[0]
+    first, second, third = map(np.concatenate, zip(*parts, strict=True))
+    return first, second, third
+
+
+def _flattened(levels: Sequence[Level]) -> IntArray:
+    """Join levels, with one conversion for each run of lists."""
+    arrays: list[Level] = []
+    for kind, group in groupby(levels, type):
+        run = [*group]
+        arrays += [np.array([n for ids in run for n in ids], np.int64)] if kind is list else run
+    return np.concatenate(arrays)
+
+
+def _links(levels: list[Level], all_steps: list[_Steps] | None) -> Links:
+    assert all_steps is not None, "the search keeps no paths"
+    parents: list[Level] = [np.full(len(levels[0]), -1)]
+    relationships = parents.copy()
+    first = 0
+    for before, level, steps in zip(levels, levels[1:], all_steps, strict=False):
+        if isinstance(steps, list):
+            found: dict[int, tuple[int, int]] = {}
+            for place, (ids, ends) in enumerate(steps, first):
+                for relationship, end in zip(ids, ends, strict=True):
+                    found.setdefault(end, (place, relationship))
+            parents.append([found[node][0] for node in level])
+            relationships.append([found[node][1] for node in level])
+        else:
+            parents.append(steps[0] + first)
+            relationships.append(steps[1])
+        first += len(before)
+    return Links(_flattened(parents), _flattened(relationships).take)
+
+
+def growing_trees(
+    network: Network,
+    starts: IntArray,
+    depth_max: int | None = None,
+    *,
+    with_paths: bool = False,
+    lazy: bool = True,
+) -> Iterator[tuple[SearchTree, int]]:
+    """Search from ``starts``, and yield ever larger trees, each with the first place that is new.
+
+    Each tree has whole levels, and the last one is complete. Unless the search is ``lazy``, that is
+    the only one.
+    """
+    known = 0
+    for tree in _trees(network, starts, depth_max, with_paths, 1 if lazy else inf, 0):
+        if len(tree.nodes) > known or not known:
+            yield tree, known
+            known = len(tree.nodes)
+
+
+def _trees(
+    network: Network,
+    starts: IntArray,
+    depth_max: int | None,
+    with_paths: bool,
+    report_at: float,
+    earlier_work: int,
+) -> Iterator[SearchTree]:
+    """The trees of a search: one when it has ``report_at`` nodes, and so on, and the last one."""
+    search = BreadthFirst(network, starts, with_paths=with_paths)
+    starts = np.asarray(search.frontier, dtype=np.int64)
+    begun, scipy_at = network.work - earlier_work, inf
+    if isinstance(network, SubgraphNetwork):
+        # SciPy cannot stop early, so a search that may do so must have paid for all of it.
+        is_complete = depth_max is None and report_at == inf
+        scipy_at = begun + network.scipy_work(_PREPARING_WORK if is_complete else FULL_SEARCH_WORK)
+    while len(search.frontier) and search.depth != depth_max:
+        if search.numbers.count >= report_at:
+            yield search.tree()
+            report_at = _GROWTH * search.numbers.count
+        expected = network.work + 100 * len(search.frontier)
+        if expected >= scipy_at and isinstance(network, SubgraphNetwork):
+            del search
+            yield scipy_breadth_first(network, starts, depth_max)
+            return
+        if (compact := network.compact()) is not None:
+            del search
+            positions, work = compact.subgraph.positions(starts), network.work - begun
+            present = (positions >= 0).nonzero()[0]
+            for tree in _trees(compact, positions[present], depth_max, with_paths, report_at, work):
+                tree = tree.in_ids(compact.subgraph)
+                yield _with_all_starts(network.budget, tree, starts, present)
+            return
+        search.advance()
+    yield search.tree()
+
+
+def _with_all_starts(
+    budget: SearchBudget, tree: SearchTree, starts: IntArray, present: IntArray
+) -> SearchTree:
+    """Add the starts that have no relationship to a tree, which has only those at ``present``."""
+    added = len(starts) - len(present)
+    if not added:
+        return tree
+
+    def links() -> Links:
+        parents, relationships_at = tree.links
+        moved = np.append(present, np.arange(len(starts), len(parents) + added))
+        parents = np.append(np.full(len(starts), -1), moved[parents[len(present) :]])
+        return Links(parents, lambda places: relationships_at(places - added))
+
+    nodes = np.append(starts, tree.nodes[len(present) :])
+    depths = np.append(np.zeros(added, dtype=np.int64), tree.depths)
+    return SearchTree(budget, nodes, links, depths=depths)
+
+
+def breadth_first_tree(
+    network: Network, starts: IntArray, depth_max: int | None = None, *, with_paths: bool = True
+) -> SearchTree:
+    """All nodes that are at most ``depth_max`` steps from a start, in the order of their visit."""
+    return next(_trees(network, starts, depth_max, with_paths, inf, 0))
+
+
+def reachable(
+    network: Network, starts: IntArray, depth_max: int | None = None
+) -> tuple[IntArray, IntArray]:
+    """The nodes and the depths of ``breadth_first_tree``."""
+    tree = breadth_first_tree(network, starts, depth_max, with_paths=False)
+    return tree.nodes, tree.depths
+
+
+def reached_subgraph(network: Network, starts: IntArray, depth_max: int | None = None) -> Subgraph:
+    """The nodes and steps of all walks from ``starts`` that have at most ``depth_max`` steps."""
+    nodes, _ = reachable(network, starts, None if depth_max is None else max(depth_max - 1, 0))
+    inner = NO_IDS if depth_max == 0 else np.sort(nodes)
+    held, parts = HeldMemory(network.budget), [(NO_IDS, NO_IDS, NO_IDS)]
+    for places, relationships, neighbours in network.expand(inner):
+        held.add(96 * len(places))
+        parts.append((inner.take(places), relationships, neighbours))
+    return Subgraph.of_steps(*_joined(parts), nodes)

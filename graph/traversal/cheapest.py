@@ -1,0 +1,166 @@
+"""Cheapest paths from one node, for weights that are not negative.
+
+A search begins as Dijkstra's algorithm in plain Python. If its queue grows long, it starts again
+with arrays (``relaxation.py``). Once its work has paid for it, it starts again in a subgraph, and
+then in SciPy. SciPy cannot stop at a target, but it can stop at a cost. So it searches within a
+radius that grows until the targets lie inside.
+"""
+
+from __future__ import annotations
+
+from heapq import heappop, heappush
+from math import inf
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import among
+from rayft.graph.traversal.compiled import scipy_dijkstra
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.network import Network, SubgraphNetwork
+from rayft.graph.traversal.relaxation import Relaxation
+from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["CheapestPaths"]
+
+# With a longer queue, arrays are faster than a heap.
+_QUEUE_MAX = 192
+# The heap settles this many nodes between two decisions about the method.
+_NODES_AT_A_TIME = 16
+# SciPy's work for each node and entry of a subgraph, to prepare a search.
+_PREPARING_WORK = 1
+_NODE_BYTES = 250
+
+
+class CheapestPaths:
+    """Searches one network up to ``cost_max``. Consecutive searches from one node share a tree."""
+
+    __slots__ = ("_cost_max", "_last", "network")
+
+    def __init__(self, network: Network, cost_max: float = inf) -> None:
+        self.network, self._cost_max = network, max(cost_max, 0.0)
+        # The source of the last search, its tree, and whether that has all nodes within reach.
+        self._last: tuple[int, SearchTree, bool] | None = None
+
+    def tree(self, source: int, targets: IntArray | None = None) -> SearchTree:
+        """The cheapest paths to the ``targets`` within reach, or to all nodes within reach.
+
+        The nodes of the tree ascend. They include all that are cheaper than the dearest target.
+        """
+        if self._last is not None and self._last[0] == source:
+            _, tree, is_complete = self._last
+            if is_complete or _has_all(tree, targets):
+                return tree
+        self._last = None
+        tree = _search(self.network, source, targets, self._cost_max, 0, 0.0)
+        self._last = source, tree, not _has_all(tree, targets)
+        return tree
+
+
+def _has_all(tree: SearchTree, targets: IntArray | None) -> bool:
+    return targets is not None and bool(among(targets, tree.nodes).all())
+
+
+def _search(
+    network: Network,
+    source: int,
+    targets: IntArray | None,
+    cost_max: float,
+    earlier_work: int,
+    radius: float,
+) -> SearchTree:
+    """Search by the best method. An earlier attempt has found no answer within ``radius``."""
+    search: _Dijkstra | Relaxation = _Dijkstra(network, source, targets, cost_max)
+    begun, scipy_at = network.work - earlier_work, inf
+    if isinstance(network, SubgraphNetwork):
+        scipy_at = begun + network.scipy_work(_PREPARING_WORK)
+    while len(search.waiting):
+        if network.work >= scipy_at and isinstance(network, SubgraphNetwork):
+            return _by_scipy(network, source, targets, cost_max, max(radius, search.radius))
+        compact = network.compact()
+        if compact is not None and (start := compact.subgraph.position(source)) >= 0:
+            ends = None if targets is None else compact.subgraph.positions(targets)
+            ends = None if ends is None or (ends < 0).any() else ends
+            radius = max(radius, search.radius)
+            tree = _search(compact, start, ends, cost_max, network.work - begun, radius)
+            return tree.in_ids(compact.subgraph)
+        if isinstance(search, _Dijkstra) and search.is_wide:
+            radius = search.radius
+            search = Relaxation(network, source, targets, cost_max)
+        search.advance()
+    return search.tree()
+
+
+def _by_scipy(
+    network: SubgraphNetwork, source: int, targets: IntArray | None, cost_max: float, radius: float
+) -> SearchTree:
+    factor, reached = 3.0, 0
+    while True:
+        is_large = 12 * reached > len(network.subgraph.nodes)
+        is_last = targets is None or is_large or not radius
+        radius = cost_max if is_last else min(factor * radius, cost_max)
+        tree = scipy_dijkstra(network, source, radius)
+        if radius == cost_max or _has_all(tree, targets):
+            return tree
+        if len(tree.nodes) < 2 * reached:
+            factor *= factor * factor
+        reached = len(tree.nodes)
+
+
+class _Dijkstra:
+    """Dijkstra's algorithm with a binary heap, which gives up when it ``is_wide``."""
+
+    def __init__(
+        self, network: Network, source: int, targets: IntArray | None, cost_max: float
+    ) -> None:
+        self._network, self._cost_max = network, cost_max
+        self._held = HeldMemory(network.budget)
+        self._targets = None if targets is None else set(targets.tolist())  # those not settled
+        # For each node met: its least cost so far, the node before it, and the relationship.
+        self._labels: dict[int, tuple[float, int, int]] = {source: (0.0, source, -1)}
+        self._settled: list[int] = []
+        # Of equal costs a target comes first, and then the node that was met first.
+        self.waiting = [(0.0, 0, source)]
+        self.radius = 0.0
+        self.is_wide = not network.narrow_nodes_max
+
+    def advance(self) -> None:
+        """Settle a few nodes."""
+        network, queue, labels = self._network, self.waiting, self._labels
+        targets, cost_max = self._targets or set(), self._cost_max
+        known, entries = len(labels), 0
+        for _ in range(_NODES_AT_A_TIME):
+            if not queue:
+                break
+            cost, _, node = heappop(queue)
+            if cost > labels[node][0]:
+                continue
+            self._settled.append(node)
+            self.radius = cost
+            targets.discard(node)
+            if not targets and self._targets is not None:
+                queue.clear()
+                break
+            relationships, neighbours, weights = network.weighted(node)
+            if len(queue) + len(neighbours) > _QUEUE_MAX or not network.narrow_nodes_max:
+                self.is_wide = True
+                heappush(queue, (cost, 0, node))
+                break
+            entries += len(neighbours)
+            for relationship, end, weight in zip(relationships, neighbours, weights, strict=True):
+                total = cost + weight
+                if total <= cost_max and (end not in labels or total < labels[end][0]):
+                    labels[end] = total, node, relationship
+                    heappush(queue, (total, 0 if end in targets else len(labels), end))
+        network.count_narrow_step(2 * _NODES_AT_A_TIME, 4 * entries)
+        self._held.add(_NODE_BYTES * (len(labels) - known))
+
+    def tree(self) -> SearchTree:
+        nodes = np.sort(np.array(self._settled, dtype=np.int64))
+        costs, before, relationships = zip(*[self._labels[n] for n in nodes.tolist()], strict=True)
+
+        def links() -> Links:
+            ids = np.array(relationships, dtype=np.int64)
+            return Links(np.where(ids < 0, -1, nodes.searchsorted(before)), ids.take)
+
+        return SearchTree(self._network.budget, nodes, links, costs=np.array(costs))

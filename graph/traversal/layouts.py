@@ -1,0 +1,114 @@
+"""Reads all relationships of some types into a subgraph, and caches it between statements.
+
+A layout is kept under the version of its types (``GraphReads.topology_version``). So a write of
+those types ends it, also one of the reader's own transaction, and no other write does. A layout
+with a filter or weights also ends when a property of any relationship is written. A restricted view
+has no version: its layouts are read through the view, and are never shared.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+from typing import NamedTuple
+from weakref import WeakKeyDictionary
+
+import numpy as np
+
+from rayft.graph.restricted.view import stored_root
+from rayft.graph.storage.adjacency import Edges
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.subgraph import NO_IDS, Subgraph, stable_order
+
+__all__ = ["Layout", "Way", "layout_of", "read_subgraph"]
+
+_PAGE_ROWS = 65_536
+# The number of layouts for one version: directions, filters and weights.
+_LAYOUTS_MAX = 16
+
+
+class Way(NamedTuple):
+    """Relationships of some types (None: all), followed "out", "in" or in "both" directions."""
+
+    direction: str
+    types: tuple[str, ...] | None
+
+
+class Layout:
+    """Holds a subgraph until the cache drops it. ``debt`` is the work done for lack of it."""
+
+    __slots__ = ("__weakref__", "debt", "properties", "subgraph")
+
+    def __init__(self, properties: object = None) -> None:
+        self.properties = properties  # the state of those that its filter and weights have read
+        self.subgraph: Subgraph | None = None
+        self.debt = 0
+
+    def keep(self, subgraph: Subgraph) -> None:
+        """Cache a subgraph, if the process has room for it."""
+        self.debt = 0
+        if self.subgraph is None and COPIES.has_room(subgraph.size_bytes):
+            self.subgraph = subgraph
+            COPIES.add(self, subgraph.size_bytes)
+
+    def drop(self) -> None:
+        self.subgraph = None
+
+
+# Threads replace the inner dictionaries and never change them. A lost update costs only time.
+_LAYOUTS: WeakKeyDictionary[object, dict[Hashable, Layout]] = WeakKeyDictionary()
+
+
+def layout_of(root: GraphReads, ways: tuple[Way, ...], variant: Hashable = None) -> Layout:
+    """The cache's entry for some ways. ``variant`` identifies a filter and weights."""
+    names = tuple([name for way in ways for name in way.types or ()])
+    version = root.topology_version(None if any(way.types is None for way in ways) else names)
+    if version is None:
+        return Layout()
+    stored = stored_root(root)
+    properties = None if variant is None else stored.relationship_columns.epoch
+    if properties is stored.epoch:  # the root still changes them in place
+        return Layout()
+    # Forks may give one name different numbers, so the key has the numbers.
+    key = ways, tuple(map(root.type_id, names)), variant
+    layouts = _LAYOUTS.get(version, {})
+    if (layout := layouts.get(key)) is None or layout.properties is not properties:
+        layout = Layout(properties)
+        kept = [item for item in layouts.items() if item[0] != key]
+        if len(kept) >= _LAYOUTS_MAX:
+            kept.remove(next((item for item in kept if item[1].subgraph is None), kept[0]))
+        _LAYOUTS[version] = dict([*kept, (key, layout)])
+    return layout
+
+
+def read_subgraph(root: GraphReads, ways: tuple[Way, ...], budget: SearchBudget) -> Subgraph:
+    """Read all steps of some ways, in the order in which an expansion gives them."""
+    parts: list[Edges] = []
+    for direction, types in ways:
+        sources, ids, targets = map(np.concatenate, zip(*_pages(root, types, budget), strict=True))
+        if types is None and len(root.type_names) > 1 and len(ids):
+            order = stable_order(root.relationship_types(ids))
+            sources, ids, targets = sources[order], ids[order], targets[order]
+        parts.append((targets, ids, sources) if direction == "in" else (sources, ids, targets))
+        if direction == "both":
+            apart = sources != targets
+            parts.append((targets[apart], ids[apart], sources[apart]))
+    budget.check()
+    steps = parts[0] if len(parts) == 1 else map(np.concatenate, zip(*parts, strict=True))
+    return Subgraph.of_steps(*steps)
+
+
+def _pages(
+    root: GraphReads, types: tuple[str, ...] | None, budget: SearchBudget
+) -> Iterator[Edges]:
+    """The sources, ids and targets of all relationships of some types. The first page is empty."""
+    yield NO_IDS, NO_IDS, NO_IDS
+    for name in (None,) if types is None else sorted({*types}, key=lambda n: root.type_id(n) or 0):
+        start: int | None = 0
+        while start is not None:
+            budget.check()
+            ids, start = root.scan_relationships(name, start, _PAGE_ROWS)
+            if len(ids):
+                sources, targets = root.relationship_ends(ids)
+                yield sources, ids, targets

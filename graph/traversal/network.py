@@ -1,0 +1,154 @@
+"""A network is the graph as one search sees it: the steps that it may take, and their weights.
+
+Searches know nothing else of the graph. ``stored.py`` has the network that reads the store.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+
+import numpy as np
+
+from rayft.graph.storage.adjacency import Edges, Incident
+from rayft.graph.traversal.limits import (
+    ARRAY_STEP_WORK,
+    ENTRY_WORK,
+    SCIPY_CALL_WORK,
+    HeldMemory,
+    SearchBudget,
+)
+from rayft.graph.traversal.subgraph import FloatArray, Subgraph
+from rayft.graph.values.arrays import pieces, spans
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["PIECE_ENTRIES_MAX", "Network", "SubgraphNetwork", "WeightedSteps"]
+
+WeightedSteps = tuple[Sequence[int], Sequence[int], Sequence[float]]
+
+# A step with arrays handles this many relationships at a time, unless one node has more.
+PIECE_ENTRIES_MAX = 1 << 17
+# Steps in plain Python look at the deadline after this much work.
+_CHECK_WORK = 200_000
+
+
+class Network:
+    """The steps that a search may take. One statement uses it, in one state of the graph."""
+
+    # A frontier is narrow, and is stepped through in plain Python, up to these sizes.
+    narrow_nodes_max = 20
+    narrow_entries_max = 400
+    # The work of one call of ``incident``.
+    node_work = 2_000
+
+    def __init__(self, budget: SearchBudget) -> None:
+        self.budget = budget
+        self.work = 0  # of all searches in this network so far
+        self._check_at = _CHECK_WORK
+
+    @property
+    def incident(self) -> Callable[[int], Incident]:
+        """A function from one node to the relationships and neighbours of its steps."""
+        raise NotImplementedError
+
+    def weighted(self, node: int) -> WeightedSteps:
+        """The relationships, neighbours and weights of one node's steps."""
+        raise NotImplementedError
+
+    def expand(self, nodes: IntArray) -> Iterable[Edges]:
+        """The steps from ``nodes``, in one or more pieces: places, relationships, neighbours."""
+        raise NotImplementedError
+
+    def weights(self, here: IntArray, relationships: IntArray, there: IntArray) -> FloatArray:
+        """The weights of some steps. In a network without weights, each step weighs 1."""
+        return np.ones(len(relationships))
+
+    def reversed(self) -> Network:
+        """The network with each step in the opposite direction."""
+        raise NotImplementedError
+
+    def dense_bound(self) -> int | None:
+        """A number above all nodes, if it is not much larger than the number of nodes."""
+        return None
+
+    def compact(self) -> SubgraphNetwork | None:
+        """All steps as a subgraph, if that is at hand or the work so far justifies building it."""
+        return None
+
+    def count_narrow_step(self, nodes: int, entries: int) -> None:
+        """Count work in plain Python, and look at the deadline now and then."""
+        self.work += self.node_work * (nodes + 1) + 2 * ENTRY_WORK * entries
+        if self.work >= self._check_at:
+            self._check_at = self.work + _CHECK_WORK
+            self.budget.check()
+
+    def count_wide_step(self, entries: int) -> None:
+        """Count work with arrays, and look at the deadline."""
+        self.work += ARRAY_STEP_WORK + ENTRY_WORK * entries
+        self.budget.check()
+
+
+class SubgraphNetwork(Network):
+    """The steps of a subgraph. Its nodes are positions, and its relationships are entries.
+
+    ``is_isolated``: no heartbeat depends on this process, so SciPy may search a graph of any size.
+    """
+
+    narrow_nodes_max = 32
+    node_work = 1_000
+
+    def __init__(
+        self, subgraph: Subgraph, budget: SearchBudget, *, is_isolated: bool = False
+    ) -> None:
+        super().__init__(budget)
+        self.subgraph = subgraph
+        self.held = HeldMemory(budget)
+        self._may_call_scipy = is_isolated or subgraph.fits_one_call
+        self._offsets, self._targets = subgraph.offsets.data, subgraph.targets.data
+        self._reversed: SubgraphNetwork | None = None
+
+    @property
+    def incident(self) -> Callable[[int], Incident]:
+        return self._incident
+
+    def _incident(self, node: int) -> Incident:
+        start, stop = self._offsets[node], self._offsets[node + 1]
+        return range(start, stop), self._targets[start:stop]
+
+    def weighted(self, node: int) -> WeightedSteps:
+        start, stop = self._offsets[node], self._offsets[node + 1]
+        weights = self.subgraph.weights
+        own = [1.0] * (stop - start) if weights is None else weights[start:stop].tolist()
+        return range(start, stop), self._targets[start:stop], own
+
+    def expand(self, nodes: IntArray) -> Iterator[Edges]:
+        offsets, targets = self.subgraph.offsets, self.subgraph.targets
+        starts = offsets.take(nodes).astype(np.int64)
+        counts = offsets[1:].take(nodes) - starts
+        is_small = counts.sum() <= PIECE_ENTRIES_MAX
+        for piece in (slice(0, len(nodes)),) if is_small else pieces(counts, PIECE_ENTRIES_MAX):
+            entries = spans(starts[piece], counts[piece])
+            self.count_wide_step(len(entries))
+            places = np.arange(piece.start, piece.stop).repeat(counts[piece])
+            yield places, entries, targets.take(entries).astype(np.int64)
+
+    def weights(self, here: IntArray, relationships: IntArray, there: IntArray) -> FloatArray:
+        weights = self.subgraph.weights
+        return np.ones(len(relationships)) if weights is None else weights.take(relationships)
+
+    def reversed(self) -> SubgraphNetwork:
+        """The network of the transposed subgraph, which numbers its entries in its own way."""
+        if self._reversed is None:
+            self.held.add(self.subgraph.size_bytes)
+            transposed, may_call = self.subgraph.transposed(), self._may_call_scipy
+            self._reversed = SubgraphNetwork(transposed, self.budget, is_isolated=may_call)
+        return self._reversed
+
+    def dense_bound(self) -> int:
+        return len(self.subgraph.nodes)
+
+    def scipy_work(self, work_per_element: int) -> float:
+        """The work after which a search should go to SciPy; infinite if it must not."""
+        needed_bytes = 64 * len(self.subgraph.nodes) + 8 * len(self.subgraph.targets)
+        if not self._may_call_scipy or needed_bytes > self.budget.left_bytes:
+            return np.inf
+        return SCIPY_CALL_WORK + work_per_element * self.subgraph.size

@@ -1,0 +1,109 @@
+"""Numbers the nodes that a search has met, in the order in which it met them.
+
+A search keeps its data in arrays by these numbers, so its memory follows the part of the graph that
+it reaches. The numbers lie in a dictionary. They move to a table by id only if the ids are dense,
+and the search is so large that clearing the table costs little beside it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from itertools import count, filterfalse, repeat
+
+import numpy as np
+
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.subgraph import Positions
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["NodeNumbers"]
+
+# This many cells of a table are cleared in the time of one lookup in the dictionary.
+_CELLS_PER_LOOKUP = 1_024
+# The memory of a node in the dictionary. It is charged for this many nodes at a time.
+_NODE_BYTES, _UNCHARGED_NODES_MAX = 120, 1_024
+
+
+class NodeNumbers:
+    """A set of nodes that only grows. The first node has the number 0."""
+
+    __slots__ = ("_charged", "_held", "_known", "_lookups", "_network", "_table", "count", "has")
+
+    def __init__(self, network: Network) -> None:
+        self._network = network
+        # Both hold the number plus 1, so that a new table is all zeros.
+        self._known: dict[int, int] = {}
+        self._table: Positions | None = None
+        self._held: HeldMemory | None = None
+        self.count = self._charged = self._lookups = 0
+        self.has: Callable[[int], object] = self._known.__contains__
+
+    def has_any(self, nodes: Sequence[int]) -> bool:
+        if self._table is None:
+            return not self._known.keys().isdisjoint(nodes)
+        return any(map(self.has, nodes))
+
+    def add_few(self, nodes: Iterable[int]) -> list[int]:
+        """Add nodes, and return those that are new, in order."""
+        new = [*filterfalse(self.has, dict.fromkeys(nodes))]
+        if self._table is None:
+            self._enter(new)
+            return new
+        cells = self._table.data
+        for number, node in enumerate(new, self.count + 1):
+            cells[node] = number
+        self.count += len(new)
+        return new
+
+    def add(self, nodes: IntArray) -> IntArray:
+        """Add nodes, and return the ascending places at which a new one first stands."""
+        table = self._table_for(len(nodes))
+        if table is None:
+            places = (self.find(nodes) < 0).nonzero()[0]
+            firsts = np.unique(nodes.take(places), return_index=True)[1]
+            places = places.take(np.sort(firsts))
+            self._enter(nodes.take(places).tolist())
+            return places
+        places = (table.take(nodes) == 0).nonzero()[0]
+        new = nodes.take(places)
+        table.put(new[::-1], places[::-1])  # of several writes to a cell, the last one stays
+        places = places[table.take(new) == places]
+        table.put(nodes.take(places), np.arange(self.count + 1, self.count + 1 + len(places)))
+        self.count += len(places)
+        return places
+
+    def find(self, nodes: IntArray) -> Positions:
+        """The number of each node, or -1."""
+        table = self._table_for(len(nodes))
+        if table is not None:
+            return table.take(nodes) - 1
+        found = map(self._known.get, nodes.tolist(), repeat(0))
+        return np.fromiter(found, np.int64, len(nodes)) - 1
+
+    def _enter(self, new: list[int]) -> None:
+        self._known.update(zip(new, count(self.count + 1)))
+        self.count += len(new)
+        if self.count - self._charged > _UNCHARGED_NODES_MAX and self._table_for(0) is None:
+            self._held = self._held or HeldMemory(self._network.budget)
+            self._held.add(_NODE_BYTES * (self.count - self._charged))
+            self._charged = self.count
+
+    def _table_for(self, lookups: int) -> Positions | None:
+        """The table, which is made now if that pays with these further lookups."""
+        if self._table is not None:
+            return self._table
+        self._lookups += lookups
+        bound = self._network.dense_bound()
+        if bound is None or bound > _CELLS_PER_LOOKUP * (self._lookups + self.count):
+            return None
+        budget = self._network.budget
+        if 4 * bound > max(budget.left_bytes // 8, _NODE_BYTES * (self.count + lookups)):
+            return None
+        known = np.fromiter(self._known, np.int64, self.count)
+        self._held = HeldMemory(budget)
+        self._held.add(4 * bound)
+        table = self._table = np.zeros(bound, dtype=np.int32)
+        table[known] = np.arange(1, self.count + 1)
+        self._known, self.has = {}, table.data.__getitem__
+        return table

@@ -1,0 +1,162 @@
+"""Cheapest paths with arrays, in rounds of relaxation (Bellman 1958, Moore 1959).
+
+A *label* is a path that was the cheapest to its node when it was found. It points to the label that
+it extends. A round extends many labels at once. If every round extends all labels of the round
+before, the costs after round ``r`` are right for paths of at most ``r`` steps, which gives a limit
+on the length. Otherwise a round takes only the cheaper labels, as delta-stepping does (Meyer and
+Sanders 2003), so that fewer are extended in vain.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+from typing import Any, TypeVar
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.traversal.limits import ARRAY_STEP_WORK, HeldMemory
+from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.numbering import NodeNumbers
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray
+from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["PathTest", "Relaxation", "grown"]
+
+# Decides on steps by the paths before them. It gets the tree of all labels, and for each step the
+# label that it extends, its relationship and the node reached.
+PathTest = Callable[[SearchTree, IntArray, IntArray, IntArray], BoolArray]
+_Array = TypeVar("_Array", bound=npt.NDArray[Any])
+
+# A round that need not take all waiting labels takes a third of them, and at least this many.
+_ROUND_LABELS_MIN = 512
+_LABEL_BYTES = 64
+_NODE, _NUMBER, _PARENT, _RELATIONSHIP, _DEPTH = range(5)
+
+
+def grown(array: _Array, size: int, fill: float) -> _Array:
+    """The array, or a copy with at least ``size`` elements along its last axis."""
+    known = array.shape[-1]
+    if size <= known:
+        return array
+    larger = np.full_like(array, fill, shape=(*array.shape[:-1], max(size, known * 3 // 2)))
+    larger[..., :known] = array
+    return larger
+
+
+class Relaxation:
+    """A search from one node. It ends when all ``targets`` have their least cost.
+
+    ``by_length``: round ``r`` finds the paths of ``r`` steps. ``ties``: paths that cost as much as
+    the dearest target are extended, too.
+    """
+
+    def __init__(
+        self,
+        network: Network,
+        source: int,
+        targets: IntArray | None,
+        cost_max: float,
+        *,
+        by_length: bool = False,
+        ties: bool = False,
+        test: PathTest | None = None,
+    ) -> None:
+        self._network, self._cost_max, self._test = network, cost_max, test
+        self._by_length, self._ties = by_length, ties
+        self._held, self._numbers = HeldMemory(network.budget), NodeNumbers(network)
+        self._numbers.add_few([source, *([] if targets is None else targets.tolist())])
+        self._targets = None if targets is None else self._numbers.find(targets)
+        # By node number: the least cost so far (NaN for none; it may be infinite), and its label.
+        self._least: FloatArray = grown(np.zeros(1), self._numbers.count, np.nan)
+        self._best: IntArray = grown(np.zeros(1, dtype=np.int64), self._numbers.count, -1)
+        self._labels: IntArray = np.array([[source], [0], [-1], [-1], [0]], dtype=np.int64)
+        self._costs: FloatArray = np.zeros(1)
+        self._count = 1
+        self.waiting: IntArray = np.zeros(1, dtype=np.int64)  # the labels to be extended
+        self.rounds = 0
+
+    @property
+    def radius(self) -> float:
+        """The cost up to which all nodes have their final cost."""
+        return float(self._costs.take(self.waiting).min(initial=inf))
+
+    def advance(self) -> None:
+        """Run one round. There must be ``waiting`` labels."""
+        chosen, rest, first_new = self.waiting, NO_IDS, self._count
+        if not self._by_length and len(chosen) > _ROUND_LABELS_MIN:
+            count = max(len(chosen) // 3, _ROUND_LABELS_MIN)
+            order = self._costs.take(chosen).argpartition(count)
+            chosen, rest = chosen.take(order[:count]), chosen.take(order[count:])
+        for places, relationships, nodes in self._network.expand(self._labels[_NODE].take(chosen)):
+            parents = chosen.take(places)
+            if self._test is not None and len(parents):
+                mask = self._test(self.labels(), parents, relationships, nodes)
+                parents, relationships, nodes = parents[mask], relationships[mask], nodes[mask]
+            self._relax(parents, relationships, nodes)
+        waiting = np.concatenate((rest, np.arange(first_new, self._count)))
+        waiting = waiting[self._best.take(self._labels[_NUMBER].take(waiting)) == waiting]
+        if not np.isnan(limit := self._target_cost()):
+            costs = self._costs.take(waiting)
+            waiting = waiting[costs <= limit if self._ties else costs < limit]
+        self._network.work += 2 * ARRAY_STEP_WORK
+        self.waiting = waiting
+        self.rounds += 1
+
+    def _target_cost(self) -> float:
+        """The cost of the dearest target, or NaN while one has not been reached."""
+        if self._targets is None:
+            return np.nan
+        return float(self._least.take(self._targets).max(initial=0))
+
+    def _relax(self, parents: IntArray, relationships: IntArray, nodes: IntArray) -> None:
+        weights = self._network.weights(self._labels[_NODE].take(parents), relationships, nodes)
+        totals = self._costs.take(parents) + weights
+        self._numbers.add(nodes)
+        numbers = self._numbers.find(nodes).astype(np.int64)
+        least = self._least = grown(self._least, self._numbers.count, np.nan)
+        best = self._best = grown(self._best, self._numbers.count, -1)
+        steps = (~(totals >= least.take(numbers)) & (totals <= self._cost_max)).nonzero()[0]
+        improved, costs = numbers.take(steps), totals.take(steps)
+        least.put(improved, costs)
+        np.minimum.at(least, improved, costs)
+        steps = steps[costs == least.take(improved)]
+        improved = numbers.take(steps)
+        best.put(improved[::-1], steps[::-1])  # of equally cheap steps, the first one stays
+        steps = steps[best.take(improved) == steps]
+        start, stop = self._count, self._count + len(steps)
+        self._held.add(_LABEL_BYTES * len(steps))
+        self._labels, self._costs = grown(self._labels, stop, 0), grown(self._costs, stop, 0)
+        new = self._labels[:, start:stop]
+        for row, values in enumerate((nodes, numbers, parents, relationships)):
+            new[row] = values.take(steps)
+        new[_DEPTH] = self._labels[_DEPTH].take(new[_PARENT]) + 1
+        self._costs[start:stop] = totals.take(steps)
+        best.put(new[_NUMBER], np.arange(start, stop))
+        self._count = stop
+
+    def labels(self) -> SearchTree:
+        """The tree of all labels, in which a node may have several places."""
+        labels, costs = self._labels[:, : self._count], self._costs[: self._count]
+        links = Links(labels[_PARENT], labels[_RELATIONSHIP].take)
+        budget = self._network.budget
+        return SearchTree(budget, labels[_NODE], links, depths=labels[_DEPTH], costs=costs)
+
+    def best_labels(self) -> IntArray:
+        """The cheapest label of each node reached, ascending."""
+        return np.sort(self._best[self._best >= 0])
+
+    def tree(self) -> SearchTree:
+        """The result of a search that has ended and is not ``by_length``, by ascending node."""
+        best = self.best_labels()
+        best = best[~(self._costs.take(best) > self._target_cost())]
+        best = best.take(self._labels[_NODE].take(best).argsort())
+        labels = self._labels.take(best, axis=1)
+        places = np.empty(self._numbers.count, dtype=np.int64)
+        places[labels[_NUMBER]] = np.arange(len(best))
+        before = labels[_PARENT]
+        parents = np.where(before < 0, -1, places.take(self._labels[_NUMBER].take(before)))
+        links = Links(parents, labels[_RELATIONSHIP].take)
+        return SearchTree(self._network.budget, labels[_NODE], links, costs=self._costs.take(best))

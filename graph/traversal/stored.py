@@ -1,0 +1,353 @@
+"""The network that reads the store, through whatever view the statement has of it.
+
+Filters and weights are functions of arrays, and one call costs as much as dozens of steps in plain
+Python. So they are evaluated *ahead* of the search where that is harmless: for the surroundings of
+a narrow frontier, and for all relationships once the search has grown large. If such an evaluation
+fails, the network goes back to evaluating only the steps that the search takes. An error therefore
+reaches the user only from a relationship that the search has come to.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import pairwise
+from math import inf
+
+import numpy as np
+
+from rayft.graph.errors import GraphError, LimitError
+from rayft.graph.restricted.view import stored_root
+from rayft.graph.storage.adjacency import Edges, Incident
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.single import OPPOSITE, Expander
+from rayft.graph.traversal.layouts import Layout, Way, layout_of, read_subgraph
+from rayft.graph.traversal.limits import ARRAY_STEP_WORK, ENTRY_WORK, HeldMemory, SearchBudget
+from rayft.graph.traversal.network import (
+    PIECE_ENTRIES_MAX,
+    Network,
+    SubgraphNetwork,
+    WeightedSteps,
+)
+from rayft.graph.traversal.subgraph import FloatArray, Subgraph, stable_order
+from rayft.graph.values.arrays import pieces
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["StepRules", "StoredNetwork", "expand_pieces"]
+
+# The work of building a subgraph: at least, for each of its entries, and for each relationship of
+# any type that the scan passes. Then the work of evaluating the rules for an entry.
+_BUILD_WORK_MIN, _BUILD_WORK, _SCAN_WORK, _RULE_WORK = 500_000, 30, 1, 12
+# The work of earlier statements counts for this fraction towards a subgraph.
+_DEBT_SHARE = 1 / 4
+# The memory that an entry takes while a subgraph is built, and the most entries of one.
+_BUILD_BYTES, _ENTRIES_MAX = 96, 1 << 24
+# The rules are evaluated for this many entries at a time.
+_RULE_ROWS = 1 << 15
+# A narrow step reads ahead up to this many nodes or entries, and keeps this many entries.
+_AHEAD_NODES, _AHEAD_ENTRIES, _KNOWN_ENTRIES_MAX = 48, 256, 8_192
+# Ids are dense if there are at most this many for each node, beyond the first few.
+_IDS_PER_NODE, _SPARE_IDS = 8, 1 << 14
+
+
+@dataclass(frozen=True, slots=True)
+class StepRules:
+    """Which steps are allowed (None: all), and their weights, which are not negative.
+
+    Both functions take the nodes that the steps leave, the relationships, and the nodes reached.
+    ``is_plain``: they are cheap and deterministic, so they may be evaluated ahead of the search.
+    ``key``: if not None, they read only the relationships' properties, and rules with an equal key
+    give equal results. Their results are then cached between statements.
+    """
+
+    allowed: Callable[[IntArray, IntArray, IntArray], BoolArray | None] | None = None
+    weights: Callable[[IntArray, IntArray, IntArray], FloatArray] | None = None
+    is_plain: bool = True
+    key: Hashable = None
+
+
+class StoredNetwork(Network):
+    """The steps along some ``ways`` that the ``rules`` allow. Nodes and relationships are ids.
+
+    ``backwards``: the rules see each step from its end to its beginning.
+    """
+
+    def __init__(
+        self,
+        root: GraphReads,
+        budget: SearchBudget,
+        ways: tuple[Way, ...],
+        rules: StepRules | None = None,
+        *,
+        backwards: bool = False,
+    ) -> None:
+        super().__init__(budget)
+        self.root, self.ways, self.rules, self.backwards = root, ways, rules, backwards
+        expanders = [root.expander(*way) for way in ways]
+        self._expander = expanders[0] if len(ways) == 1 else partial(_along_all, expanders)
+        self._reads_ahead = rules is None or rules.is_plain
+        if rules is not None:
+            self.narrow_nodes_max = 4 if rules.is_plain else 0
+        if root.restrictions is not None:
+            self.node_work = 2 * Network.node_work
+        self._known: dict[int, WeightedSteps] = {}
+        self._known_entries = self._loads = 0
+        self._reversed: StoredNetwork | None = None
+        self._compact: SubgraphNetwork | None = None
+        self._layouts: tuple[Layout, Layout] | None = None  # without the rules, and with them
+        self._compact_at = 0.0  # the work at which a subgraph is due
+        self._reported_work = 0
+
+    def reversed(self) -> StoredNetwork:
+        if self.rules is None and all(way.direction == "both" for way in self.ways):
+            return self
+        if self._reversed is None:
+            ways = tuple([Way(OPPOSITE[direction], types) for direction, types in self.ways])
+            self._reversed = StoredNetwork(
+                self.root, self.budget, ways, self.rules, backwards=not self.backwards
+            )
+        return self._reversed
+
+    def without(self, relationships: IntArray) -> StoredNetwork:
+        """The same network, except for a few relationships."""
+        if not len(relationships):
+            return self
+        rules = self.rules or StepRules()
+
+        def allowed(here: IntArray, ids: IntArray, there: IntArray) -> BoolArray:
+            mask: BoolArray = (relationships[:, None] != ids).all(axis=0)
+            passed = None if rules.allowed is None else rules.allowed(here, ids, there)
+            return mask if passed is None else mask & passed
+
+        fewer = replace(rules, allowed=allowed, key=None)
+        return StoredNetwork(self.root, self.budget, self.ways, fewer, backwards=self.backwards)
+
+    def dense_bound(self) -> int | None:
+        bound = self.root.next_node_id
+        is_dense = bound <= _IDS_PER_NODE * stored_root(self.root).node_count + _SPARE_IDS
+        return bound if is_dense else None
+
+    # ----------------------------------------------------------------- steps with arrays
+
+    def degree_sum(self, nodes: IntArray) -> int:
+        """An upper bound on the number of steps from some nodes."""
+        return sum([int(self.root.degree_bounds(nodes, *way).sum()) for way in self.ways])
+
+    def expand(self, nodes: IntArray) -> Iterator[Edges]:
+        for places, relationships, neighbours in self._unfiltered(nodes):
+            self.count_wide_step(len(places))
+            if self.rules is not None:
+                self.work += ARRAY_STEP_WORK + ENTRY_WORK * len(places)
+                mask = self.allowed(nodes.take(places), relationships, neighbours)
+                if mask is not None:
+                    yield places[mask], relationships[mask], neighbours[mask]
+                    continue
+            yield places, relationships, neighbours
+
+    def _unfiltered(self, nodes: IntArray) -> Iterator[Edges]:
+        if len(self.ways) == 1 or not len(nodes):
+            yield from expand_pieces(self.root, nodes, *self.ways[0])
+            return
+        degrees = np.sum([self.root.degree_bounds(nodes, *way) for way in self.ways], axis=0)
+        for piece in pieces(degrees, PIECE_ENTRIES_MAX):
+            parts = [self.root.expand(nodes[piece], *way) for way in self.ways]
+            places, relationships, neighbours = map(np.concatenate, zip(*parts, strict=True))
+            order = stable_order(places)
+            yield places[order] + piece.start, relationships[order], neighbours[order]
+
+    def allowed(self, here: IntArray, relationships: IntArray, there: IntArray) -> BoolArray | None:
+        """Which of some steps the rules allow; None if they allow all."""
+        if self.rules is None or self.rules.allowed is None or not len(relationships):
+            return None
+        first, second = (there, here) if self.backwards else (here, there)
+        return self.rules.allowed(first, relationships, second)
+
+    def weights(self, here: IntArray, relationships: IntArray, there: IntArray) -> FloatArray:
+        if self.rules is None or self.rules.weights is None or not len(relationships):
+            return np.ones(len(relationships))
+        first, second = (there, here) if self.backwards else (here, there)
+        return self.rules.weights(first, relationships, second)
+
+    # ----------------------------------------------------------------- steps of one node
+
+    @property
+    def incident(self) -> Expander:
+        return self._expander if self.rules is None else self._filtered
+
+    def _filtered(self, node: int) -> Incident:
+        return (self._known.get(node) or self.weighted(node))[:2]
+
+    def weighted(self, node: int) -> WeightedSteps:
+        if (known := self._known.get(node)) is not None:
+            return known
+        if self._known_entries > _KNOWN_ENTRIES_MAX:
+            self._known, self._known_entries = {}, 0
+        self._loads += 1
+        # Most searches end or grow wide within a few steps, so reading ahead starts slowly.
+        if self._reads_ahead and self._loads > 1:
+            try:
+                return self._load(node, min(self._loads**2, _AHEAD_NODES))
+            except GraphError as error:
+                self._stop_reading_ahead(error)
+        return self._load(node, 1)
+
+    def _load(self, first: int, nodes_max: int) -> WeightedSteps:
+        """Evaluate the rules for the steps of a node, and for those of the nodes after it."""
+        incidents = self._surroundings(first, nodes_max)
+        nodes = np.fromiter(incidents, np.int64, len(incidents))
+        places = np.arange(len(nodes)).repeat([len(ids) for ids, _ in incidents.values()])
+        relationships, neighbours = (
+            np.asarray(lists[0] if len(lists) == 1 else [n for ids in lists for n in ids], np.int64)
+            for lists in zip(*incidents.values(), strict=True)
+        )
+        self.count_narrow_step(len(nodes), 0)
+        self.count_wide_step(len(places))
+        if (mask := self.allowed(nodes[places], relationships, neighbours)) is not None:
+            places, relationships, neighbours = places[mask], relationships[mask], neighbours[mask]
+        weights = self.weights(nodes[places], relationships, neighbours)
+        if len(nodes) == 1 and len(places) > _AHEAD_ENTRIES:  # no objects are made for a hub
+            return relationships.data, neighbours.data, weights.data
+        ids, ends, costs = relationships.tolist(), neighbours.tolist(), weights.tolist()
+        cuts = pairwise(places.searchsorted(np.arange(len(nodes) + 1)).tolist())
+        for node, (start, stop) in zip(incidents, cuts, strict=True):
+            self._known[node] = ids[start:stop], ends[start:stop], costs[start:stop]
+        self._known_entries += len(ids) + 4 * len(nodes)
+        return self._known[first]
+
+    def _surroundings(self, first: int, nodes_max: int) -> dict[int, Incident]:
+        """The unfiltered steps of a node, and of some nearby nodes that are not known yet."""
+        found: dict[int, Incident] = {}
+        queue = [first]
+        for node in queue:  # the queue grows meanwhile
+            if node in found or node in self._known:
+                continue
+            incident = self._expander(node)
+            if len(queue) + len(incident[1]) > _AHEAD_ENTRIES:
+                return found or {first: incident}
+            found[node] = incident
+            if len(found) == nodes_max:
+                break
+            queue += incident[1]
+        return found
+
+    def _stop_reading_ahead(self, error: GraphError) -> None:
+        if isinstance(error, LimitError):
+            raise error
+        self._reads_ahead = False
+        if self.rules is not None:
+            self.narrow_nodes_max = 0
+
+    # ----------------------------------------------------------------- all steps as a subgraph
+
+    def compact(self) -> SubgraphNetwork | None:
+        if self._compact is not None or not self._reads_ahead:
+            return self._compact
+        plain, ruled = self._layouts or self._find_layouts()
+        ruled.debt += self.work - self._reported_work
+        self._reported_work = self.work
+        if (subgraph := ruled.subgraph) is not None:
+            self._compact = SubgraphNetwork(subgraph, self.budget)
+        elif self.work >= self._compact_at:
+            self._compact_at = inf
+            try:
+                self._compact = self._build(plain, ruled)
+            except GraphError as error:
+                if isinstance(error, LimitError):
+                    raise
+                ruled.debt = 0
+        return self._compact
+
+    def _find_layouts(self) -> tuple[Layout, Layout]:
+        """Look into the cache, and work out when building what it lacks will be due."""
+        root, rules = self.root, self.rules
+        plain = ruled = layout_of(root, self.ways)
+        if rules is not None:
+            ruled = Layout() if rules.key is None else layout_of(root, self.ways, rules.key)
+        if ruled.subgraph is None:
+            entries = self._entries_max()
+            price = _BUILD_WORK_MIN + (0 if rules is None else _RULE_WORK * entries)
+            if plain.subgraph is None:
+                scans = sum([len(way.types or "*") for way in self.ways])
+                price += _SCAN_WORK * scans * stored_root(root).relationship_count
+                price += _BUILD_WORK * entries
+            self._compact_at = max(price - _DEBT_SHARE * ruled.debt, 1)
+        self._layouts = plain, ruled
+        return self._layouts
+
+    def _entries_max(self) -> int:
+        """The number of steps with hidden and forbidden ones, which only chooses the method."""
+        root, total = stored_root(self.root), 0
+        for direction, types in self.ways:
+            count = root.relationship_count if types is None else sum(map(root.type_count, types))
+            total += 2 * count if direction == "both" else count
+        return total
+
+    def _build(self, plain: Layout, ruled: Layout) -> SubgraphNetwork | None:
+        budget, entries = self.budget, self._entries_max()
+        if entries > _ENTRIES_MAX or 2 * _BUILD_BYTES * entries > budget.spare_bytes():
+            return None
+        budget.before_long_step()
+        budget.before_rows(entries // 16)
+        building = HeldMemory(budget)
+        building.add(_BUILD_BYTES * entries)
+        if (subgraph := plain.subgraph) is None:
+            plain.keep(subgraph := read_subgraph(self.root, self.ways, budget))
+        if self.rules is not None:
+            subgraph = self._with_rules(subgraph, self.rules)
+            if subgraph.weights is not None and not np.isfinite(subgraph.weights).all():
+                return None  # SciPy takes an infinite weight for a missing step
+            ruled.keep(subgraph)
+        network = SubgraphNetwork(subgraph, budget)
+        network.held.add(subgraph.size_bytes)
+        return network
+
+    def _with_rules(self, subgraph: Subgraph, rules: StepRules) -> Subgraph:
+        if rules.allowed is not None:
+            mask = np.ones(len(subgraph.targets), dtype=np.bool_)
+            for page, steps in self._pages(subgraph):
+                if (allowed := self.allowed(*steps)) is not None:
+                    mask[page] = allowed
+            subgraph = subgraph.where(mask)
+        if rules.weights is None:
+            return subgraph
+        weights = np.empty(len(subgraph.targets))
+        for page, steps in self._pages(subgraph):
+            weights[page] = self.weights(*steps)
+        return replace(subgraph, weights=weights)
+
+    def _pages(self, subgraph: Subgraph) -> Iterator[tuple[slice, Edges]]:
+        here = subgraph.nodes.repeat(np.diff(subgraph.offsets))
+        for start in range(0, len(here), _RULE_ROWS):
+            self.budget.check()
+            page = slice(start, start + _RULE_ROWS)
+            there = subgraph.nodes.take(subgraph.targets[page])
+            yield page, (here[page], subgraph.relationships[page], there)
+
+
+def _along_all(expanders: list[Expander], node: int) -> Incident:
+    relationships: list[int] = []
+    neighbours: list[int] = []
+    for expander in expanders:
+        ids, ends = expander(node)
+        relationships += ids
+        neighbours += ends
+    return relationships, neighbours
+
+
+def expand_pieces(
+    root: GraphReads, ids: IntArray, direction: str, types: tuple[str, ...] | None
+) -> Iterable[Edges]:
+    """``root.expand`` in pieces of bounded size; positions are into ``ids``."""
+    if len(ids) == 1 or len(ids) * root.degree_max(direction, types) <= PIECE_ENTRIES_MAX:
+        return (root.expand(ids, direction, types),)
+    degrees = root.degree_bounds(ids, direction, types)
+    if degrees.sum() <= PIECE_ENTRIES_MAX:
+        return (root.expand(ids, direction, types),)
+    return _bounded(root, ids, degrees, Way(direction, types))
+
+
+def _bounded(root: GraphReads, ids: IntArray, degrees: IntArray, way: Way) -> Iterator[Edges]:
+    for piece in pieces(degrees, PIECE_ENTRIES_MAX):
+        rows, relationships, neighbours = root.expand(ids[piece], *way)
+        yield rows + piece.start, relationships, neighbours

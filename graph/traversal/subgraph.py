@@ -1,0 +1,141 @@
+"""A part of the graph in compressed sparse rows (CSR), with its nodes numbered from 0.
+
+The number of a node is its *position*. An *entry* is a relationship in the direction in which a
+search follows it. The entries of a node keep the order in which the store expands them, so a search
+visits the same nodes in the same order here and there.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.storage.base.distinct import numbered, spans
+from rayft.graph.values.vector import BoolArray, IntArray
+
+if TYPE_CHECKING:
+    from scipy.sparse import csr_array
+
+__all__ = ["NO_IDS", "FloatArray", "Positions", "Subgraph", "stable_order"]
+
+FloatArray = npt.NDArray[np.float64]
+Positions = npt.NDArray[np.signedinteger[Any]]
+
+NO_IDS: IntArray = np.zeros(0, dtype=np.int64)
+# SciPy's searches hold the interpreter lock. With this many nodes and entries, a call ends within
+# about a tenth of a second. A search by weight takes several times as long for each.
+_CALL_SIZE_MAX = 6_000_000
+_WEIGHTED_CALL_SIZE_MAX = 1_500_000
+
+
+@dataclass(frozen=True, slots=True)
+class Subgraph:
+    """The entries of position ``i`` are ``offsets[i]:offsets[i + 1]``. The arrays are read-only."""
+
+    nodes: IntArray  # the id of each position, ascending
+    offsets: Positions
+    targets: Positions  # for each entry, the position that it leads to
+    relationships: Positions  # for each entry, the id of its relationship
+    weights: FloatArray | None = None
+
+    @staticmethod
+    def of_steps(
+        sources: IntArray, relationships: IntArray, targets: IntArray, more: IntArray = NO_IDS
+    ) -> Subgraph:
+        """Build a subgraph from steps between ids, with ``more`` nodes that may have no step."""
+        count = len(sources)
+        nodes, positions = numbered(np.concatenate((sources, targets, more)))
+        return _grouped(nodes, positions[:count], positions[count : 2 * count], relationships, None)
+
+    @property
+    def size(self) -> int:
+        """The number of nodes and entries."""
+        return len(self.nodes) + len(self.targets)
+
+    @property
+    def size_bytes(self) -> int:
+        arrays = self.nodes, self.offsets, self.targets, self.relationships, self.weights
+        return sum([array.nbytes for array in arrays if array is not None])
+
+    @property
+    def fits_one_call(self) -> bool:
+        """Whether SciPy can search the whole subgraph without delaying a server's heartbeats."""
+        return self.size <= (_CALL_SIZE_MAX if self.weights is None else _WEIGHTED_CALL_SIZE_MAX)
+
+    def positions(self, ids: IntArray) -> IntArray:
+        """The position of each id, or -1 if the subgraph lacks that node."""
+        if not len(self.nodes):
+            return np.full(len(ids), -1)
+        places = self.nodes.searchsorted(ids)
+        places[self.nodes.take(places, mode="clip") != ids] = -1
+        return places
+
+    def position(self, node: int) -> int:
+        """The position of one id, or -1."""
+        place = int(self.nodes.searchsorted(node))
+        return place if place < len(self.nodes) and self.nodes.item(place) == node else -1
+
+    def sources(self) -> IntArray:
+        """For each entry, the position that it leaves."""
+        return np.arange(len(self.nodes)).repeat(np.diff(self.offsets))
+
+    def entries_of(self, positions: IntArray) -> tuple[IntArray, IntArray]:
+        """All entries of some positions: for each, its place in ``positions``, and its number."""
+        starts = self.offsets.take(positions).astype(np.int64)
+        counts = self.offsets[1:].take(positions) - starts
+        return np.arange(len(positions)).repeat(counts), spans(starts, counts)
+
+    def where(self, mask: BoolArray) -> Subgraph:
+        """The same nodes, with only the entries for which ``mask`` is true."""
+        kept = mask.nonzero()[0]
+        if len(kept) == len(mask):
+            return self
+        before = np.zeros(len(mask) + 1, dtype=np.int32)
+        mask.cumsum(dtype=np.int32, out=before[1:])
+        weights = None if self.weights is None else self.weights.take(kept)
+        offsets, targets = before.take(self.offsets), self.targets.take(kept)
+        return Subgraph(self.nodes, offsets, targets, self.relationships.take(kept), weights)
+
+    def transposed(self) -> Subgraph:
+        """The same nodes, with each entry in the opposite direction."""
+        return _grouped(self.nodes, self.targets, self.sources(), self.relationships, self.weights)
+
+    def matrix(self) -> csr_array:
+        """A SciPy matrix of the weights, or of ones. It keeps parallel entries apart.
+
+        The matrix shares the subgraph's arrays, so it must be copied before it is sorted or summed.
+        """
+        from scipy.sparse import csr_array
+
+        values = np.ones(len(self.targets)) if self.weights is None else self.weights
+        return csr_array((values, self.targets, self.offsets), shape=(len(self.nodes),) * 2)
+
+
+def stable_order(keys: Positions) -> IntArray:
+    """A stable ``argsort`` of keys from 0 to 2**31, which is several times as fast as NumPy's."""
+    packed = keys.astype(np.int64)
+    packed <<= 32
+    packed |= np.arange(len(keys))
+    packed.sort()
+    packed &= 0xFFFF_FFFF
+    return packed
+
+
+def _grouped(
+    nodes: IntArray,
+    sources: Positions,
+    targets: Positions,
+    relationships: Positions,
+    weights: FloatArray | None,
+) -> Subgraph:
+    offsets = np.zeros(len(nodes) + 1, dtype=np.int32)
+    offsets[1:] = np.bincount(sources, minlength=len(nodes)).cumsum()
+    targets = targets.astype(np.int32)
+    if (sources[1:] < sources[:-1]).any():
+        order = stable_order(sources)
+        targets, relationships = targets.take(order), relationships.take(order)
+        weights = None if weights is None else weights.take(order)
+    return Subgraph(nodes, offsets, targets, relationships, weights)

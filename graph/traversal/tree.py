@@ -1,0 +1,151 @@
+"""The result of a search: a tree of the steps by which it reached each node.
+
+Most readers want only the nodes, so the steps are worked out when somebody asks for a path.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
+from rayft.graph.values.references import PathRef
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Links", "Paths", "SearchTree"]
+
+# Up to this many paths are followed one by one, in plain Python.
+_FEW_PATHS = 24
+_PLACE_BYTES, _PATH_STEP_BYTES = 32, 48
+
+
+class Paths(NamedTuple):
+    """Paths stored end to end, each with its node ids and one relationship id fewer."""
+
+    ends: IntArray  # in ``nodes``
+    nodes: IntArray
+    relationships: IntArray
+
+    def references(self, start: int, stop: int) -> list[PathRef]:
+        """The paths numbered ``start`` to ``stop``, of which there is at least one, as objects."""
+        first = self.ends.item(start - 1) if start else 0
+        ends = self.ends[start:stop].tolist()
+        nodes = self.nodes[first : ends[-1]].tolist()
+        relationships = self.relationships[first - start : ends[-1] - stop].tolist()
+        found = []
+        low = 0
+        for number, end in enumerate(ends):
+            high = end - first
+            steps = relationships[low - number : high - number - 1]
+            found.append(PathRef(tuple(nodes[low:high]), tuple(steps)))
+            low = high
+        return found
+
+
+class Links(NamedTuple):
+    """For each place of a tree, the place before it (-1 at a start), and the step from there."""
+
+    parents: IntArray
+    relationships_at: Callable[[IntArray], IntArray]  # takes places that have a parent
+
+
+class SearchTree:
+    """The ``nodes`` that a search has reached. A *place* is an index into them."""
+
+    __slots__ = ("_budget", "_costs", "_depths", "_held", "_links", "nodes")
+
+    def __init__(
+        self,
+        budget: SearchBudget,
+        nodes: IntArray,
+        links: Links | Callable[[], Links],
+        *,
+        depths: IntArray | None = None,
+        costs: FloatArray | None = None,
+    ) -> None:
+        self._budget, self._held = budget, HeldMemory(budget)
+        self._held.add(_PLACE_BYTES * len(nodes))
+        self.nodes, self._links, self._depths, self._costs = nodes, links, depths, costs
+
+    @property
+    def links(self) -> Links:
+        if not isinstance(self._links, Links):
+            self._links = self._links()
+        return self._links
+
+    @property
+    def costs(self) -> FloatArray:
+        """The weight of the path to each place."""
+        return self.depths.astype(np.float64) if self._costs is None else self._costs
+
+    @property
+    def depths(self) -> IntArray:
+        """The number of steps to each place. If unknown, it is computed by pointer doubling."""
+        if self._depths is None:
+            parents = self.links.parents
+            ahead = np.where(parents < 0, np.arange(len(parents)), parents)
+            depths = (parents >= 0).astype(np.int64)
+            while (further := depths.take(ahead)).any():
+                self._budget.check()
+                depths += further
+                ahead = ahead.take(ahead)
+            self._depths = depths
+        return self._depths
+
+    def place(self, node: int) -> IntArray:
+        """The place of a node as an array, which is empty if the node was not reached."""
+        return (self.nodes == node).nonzero()[0]
+
+    def in_ids(self, subgraph: Subgraph) -> SearchTree:
+        """Translate a tree of a subgraph's positions and entries into ids."""
+        given = self._links
+
+        def links() -> Links:
+            parents, entries_at = given if isinstance(given, Links) else given()
+            return Links(parents, lambda places: subgraph.relationships.take(entries_at(places)))
+
+        nodes = subgraph.nodes.take(self.nodes)
+        return SearchTree(self._budget, nodes, links, depths=self._depths, costs=self._costs)
+
+    def lineages(self, places: IntArray) -> tuple[IntArray, IntArray]:
+        """The places along the paths to ``places``, end to end, and where each path ends."""
+        parents = self.links.parents
+        if len(places) <= _FEW_PATHS:
+            lines = [self._lineage(parents.data, place) for place in places.tolist()]
+            return np.concatenate([NO_IDS, *lines]), np.cumsum([*map(len, lines)], dtype=np.int64)
+        ends = (self.depths.take(places) + 1).cumsum()
+        self._budget.expect(_PATH_STEP_BYTES * ends.item(-1))
+        along, cursors = np.empty(ends[-1], dtype=np.int64), ends - 1
+        while len(places):
+            self._budget.check()
+            along[cursors] = places
+            places = parents.take(places)
+            going = places >= 0
+            places, cursors = places[going], cursors[going] - 1
+        return along, ends
+
+    def _lineage(self, parents: memoryview, place: int) -> IntArray:
+        self._budget.check()
+        line = []
+        while place >= 0:
+            line.append(place)
+            place = parents[place]
+        return np.array(line[::-1], dtype=np.int64)
+
+    def paths(self, places: IntArray) -> Paths:
+        """The path from a start to each of ``places``."""
+        return self.paths_along(*self.lineages(places))
+
+    def paths_along(self, along: IntArray, ends: IntArray) -> Paths:
+        """The paths for the result of ``lineages``."""
+        parents, relationships_at = self.links
+        steps = along[parents.take(along) >= 0]
+        return Paths(ends, self.nodes.take(along), relationships_at(steps))
+
+    def path_to(self, node: int) -> PathRef | None:
+        """The path from a start to a node, or None if the node was not reached."""
+        place = self.place(node)
+        return self.paths(place).references(0, 1)[0] if len(place) else None

@@ -1,0 +1,42 @@
+"""Forces the traversal core to use one of its methods, whatever the size of the graph."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, contextmanager
+from math import inf
+from unittest.mock import patch
+
+from rayft.graph.traversal import between, cheapest, network, relaxation, stored
+from rayft.graph.traversal.network import Network, SubgraphNetwork
+from rayft.graph.traversal.stored import StoredNetwork
+
+_LOCAL = [(StoredNetwork, "compact", lambda _: None)]
+_WIDE = [
+    (Network, "narrow_entries_max", 1),
+    (cheapest, "_QUEUE_MAX", 1),
+    (relaxation, "_ROUND_LABELS_MIN", 2),
+    (stored, "PIECE_ENTRIES_MAX", 8),
+    (network, "PIECE_ENTRIES_MAX", 8),
+]
+_COMPACT = [
+    (stored, "_BUILD_WORK_MIN", -inf),
+    (cheapest, "_NODES_AT_A_TIME", 2),
+    (between, "_DEEP_STEPS", 1),
+]
+_NO_SCIPY = [(SubgraphNetwork, "scipy_work", lambda *_: inf)]
+METHODS = {
+    "python": _LOCAL,
+    "arrays": _LOCAL + _WIDE,
+    "arrays with sparse ids": [*_LOCAL, *_WIDE, (StoredNetwork, "dense_bound", lambda _: None)],
+    "python in a subgraph": _COMPACT + _NO_SCIPY,
+    "arrays in a subgraph": _COMPACT + _NO_SCIPY + _WIDE,
+    "scipy": [*_COMPACT, (SubgraphNetwork, "scipy_work", lambda *_: 1)],
+}
+
+
+@contextmanager
+def forced(method):
+    with ExitStack() as stack:
+        for owner, name, value in METHODS[method]:
+            stack.enter_context(patch.object(owner, name, value))
+        yield

@@ -1,0 +1,141 @@
+"""Each method of each search agrees with a plain one, on graphs with loops and parallel steps."""
+
+from __future__ import annotations
+
+from functools import cache
+from itertools import pairwise
+from math import inf
+from random import Random
+
+import networkx as nx
+import numpy as np
+import pytest
+
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.traversal.between import PairSearch
+from rayft.graph.traversal.breadth import growing_trees, reached_subgraph
+from rayft.graph.traversal.cheapest import CheapestPaths
+from rayft.graph.traversal.layouts import Way
+from rayft.graph.traversal.stored import StepRules, StoredNetwork
+from tests.unit.graph.engine.engine_support import Graph
+from tests.unit.graph.traversal.search_methods import METHODS, forced
+
+WAYS = [
+    (Way("out", None),),
+    (Way("in", ("B", "A")),),
+    (Way("both", ("A",)),),
+    (Way("both", None),),
+    (Way("in", ("B",)), Way("out", ("A", "Unknown"))),
+]
+
+
+def allowed(here, ids, there):
+    return (here + 2 * ids + 3 * there) % 7 > 0
+
+
+def weight(here, ids, there):
+    return (ids + there) % 4 * 1.5
+
+
+@cache
+def drawn(seed):
+    rng, graph = Random(seed), Graph()
+    nodes = graph.column("UNWIND range(1, 40) AS i CREATE (n) RETURN id(n)")
+    for name in "ABAB":
+        pairs = [rng.choices(nodes[4:], k=2) for _ in range(8 + seed)]
+        graph.run(
+            "UNWIND $pairs AS e MATCH (a), (b) WHERE id(a) = e[0] AND id(b) = e[1] "
+            f"CREATE (a)-[:{name}]->(b)",
+            pairs=[*pairs, pairs[0], pairs[1][:1] * 2],
+        )
+    return graph.root, nodes
+
+
+@pytest.fixture(params=METHODS)
+def cases(request):
+    """For each graph: a generator of random numbers, a network, and the steps of each node."""
+    budget, found = Budget(QueryLimits()), []
+    for seed in range(10):
+        (root, nodes), ways = drawn(seed), WAYS[seed % len(WAYS)]
+        rules = StepRules(allowed, weight, is_plain=seed != 9) if seed % 2 else None
+        steps = {
+            node: {
+                id: (end, weight(node, id, end) if rules else 1)
+                for way in ways
+                for id, end in zip(*root.expander(*way)(node), strict=True)
+                if not rules or allowed(node, id, end)
+            }
+            for node in nodes
+        }
+        found.append((Random(seed), StoredNetwork(root, budget, ways, rules), steps))
+    with forced(request.param):
+        yield found
+    found.clear()
+    assert budget.used_bytes == 0
+
+
+def by_queue(steps, starts, depth_max):
+    """The relationships of the path to each node, in the order of a plain queue."""
+    paths = dict.fromkeys(starts, ())
+    queue = [*paths]
+    for node in queue:
+        for id, (end, _) in steps[node].items():
+            if end not in paths and len(paths[node]) != depth_max:
+                paths[end] = (*paths[node], id)
+                queue.append(end)
+    return paths
+
+
+def cost_of(path, steps):
+    walked = [*zip(pairwise(path.nodes), path.relationships, strict=True)]
+    assert all(steps[here][id][0] == there for (here, there), id in walked)
+    return sum(steps[here][id][1] for (here, _), id in walked)
+
+
+def all_paths(tree):
+    return tree.paths(np.arange(len(tree.nodes))).references(0, len(tree.nodes))
+
+
+def test_breadth_first_search_has_the_order_and_the_paths_of_a_queue(cases):
+    for rng, network, steps in cases:
+        for count, depth_max in (1, None), (1, 2), (3, None), (30, 1), (2, 0):
+            starts = rng.choices([*steps], k=count)
+            trees = growing_trees(network, np.array(starts), depth_max, with_paths=True)
+            paths = [path for tree, first in trees for path in all_paths(tree)[first:]]
+            expected = by_queue(steps, starts, depth_max)
+            assert [(path.nodes[-1], path.relationships) for path in paths] == [*expected.items()]
+            assert all(cost_of(path, steps) >= 0 for path in paths)
+            part = reached_subgraph(network, np.array(starts), depth_max)
+            inner = [node for node in sorted(expected) if len(expected[node]) != depth_max]
+            assert part.nodes.tolist() == sorted(expected)
+            assert part.relationships.tolist() == [id for node in inner for id in steps[node]]
+
+
+def test_a_search_from_both_ends_finds_a_shortest_path(cases):
+    for rng, network, steps in cases:
+        length_max = rng.choice([None, None, 3])
+        search = PairSearch(network, network.reversed(), length_max)
+        one, *others = rng.sample([*steps], 8)
+        for source, target in [(n, one) for n in others] + [(one, n) for n in others]:
+            expected = by_queue(steps, [source], length_max).get(target)
+            path = search.path(source, target)
+            assert search.distance(source, target) == (len(expected) if expected else -1)
+            assert (path is None) == (expected is None)
+            if path is not None:
+                assert (path.nodes[0], path.nodes[-1]) == (source, target)
+                assert len(path.relationships) == len(expected) and cost_of(path, steps) >= 0
+
+
+def test_cheapest_paths_cost_what_networkx_says(cases):
+    for rng, network, steps in cases:
+        peer = nx.empty_graph(steps, nx.MultiDiGraph)
+        peer.add_weighted_edges_from((n, *step) for n in steps for step in steps[n].values())
+        for cost_max in inf, inf, 3:
+            search, source = CheapestPaths(network, cost_max), rng.choice([*steps])
+            expected = nx.single_source_dijkstra_path_length(peer, source, cost_max)
+            for targets in rng.sample([*expected], 1), rng.sample([*steps], 2), None:
+                tree = search.tree(source, targets and np.array(targets))
+                found = dict(zip(tree.nodes.tolist(), tree.costs.tolist(), strict=True))
+                assert found.items() <= expected.items() and [*found] == sorted(found)
+                assert found.keys() >= expected.keys() & (targets or expected)
+                assert {p.nodes[-1]: cost_of(p, steps) for p in all_paths(tree)} == found
