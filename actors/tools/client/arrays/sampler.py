@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal
 import numpy as np
 
 from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.client.arrays.neighbor_loader import NeighborLoader, Numbering, seed_nodes
 from rayft.actors.tools.client.arrays.selection import Pages, Selection, joined_ids
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.data_frames.subgraphs import Subgraph, id_array
@@ -91,14 +92,68 @@ class Sampler:
         seed: int,
         direction: Direction = "in",
     ) -> Iterator[Subgraph]:
-        """Shuffle the nodes, and yield a ``sample`` for each ``batch_size`` of them: one epoch."""
-        if batch_size < 1:
-            raise ValueError(f"batch_size must be at least 1, not {batch_size}")
+        """Shuffle the nodes, and yield a ``sample`` for each ``batch_size`` of them.
+
+        The result is one epoch, and can be iterated once. For PyTorch Geometric, use ``loader``.
+        """
+        _check_batch_size(batch_size)
         rng = np.random.default_rng(seed)
         ids = rng.permutation(id_array(nodes).ravel())
         for start in range(0, len(ids), batch_size):
             some, own_seed = ids[start : start + batch_size], int(rng.integers(2**63))
             yield self.sample(some, fan_outs, seed=own_seed, direction=direction)
+
+    def loader(
+        self,
+        num_neighbors: Sequence[int],
+        input_nodes: Any = None,
+        *,
+        batch_size: int = 1,
+        shuffle: bool = False,
+        drop_last: bool = False,
+        x: str | Sequence[str] = (),
+        y: str | None = None,
+        edge_attr: str | Sequence[str] = (),
+        e_id: bool = False,
+        direction: Direction = "in",
+    ) -> NeighborLoader:
+        """Return a loader that works like the ``NeighborLoader`` of PyTorch Geometric.
+
+        It has a length, and each iteration is a new epoch of ``Data`` objects. Its random numbers
+        follow ``torch.manual_seed``. Nodes are numbered as in ``node_ids``, which is also their
+        order in a ``subgraph`` with the sampler's labels. A batch has these numbers as ``n_id``,
+        and ``input_id`` and ``batch_size`` as usual. ``node_id`` and ``relationship_id`` have the
+        values of Cypher's ``id``.
+
+        Args:
+            num_neighbors: for each hop, the most neighbours of a node: up to 1,000, or -1 for all.
+            input_nodes: the numbers of the nodes to start from, or a Boolean mask. By default all.
+            batch_size, shuffle, drop_last: as in PyTorch's ``DataLoader``.
+            x, y, edge_attr: the sampler's features, as in ``Subgraph.to_torch_geometric``.
+            e_id: whether batches have ``e_id``, the edges' numbers in a ``subgraph`` with the
+                sampler's labels and types. This reads the ids of all relationships once.
+            direction: as in ``sample``.
+
+        Raises:
+            ValueError: ``input_nodes`` or ``batch_size`` is invalid.
+        """
+        _check_batch_size(batch_size)
+        node_ids, edges = self.node_ids(), None
+        seed_ids, input_ids = seed_nodes(input_nodes, node_ids)
+        if e_id:
+            pages = self._read("subgraph", nodeFeatures=[], relationshipFeatures=[])
+            edges = Numbering(joined_ids(pages["edges"]))
+        return NeighborLoader(
+            sample=partial(self.sample, fan_outs=num_neighbors, direction=direction),
+            to_data=partial(Subgraph.to_torch_geometric, x=x, y=y, edge_attr=edge_attr),
+            nodes=Numbering(node_ids),
+            edges=edges,
+            seed_ids=seed_ids,
+            input_ids=input_ids,
+            batch_size=batch_size,
+            shuffle=shuffle,
+            drop_last=drop_last,
+        )
 
     def walks(self, nodes: Any, steps: int, *, seed: int, direction: Direction = "out") -> Array:
         """Return a uniform random walk from each node, as a row of ``steps + 1`` ids.
@@ -176,3 +231,8 @@ class Sampler:
 
     def __repr__(self) -> str:
         return f"<Sampler of {self.database.name or '(home)'}>"
+
+
+def _check_batch_size(batch_size: int) -> None:
+    if batch_size < 1:
+        raise ValueError(f"batch_size must be at least 1, not {batch_size}")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import pickle
 import sys
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -260,3 +261,38 @@ def test_a_user_samples_only_what_the_user_may_see():
                     sampler.walks([15], 1, seed=1)
                 db.query("MATCH (n:Secret) DETACH DELETE n")
                 assert drawn(sampler) == drawn(db.sampler(features="i"))
+
+
+@pytest.fixture
+def numpy_as_torch(monkeypatch):
+    """PyTorch is too large for these tests. ``make slow`` runs the guide with the real one."""
+    rng = np.random.default_rng(1)
+    torch = SimpleNamespace(from_numpy=np.asarray, randint=lambda high, _: rng.integers(high))
+    monkeypatch.setitem(sys.modules, "torch", torch)
+    monkeypatch.setitem(sys.modules, "torch_geometric.data", SimpleNamespace(Data=SimpleNamespace))
+
+
+def test_a_loader_serves_every_epoch_and_numbers_rows_of_the_whole_graph(db, numpy_as_torch):
+    whole = db.subgraph("P", "R", features="x", edge_features="w")
+    with db.sampler("P", "R", features="x", edge_features="w") as sampler:
+        loader = sampler.loader([-1], batch_size=2, shuffle=True, x="x", edge_attr="w", e_id=True)
+        orders = set()
+        for _ in range(5):
+            batches = list(loader)
+            assert len(batches) == len(loader) == 2
+            orders.add(tuple(np.concatenate([one.n_id[: one.batch_size] for one in batches])))
+            for batch in batches:
+                assert_array_equal(whole.features["x"][batch.n_id], batch.x)
+                assert_array_equal(whole.node_ids[batch.n_id], batch.node_id)
+                assert_array_equal(whole.edge_features["w"][batch.e_id], batch.edge_attr[:, 0])
+        assert len(orders) > 1 and all(sorted(order) == [0, 1, 2] for order in orders)
+
+
+def test_a_loader_starts_at_rows_or_at_a_mask(db, numpy_as_torch):
+    sampler = db.sampler("P", "R", freeze=False)
+    for nodes, expected in [([2, 0], [(2, 0), (0, 1)]), ([False, True, True], [(1, 1), (2, 2)])]:
+        assert [(one.n_id[0], one.input_id[0]) for one in sampler.loader([1], nodes)] == expected
+    assert len(list(sampler.loader([1], batch_size=2, drop_last=True))) == 1
+    for nodes in ([3], [-1], [True], [0.5], [1, 1]):
+        with pytest.raises(ValueError, match="input_nodes"):
+            sampler.loader([1], nodes)
