@@ -268,3 +268,7 @@ RESTORE_BYTES_MAX = (
 RESTORE_PART_BYTES_MAX = 1 * 2**20
 # A restore whose client is silent for so long is given up.
 RESTORE_IDLE_SECONDS_MAX = 60.0
+
+# The time for an actor's first answer. Ray replaces a worker that has not come up after a minute,
+# so this allows three tries.
+ACTOR_START_SECONDS_MAX = 200.0

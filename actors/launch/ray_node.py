@@ -149,6 +149,8 @@ def _init_embedded(servers: int) -> None:
         configure_logging=True,
         job_config=_job(),
         _node_ip_address="127.0.0.1",
+        # Otherwise ``ray.init`` waits for the first workers, for ever if they miss their time.
+        _system_config={"prestart_worker_first_driver": False},
     )
 
 

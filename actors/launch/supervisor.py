@@ -30,8 +30,9 @@ from dataclasses import replace
 from typing import Any
 
 import ray
-from ray.exceptions import RayError
+from ray.exceptions import GetTimeoutError, RayError
 
+from rayft.actors.base import limits
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import (
@@ -65,8 +66,6 @@ from rayft.actors.platform.process_memory import machine_bytes
 __all__ = ["Supervisor"]
 
 
-# For an actor's first answer.
-START_SECONDS_MAX = 120.0
 # A server hands over before it stops, finishes what is queued, and takes a snapshot if need be.
 SERVER_STOP_SECONDS_MAX = 30.0
 GATEWAY_STOP_SECONDS_MAX = 10.0
@@ -448,7 +447,12 @@ class Supervisor:
         with self._lock:
             self._unborn.append(handle)
         try:
-            answer = ray.get(call, timeout=START_SECONDS_MAX)
+            if not ray.wait([call], timeout=limits.ACTOR_START_SECONDS_MAX)[0]:
+                raise GetTimeoutError(
+                    f"Ray did not start its process within {limits.ACTOR_START_SECONDS_MAX:g} s."
+                    " The host may be overloaded or short of memory. Check that, and start again."
+                )
+            answer = ray.get(call)
             if opens:
                 answer = ray.get(handle.start.remote(), timeout=OPEN_SECONDS_MAX)
         except RayError as error:
