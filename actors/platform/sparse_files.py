@@ -14,11 +14,13 @@ import os
 import struct
 import sys
 
-__all__ = ["exclude_other_names", "lock_name", "punch_hole"]
+__all__ = ["exclude_other_names", "frees_holes", "lock_name", "punch_hole"]
 
 _FLOCK = struct.Struct("hhqqi4x")  # type, whence, start, length, pid
 _F_OFD_SETLK = 37  # a Python that was built with old headers lacks the constant
 _KEEP_SIZE, _PUNCH_HOLE = 1, 2
+# The types of ext4, XFS and tmpfs in ``statfs(2)``.
+_FREEING_FILE_SYSTEMS = (0xEF53, 0x58465342, 0x01021994)
 
 
 def lock_name(descriptor: int, name: str) -> bool:
@@ -40,6 +42,22 @@ def punch_hole(descriptor: int, offset: int, size: int) -> None:
     fallocate = ctypes.CDLL(None, use_errno=True).fallocate
     if fallocate(descriptor, _KEEP_SIZE | _PUNCH_HOLE, *map(ctypes.c_int64, (offset, size))):
         raise OSError(code := ctypes.get_errno(), os.strerror(code))
+
+
+def frees_holes(descriptor: int) -> bool:
+    """Whether a file's file system is known to free or overwrite the bytes of a punched hole.
+
+    btrfs keeps a whole extent allocated while any part of it is in use, so that even ``fstrim``
+    leaves the bytes on the device. An overlay or a network share may lie on btrfs.
+    """
+    return sys.platform == "linux" and _file_system_type(descriptor) in _FREEING_FILE_SYSTEMS
+
+
+def _file_system_type(descriptor: int) -> int:
+    status = (ctypes.c_long * 64)()  # larger than ``struct statfs``, whose first field is the type
+    if ctypes.CDLL(None, use_errno=True).fstatfs(descriptor, status):
+        raise OSError(code := ctypes.get_errno(), os.strerror(code))
+    return int(status[0])
 
 
 def _byte_of(name: str) -> int:

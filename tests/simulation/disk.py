@@ -248,6 +248,9 @@ class SimulatedDisk:
         if fault:
             self.fail(fault, "truncate")
 
+    def frees_holes(self, path: str) -> bool:
+        return True
+
     def link(self, source: str, target: str) -> bool:
         return False
 

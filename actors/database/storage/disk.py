@@ -20,7 +20,12 @@ from typing import Protocol
 
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.base.open_directory import DIRECTORY_MODE, OpenDirectory
-from rayft.actors.platform.sparse_files import exclude_other_names, lock_name, punch_hole
+from rayft.actors.platform.sparse_files import (
+    exclude_other_names,
+    frees_holes,
+    lock_name,
+    punch_hole,
+)
 
 __all__ = [
     "AppendFile",
@@ -126,6 +131,9 @@ class Disk(Protocol):
 
     def rename(self, source: str, target: str) -> None:
         """Rename a file atomically and durably."""
+
+    def frees_holes(self, path: str) -> bool:
+        """Whether a hole in this file gives its bytes up as surely as removing the file would."""
 
     def link(self, source: str, target: str) -> bool:
         """Durably give a mapped file a second name, unless ``punch`` would not work on it."""
@@ -302,9 +310,14 @@ class FileDisk:
             raise DiskFailure(f"rename failed: {error}") from error
         self._sync_name(target)
 
+    def frees_holes(self, path: str) -> bool:
+        with suppress(OSError), self.root.open(path, "rb") as file:
+            return frees_holes(file.fileno())
+        return False
+
     def link(self, source: str, target: str) -> bool:
         try:
-            if (status := self.root.stat(source)).st_nlink != 1:
+            if (status := self.root.stat(source)).st_nlink != 1 or not self.frees_holes(source):
                 return False
             self.root.link(source, target)
         except OSError:

@@ -31,13 +31,17 @@ def dead_spans(live: Iterable[tuple[int, int]], length: int) -> list[range]:
     return spans
 
 
-def clean_files(checkpoint: Checkpoint) -> set[int]:
-    """The numbers of the files that have only zeros outside their live blocks."""
+def clean_files(disk: Disk, checkpoint: Checkpoint) -> set[int]:
+    """The numbers of the files that have only zeros outside their live blocks.
+
+    Release 0.6.0 also punched holes where that leaves the bytes on the device. Those do not count.
+    """
     rows, settled, clean = checkpoint.table.rows(), checkpoint.manifest.settled, set()
     for number, file in checkpoint.files.items():
         live = rows[rows["file"] == number][["offset", "size"]].tolist()
         live += [settled[2:]] if settled is not None and settled[1] == number else []
-        if _are_zeros(file, dead_spans(live, file.size)):
+        dead = dead_spans(live, file.size)
+        if not dead or (disk.frees_holes(file.path) and _are_zeros(file, dead)):
             clean.add(number)
     return clean
 

@@ -93,6 +93,9 @@ class OverlayDisk(FileDisk):
     def truncate(self, path: str, size: int) -> None:
         self.replace(path, self.read(path, 0, size))
 
+    def frees_holes(self, path: str) -> bool:
+        return False
+
     def link(self, source: str, target: str) -> bool:
         return False
 

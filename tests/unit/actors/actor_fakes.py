@@ -107,6 +107,9 @@ class MemoryDisk:
         self.operation("truncate")
         self.overwrite(path, self.files[path][:size])
 
+    def frees_holes(self, path: str) -> bool:
+        return True
+
     def link(self, source: str, target: str) -> bool:
         return False
 

@@ -112,7 +112,7 @@ class Space:
         large = frozenset(number for number, size in used.items() if size >= PUNCHED_BYTES_MIN)
         if not large or not self._machine.has_graph:  # a witness writes no checkpoints
             return set()
-        clean = yield from runner.in_thread(partial(clean_files, blocks.base))
+        clean = yield from runner.in_thread(partial(clean_files, disk, blocks.base))
         if large <= clean:
             return clean
         blocks.to_renumber = large - clean

@@ -32,6 +32,7 @@ from rayft.actors.database.storage import disk, merging
 from rayft.actors.database.storage.block_files import BlockWriter
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.parity import syndrome_of
+from rayft.actors.platform import sparse_files
 from rayft.actors.platform.sparse_files import exclude_other_names, punch_hole
 from rayft.actors.tools.backup.locations import location_of
 from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
@@ -324,7 +325,7 @@ def has_holes(folder: Path) -> bool:
     with suppress(OSError), (folder / "probe").open("wb") as file:
         exclude_other_names(file.fileno(), "probe")
         punch_hole(file.fileno(), 0, 1)
-        return True
+        return sparse_files.frees_holes(file.fileno())
     return False
 
 
@@ -505,3 +506,14 @@ def test_open_transactions_outlast_an_erasure_and_keep_their_conflicts(
         assert sorted(row[0] for row in found) == texts
     gc.collect()
     assert not secrets_in(tmp_path)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("has_old_holes", [False, True])
+def test_a_file_on_btrfs_is_copied(cluster, tmp_path, large, has_old_holes, monkeypatch):
+    with large.open("rb") as file:
+        if has_old_holes:  # as release 0.6.0 has left them
+            erase_and_check(cluster, tmp_path)
+        monkeypatch.setattr(sparse_files, "_file_system_type", lambda _: 0x9123683E)
+        erase_and_check(cluster, tmp_path)
+        assert os.fstat(file.fileno()).st_nlink == 0
