@@ -18,6 +18,7 @@ from functools import partial
 from math import inf
 from typing import Any, NoReturn
 
+from msgspec import msgpack
 from msgspec.structs import replace
 
 from rayft.actors.base import limits
@@ -68,6 +69,7 @@ from rayft.actors.database.rpc.requests import (
     Commit,
     Discard,
     FindDatabase,
+    MovedHead,
     Pull,
     ReadPart,
     Request,
@@ -183,6 +185,11 @@ class Executor:
             name, context.position = split_position(name)
             if context.position and type(request) in (Restore, ChangeLog, SetLanguage):
                 raise past_is_read_only(name)
+        if type(request) is Begin and request.moved:
+            # The transaction stays in its database, whatever the name means by now.
+            number = msgpack.decode(request.moved, type=MovedHead).database
+            if (begun_in := self.databases.get(number)) is not None:
+                name = begun_in.name
         name = name or self.guard.home_database(request)
         # A database's language is in its record, which is the first group's to change.
         if self.databases.directory.catalog.version and (

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from msgspec import Struct, msgpack, structs
+from msgspec import msgpack, structs
 
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import View
@@ -23,7 +23,7 @@ from rayft.actors.database.execution.isolation.recording import (
     nanoseconds,
 )
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import Begin
+from rayft.actors.database.rpc.requests import Begin, MovedHead
 from rayft.actors.database.state_machine.kept_views import KeptViews
 from rayft.graph.errors import ConflictError
 
@@ -37,10 +37,9 @@ _STATE_GONE = (
 )
 
 
-class _Moved(Struct, array_like=True):
+class _Moved(MovedHead):
     """A transaction that has only read."""
 
-    database: int  # its number
     index: int
     began_ns: int  # the time of day
     seconds: float  # for which it has been open

@@ -35,6 +35,7 @@ __all__ = [
     "Identify",
     "KeepCatalog",
     "MoveStep",
+    "MovedHead",
     "Outcome",
     "Pull",
     "QueryStatistics",
@@ -129,6 +130,12 @@ class StateRequest(Request, kw_only=True, tag=-1):
 
 
 # --- Transactions ---------------------------------------------------------------------------------
+
+
+class MovedHead(Struct, array_like=True):
+    """The first field of ``Begin.moved``. ``readers/moving.py`` defines the others."""
+
+    database: int  # the number of the database in which the transaction began
 
 
 class Begin(StateRequest, kw_only=True, tag=1):
