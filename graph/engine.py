@@ -70,6 +70,9 @@ class Engine:
 
     # Which statements run as generated functions; to be set before the first one.
     code_generation: Policy = ADAPTIVE
+    # A user's procedure that may write can also be called where only reads are allowed. If there
+    # is such a procedure, this is an engine in which it only reads. To be set before use, too.
+    read_only_engine: Engine | None = None
 
     def __init__(
         self,
@@ -103,18 +106,28 @@ class Engine:
 
         return procedure_library(*self._given, self.user_functions, self._forget)
 
-    def prepare(self, text: str) -> Prepared:
+    def prepare(self, text: str, read_only: bool = False) -> Prepared:
         """Parse and analyse a statement, or take it from the cache.
+
+        With ``read_only``, users' procedures do not make the statement a write.
 
         Raises:
             CypherError: the text is wrong; the message shows where.
         """
+        if read_only and (other := self.read_only_engine) is not None:
+            other.default_version, other.memgraph = self.default_version, self.memgraph
+            return other.prepare(text)
         try:
             self._texts.move_to_end(text)
             return self._texts[text]
         except KeyError:  # also if another thread has removed it just now
             pass
-        prepared = self._prepare(text)
+        try:
+            prepared = self._prepare(text)
+        except CypherError:
+            if self.read_only_engine is None:
+                raise
+            prepared = self.prepare(text, read_only=True)  # the call may be inside an expression
         if len(text) <= KEPT_CHARS_MAX:
             with self._lock:
                 self._texts[text] = prepared

@@ -11,10 +11,9 @@ from __future__ import annotations
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
-from typing import Any
-
-from msgspec.structs import replace
+from typing import Any, cast
 
 from rayft.actors.database.execution.csv_sources.downloads import Downloads
 from rayft.actors.database.execution.csv_sources.files import CsvFiles
@@ -22,11 +21,14 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.sleep import SLEEP
 from rayft.actors.database.execution.statement_context import StatementContext
-from rayft.actors.database.execution.user_code import Registration, read_registration
+from rayft.actors.database.execution.user_code import READER, Registration, read_registration
+from rayft.actors.database.execution.user_queries import UserCursor, UserQueries
 from rayft.actors.database.execution.watchdog import Watchdog
 from rayft.graph.cypher.functions.definition import Function, Functions
+from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.built_in import components
@@ -37,7 +39,6 @@ from rayft.graph.library.procedures.user_functions import (
     user_function,
     user_procedure,
 )
-from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.storage.store import Root
 
 __all__ = ["FORBIDDEN", "GraphReader", "NewEngine", "library_engine"]
@@ -52,34 +53,39 @@ FORBIDDEN = (
 )
 _WATCHDOG = Watchdog()
 _END = object()
-_Batches = Iterator[list[dict[str, Any]]]
+# Makes the queries of one call from its graph, its budget and, if it may write, its execution.
+_NewQueries = Callable[[Root, Budget, Execution | None], UserQueries]
 
 
 class GraphReader:
-    """Lets a user's procedure run read queries on the state in which it was called.
+    """The ``graph`` argument of a user's function or procedure.
 
-    The queries have the rights of the user who called the procedure.
+    Its queries run in the caller's transaction, with the caller's rights.
     """
 
-    __slots__ = ("_left", "_run")
+    __slots__ = ("_queries",)
 
-    def __init__(self, run: Callable[[str, dict[str, Any]], _Batches]) -> None:
-        self._run = run
-        # Queries that the user's code has left. To free one runs the engine's code.
-        self._left: list[_Batches] = []
+    def __init__(self, queries: UserQueries) -> None:
+        self._queries = queries
 
     def query(self, text: str, /, **parameters: Any) -> Iterator[dict[str, Any]]:
-        """Run a read query, and yield its rows as dictionaries. Raises ``GraphError``."""
-        batches = self._run(text, parameters)
+        """Run a query, and return its rows as dictionaries. Raises ``GraphError``.
+
+        A write is complete when this returns. A read runs as its rows are taken.
+        """
+        cursor = _WATCHDOG.unwatched(partial(self._queries.start, text, parameters))
+        rows = self._rows(cursor)
+        next(rows)
+        return rows
+
+    def _rows(self, cursor: UserCursor) -> Iterator[dict[str, Any]]:
+        next_batch = partial(self._queries.next_batch, cursor)
         try:
-            while (rows := _WATCHDOG.unwatched(partial(self._next, batches))) is not None:
+            yield {}  # ``query`` takes this, so that ``finally`` also runs for an unread result
+            while (rows := _WATCHDOG.unwatched(next_batch)) is not None:
                 yield from rows
         finally:
-            self._left.append(batches)
-
-    def _next(self, batches: _Batches) -> list[dict[str, Any]] | None:
-        self._left.clear()
-        return next(batches, None)
+            self._queries.abandoned.append(cursor)
 
 
 def library_engine(
@@ -91,59 +97,70 @@ def library_engine(
     """Build an engine with the registered functions and procedures."""
     functions: dict[str, Function] = {}
     procedures = {"dbms.components": components(settings.edition), SLEEP.name: SLEEP}
+    writing: dict[str, Procedure] = {}
 
-    def reader(root: Root, budget: Budget) -> GraphReader:
+    def new_queries(root: Root, budget: Budget, execution: Execution | None) -> UserQueries:
         context = StatementContext.unbound(engine, runtime, settings.bytes_max)
-        return GraphReader(partial(_read, context, root, budget))
+        return UserQueries(context, root, budget, execution)
 
     for record in registrations.values():
         registration = read_registration(record)
-        code = _Code(registration, settings.user_functions)
-        if registration.procedure:
-            procedures[registration.name] = _procedure(registration, code, reader)
-        else:
-            functions[registration.name.lower()] = _function(registration, code)
+        name, code = registration.name, _Code(registration, settings.user_functions)
+        if not registration.procedure:
+            functions[name.lower()] = _function(registration, code, new_queries)
+            continue
+        procedures[name] = _procedure(registration, code, new_queries)
+        if registration.writes:
+            writing[name] = replace(procedures[name], writes=True, runs_statements=True)
     downloads = Downloads(settings.import_hosts, settings.download_bytes_max)
     load = load_csv(CsvFiles(settings.import_directory, downloads).lines)
-    engine = new_engine(procedures, functions, load)
+    engine = new_engine(procedures | writing, functions, load)
+    if writing:
+        engine.read_only_engine = new_engine(procedures, functions, load)
     return engine
 
 
-def _function(registration: Registration, code: _Code) -> Function:
-    most = None if registration.more_inputs else len(registration.inputs)
-    least = len(registration.inputs) - len(registration.defaults)
+def _function(registration: Registration, code: _Code, new_queries: _NewQueries) -> Function:
+    name, names = registration.name, [name for name, _ in registration.inputs]
+    most = None if registration.more_inputs else len(names)
+    required = len(names) - len(registration.defaults)
+    has_graph = names[:1] == [READER]
 
-    def call(check: Callable[[], None], arguments: tuple[Any, ...]) -> Any:
-        function = code.function
-        return _guarded(registration.name, check, lambda: function(*arguments))
+    def call(context: Context, arguments: tuple[Any, ...]) -> Any:
+        function, count = code.function, len(arguments)
+        # Up to 0.6.0, ``graph`` was an ordinary argument here, and such calls keep their meaning.
+        if has_graph and count != most and (count < required or registration.reads):
+            queries = new_queries(cast(Root, context.root), cast(Budget, context.budget), None)
+            try:
+                with_graph = partial(function, GraphReader(queries), *arguments)
+                return _guarded(name, context.deadline_check, with_graph)
+            finally:
+                queries.settle()
+        return _guarded(name, context.deadline_check, lambda: function(*arguments))
 
-    names = [name for name, _ in registration.inputs]
-    described = describe_function(
-        registration.name, names, len(registration.defaults), registration.description
-    )
-    return user_function(described, least, most, call, registration.right)
+    shown = names[registration.reads :]
+    described = describe_function(name, shown, len(registration.defaults), registration.description)
+    return user_function(described, max(required - has_graph, 0), most, call, registration.right)
 
 
-def _procedure(
-    registration: Registration, code: _Code, reader: Callable[[Root, Budget], GraphReader]
-) -> Procedure:
+def _procedure(registration: Registration, code: _Code, new_queries: _NewQueries) -> Procedure:
     name, outputs = registration.name, registration.outputs
 
-    def call(root: Root, budget: Budget, arguments: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
-        first = (reader(root, budget),) if registration.reads else ()
-        function = code.function
-        rows = _guarded(name, budget.check, lambda: iter(function(*first, *arguments) or ()))
-        while True:
-            row = _guarded(name, budget.check, lambda: next(rows, _END))
-            if row is _END:
-                return
+    def run(call: Call, arguments: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
+        execution = None if call.changes is None else call.execution
+        queries = new_queries(cast(Root, call.root), call.budget, execution)
+        first = (GraphReader(queries),) if registration.reads else ()
+        function, check = code.function, call.budget.check
+        rows = _guarded(name, check, lambda: iter(function(*first, *arguments) or ()))
+        while (row := _guarded(name, check, lambda: next(rows, _END))) is not _END:
             yield _row(name, row, tuple(column for column, _ in outputs))
+        queries.settle()
 
     return user_procedure(
         name,
         registration.inputs,
         outputs,
-        call,
+        run,
         defaults=registration.defaults,
         description=registration.description,
         right=registration.right,
@@ -197,15 +214,3 @@ def _guarded(name: str, check: Callable[[], None], call: Callable[[], Any]) -> A
             f"`{name}` failed: {error_text(error)} (line {last.lineno} of {last.name})",
             code=CALL_FAILED,
         ) from error
-
-
-def _read(
-    context: StatementContext, root: Root, budget: Budget, text: str, parameters: dict[str, Any]
-) -> _Batches:
-    prepared = context.engine.prepare(text)
-    for name in prepared.shape.analysed.functions:
-        budget.require(Right.READ, name + FUNCTION_SUFFIX)
-    with budget.nested() as limits:
-        result = replace(context, limits=limits).new_transaction(root).run(prepared, parameters)
-        for _, columns in result.chunks():
-            yield [dict(zip(result.fields, row, strict=True)) for row in zip(*columns, strict=True)]

@@ -237,7 +237,8 @@ class Executor:
         statement, transaction = context.statement, context.transaction
         assert statement is not None and transaction is not None, "the dispatcher has opened it"
         own = self.context_of(transaction)
-        prepared = own.engine.prepare(statement.query)
+        read_only = own.engine.read_only_engine is not None and _only_reads(transaction)
+        prepared = own.engine.prepare(statement.query, read_only)
         bound = self.binder.bind(own, prepared)
         context.prepared, context.bound = prepared, bound
         transaction.rights |= bound.rights
@@ -593,6 +594,17 @@ def _waits_for_log(transaction: OpenTransaction) -> bool:
     if type(begin) is not Begin or transaction.view or transaction.position or database.leader_view:
         return False
     return begin.read_only or database.record is SYSTEM
+
+
+def _only_reads(transaction: OpenTransaction) -> bool:
+    """Whether a transaction's mode, position or database forbids all writes."""
+    begin, database = transaction.request, transaction.database
+    if transaction.position or not database.takes_writes:
+        return True
+    if type(begin) is Begin and (begin.read_only or begin.catalog_only):
+        return True
+    view = transaction.view or database.leader_view
+    return view is not None and bool(view.root.changes.following)  # a standby
 
 
 def _check_write(transaction: OpenTransaction, prepared: Prepared) -> None:

@@ -30,7 +30,7 @@ from rayft.graph.rights import Right
 
 __all__ = ["READER", "Registration", "check_name", "make_registration", "read_registration"]
 
-# A procedure whose first parameter has this name is given a ``engine_factory.GraphReader``.
+# A function or procedure whose first parameter has this name gets a ``GraphReader``.
 READER = "graph"
 NAME_BYTES_MAX = 255
 _NAME = re.compile(r"[^\W\d]\w*(?:\.[^\W\d]\w*)*\Z")
@@ -52,11 +52,12 @@ class Registration:
     more_inputs: bool  # a scalar function takes any number of further arguments
     defaults: tuple[Any, ...]  # of the last inputs
     outputs: Fields  # of a procedure
-    reads: bool  # a procedure wants to read the graph
+    reads: bool  # it queries the graph through its first parameter
     description: str
     python: str
     code: bytes
     right: Right  # what a user needs to call it
+    writes: bool = False  # a procedure's queries may write; releases up to 0.6.0 ignore this
 
     def load(self) -> Callable[..., Any]:
         """Unpickle the function. Raises ``GraphError`` if that is not possible on this server."""
@@ -108,6 +109,7 @@ def make_registration(
         "defaults": defaults,
         "outputs": [[column, _KINDS.get(hints.get(column), "any")] for column in columns],  # type: ignore[arg-type]
         "reads": reads,
+        "writes": procedure and reads and right == Right.WRITE.value,
         "description": (inspect.getdoc(function) or "").partition("\n")[0],
         "python": _PYTHON,
     }
@@ -128,9 +130,11 @@ def _signature(
     except Exception:  # annotations that mean nothing outside of their module
         hints = {}
     parameters = list(inspect.signature(function).parameters.values())
-    reads = procedure and bool(parameters) and parameters[0].name == READER
+    has_graph = bool(parameters) and parameters[0].name == READER
+    reads = has_graph and (procedure or _uses_query(function))
     inputs, defaults, more = [], [], False
-    for parameter in parameters[reads:]:
+    # A scalar function keeps ``graph`` among its inputs, because a call may still pass it.
+    for parameter in parameters[1:] if procedure and reads else parameters:
         if parameter.kind is parameter.VAR_POSITIONAL and not procedure:
             more = True
         elif parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD):
@@ -143,6 +147,17 @@ def _signature(
                 "passes arguments by position"
             )
     return inputs, defaults, more, reads
+
+
+def _uses_query(function: Callable[..., Any]) -> bool:
+    """Whether a function's code names the attribute ``query``, which no Cypher value has."""
+    pending = [getattr(inspect.unwrap(function), "__code__", None)]
+    while pending:
+        if inspect.iscode(code := pending.pop()):
+            if "query" in code.co_names:
+                return True
+            pending += code.co_consts  # nested functions and comprehensions
+    return False
 
 
 def _code(function: Callable[..., Any]) -> bytes:
@@ -177,6 +192,7 @@ def read_registration(record: bytes) -> Registration:
             str(value["python"]),
             bytes(body["code"]),
             Right(body["right"]),
+            bool(value.get("writes")),
         )
     except (KeyError, TypeError) as error:
         raise ValueError(f"a registration is damaged: {error!r}") from error

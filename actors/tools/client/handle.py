@@ -606,6 +606,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             columns: a procedure's column names, or a mapping of them to types; each row is a tuple
                 of values, or a dictionary. Without them there is one, ``value``.
             right: what a user needs to call it: read, write, load, schema or administer.
+                With "write", a procedure can change the graph through ``graph.query``.
 
         Raises:
             ValueError: the function cannot be called from Cypher.

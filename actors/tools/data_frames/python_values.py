@@ -11,18 +11,17 @@ any Mapping, set, range, generator's list    maps and lists
 from __future__ import annotations
 
 import datetime as native
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from fractions import Fraction
-from functools import cache, lru_cache
+from functools import lru_cache
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import numpy as np
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.actors.tools.data_frames.frame import Frame, cell_value, is_frame, series_values
-from rayft.graph.values.temporal.values import date_time_of_instant
+from rayft.graph.values.temporal.from_python import PYTHON_TEMPORALS, temporal_from_python
 
 __all__ = ["plain"]
 
@@ -77,42 +76,13 @@ _day = lru_cache(maxsize=50_000)(Date.from_native)  # days recur, and are slow t
 
 
 def _of_other(value: Any) -> Any:
-    for kind, convert in _native().items():
-        if isinstance(value, kind):
-            return convert(value)
+    if isinstance(value, PYTHON_TEMPORALS):
+        return temporal_from_python(value)
     if isinstance(value, Mapping):
         return {key: plain(item) for key, item in value.items()}
     if isinstance(value, (Set, Sequence)) and not isinstance(value, (str, bytes, bytearray)):
         return value if isinstance(value, Point) else [plain(item) for item in value]
     return value
-
-
-@cache
-def _native() -> dict[type, Callable[[Any], Any]]:
-    return {  # a datetime is a date, too
-        native.datetime: _date_time,
-        native.date: Date.from_native,
-        native.time: Time.from_native,
-        native.timedelta: _duration,
-    }
-
-
-def _date_time(value: native.datetime, nanoseconds: int = 0) -> DateTime:
-    if value.fold and value.tzinfo is not None:  # the repeated hour; the driver takes the first
-        microseconds = (value - _EPOCH.replace(tzinfo=native.UTC)) // native.timedelta.resolution
-        is_known = isinstance(value.tzinfo, ZoneInfo)
-        zone = (
-            value.tzinfo if is_known else native.timezone(value.utcoffset() or native.timedelta())
-        )
-        return date_time_of_instant(microseconds * 1000 + nanoseconds, zone)
-    moment = DateTime.from_native(value)
-    return _with_nanoseconds(moment, moment.nanosecond + nanoseconds) if nanoseconds else moment
-
-
-def _duration(value: native.timedelta, nanoseconds: int = 0) -> Duration:
-    return Duration(
-        days=value.days, seconds=value.seconds, nanoseconds=value.microseconds * 1000 + nanoseconds
-    )
 
 
 def _of_numpy(value: Any) -> Any:
@@ -159,10 +129,8 @@ def _of_pandas(value: Any) -> Any:
     name = type(value).__name__
     if name in ("NaTType", "NAType"):
         return None
-    if name == "Timestamp":
-        return _date_time(value.to_pydatetime(warn=False), value.nanosecond)
-    if name == "Timedelta":
-        return _duration(value, value.nanoseconds)
+    if isinstance(value, PYTHON_TEMPORALS):
+        return temporal_from_python(value)
     if name == "MultiIndex":
         return plain(list(value))
     if not hasattr(value, "isna"):

@@ -18,19 +18,27 @@ from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.cypher.functions.definition import Function, Functions
 from rayft.graph.cypher.functions.descriptions import Description
-from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
-from rayft.graph.values.references import NodeRef, RelationshipRef, materialise, tighten
+from rayft.graph.values.references import (
+    EntitySource,
+    NodeRef,
+    PathRef,
+    RelationshipRef,
+    materialise,
+    tighten,
+)
+from rayft.graph.values.temporal.from_python import PYTHON_TEMPORALS, temporal_from_python
 from rayft.graph.values.vector import Chunk
 
 __all__ = [
     "cypher_value",
     "describe_function",
     "error_text",
+    "python_value",
     "user_function",
     "user_procedure",
     "with_user_functions",
@@ -57,10 +65,10 @@ _PLAIN = (
 _CONTAINERS = frozenset([list, dict, Node, Relationship, Path])
 _INTEGERS = range(-(1 << 63), 1 << 63)
 
-# (deadline check, arguments) -> value
-ScalarCall = Callable[[Callable[[], None], tuple[Any, ...]], Any]
-# (root, budget, arguments) -> rows, each with one value for each output
-RowsCall = Callable[[Any, Budget, tuple[Any, ...]], Iterable[tuple[Any, ...]]]
+# (context, arguments) -> value
+ScalarCall = Callable[[Context, tuple[Any, ...]], Any]
+# (call, arguments) -> rows, each with one value for each output
+RowsCall = Callable[[Call, tuple[Any, ...]], Iterable[tuple[Any, ...]]]
 
 
 def user_function(
@@ -79,8 +87,8 @@ def user_function(
 
     def run(context: Context, *arguments: Any) -> Any:
         context.budget.require(right, called)
-        values = tuple(_copied(materialise(argument, context.root)) for argument in arguments)
-        return cypher_value(name, call(context.deadline_check, values))
+        values = tuple(python_value(argument, context.root) for argument in arguments)
+        return cypher_value(name, call(context, values))
 
     return Function(
         name,
@@ -107,9 +115,9 @@ def user_procedure(
     """A procedure whose rows are taken as they come; inputs and outputs as in ``Procedure``."""
 
     def compute(given: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-        values = tuple(_copied(materialise(argument, given.root)) for argument in arguments)
+        values = tuple(python_value(argument, given.root) for argument in arguments)
         rows: list[list[Any]] = []
-        for row in call(given.root, given.budget, values):
+        for row in call(given, values):
             rows.append([cypher_value(name, value) for value in row])
             if len(rows) >= _ROWS:
                 yield _chunk(outputs, rows)
@@ -125,6 +133,11 @@ def user_procedure(
         description=description,
         right=right,
     )
+
+
+def python_value(value: Any, source: EntitySource) -> Any:
+    """Convert a value of the engine to the form in which a user's code gets it."""
+    return _copied(materialise(value, source))
 
 
 def _copied(value: Any) -> Any:
@@ -221,6 +234,13 @@ def _converted(name: str, value: Any, depth: int) -> Any:
         return NodeRef(value.id)
     if isinstance(value, Relationship):
         return RelationshipRef(value.id)
+    if isinstance(value, Path):
+        nodes = tuple(node.id for node in value.nodes)
+        return PathRef(nodes, tuple(each.id for each in value.relationships))
+    if isinstance(value, PYTHON_TEMPORALS):
+        return temporal_from_python(value)
+    if isinstance(value, bytearray):
+        return bytes(value)
     if depth and isinstance(value, (list, tuple)):
         return [_converted(name, item, depth - 1) for item in value]
     if depth and isinstance(value, Mapping) and all(isinstance(key, str) for key in value):
@@ -232,5 +252,5 @@ def _converted(name: str, value: Any, depth: int) -> Any:
     raise CypherTypeError(
         f"`{name}` gave a value that Cypher does not know: {type(value).__name__}. Known are null, "
         "booleans, integers of 64 bits, floats, strings, bytes, lists, maps with string keys, "
-        "points, temporal values of the neo4j package, and nodes and relationships that it got."
+        "points, dates, times, durations, and the nodes, relationships and paths that it got."
     )

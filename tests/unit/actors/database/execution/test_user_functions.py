@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import datetime
 import itertools
 import random
 import subprocess
@@ -12,10 +14,12 @@ import time
 from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pytest
 from machines import Machines, OneMachine
 
+import rayft
 from rayft.actors.database.auth.users import User, Users
 from rayft.actors.database.execution import engine_factory
 from rayft.actors.database.execution import watchdog as watchdog_module
@@ -434,3 +438,108 @@ def test_the_watchdog_raises_nothing_inside_the_engine(monkeypatch: pytest.Monke
     with pytest.raises(LimitError, match="terminated"):
         _run_with(stubborn, "CALL f()", authorize=authorize, cancelled=cancelled.is_set)
     assert inside == [0]
+
+
+@pytest.fixture
+def db():
+    with rayft.open(allow_user_functions=True) as opened:
+        opened.query("UNWIND range(1, 3) AS i CREATE (:N {i: i})")
+        yield opened
+
+
+def column(db, text, **options):
+    return [row[0] for row in db.query(text, **options)]
+
+
+def run_text(graph, text):
+    graph.query(text)
+    yield next(graph.query("MATCH (n) RETURN count(n) AS nodes"))["nodes"]
+
+
+def test_a_procedure_writes_in_the_callers_transaction(db):
+    db.register(run_text, right="write")
+    twice = "UNWIND [1, 2] AS i CALL run_text('CREATE (:N)') YIELD value RETURN value"
+    with pytest.raises(rayft.QueryError, match="zero"):
+        db.query(f"{twice} / 0")
+    assert column(db, twice) == [4, 5]
+    assert column(db, "MATCH (n) RETURN count(n)") == [5]
+
+
+def test_the_writes_of_a_procedure_are_replicated():
+    cluster = Cluster()
+    cluster.change(*make_registration(run_text, None, None, "write"))
+    assert cluster.done(cluster.write("CALL run_text('CREATE (:N)')")) == [Status.DONE]
+    assert cluster.read("MATCH (n) RETURN count(n)", 2) == [[1]]
+
+
+def test_an_open_read_does_not_see_later_writes(db):
+    def copy(graph):
+        rows = graph.query("MATCH (n:N) RETURN n, n.i AS i")
+        graph.query("MATCH (n:N) SET n.i = -n.i")
+        for row in rows:
+            text = "WITH $n AS n CREATE (n)-[:COPY]->(c:N {i: $i, on: $on}) RETURN c"
+            yield next(graph.query(text, on=datetime.date(2020, 1, 2), **row))["c"]
+        yield from (row["r"] for row in graph.query("MATCH ({i: -1})-[r]->() DELETE r RETURN r"))
+
+    db.register(copy, right="write")
+    assert column(db, "CALL copy() YIELD value RETURN count(*)") == [4]
+    assert column(db, "MATCH (a)-->(b) RETURN [a.i, b.i, b.on.day]") == [[-2, 2, 2], [-3, 3, 2]]
+
+
+def test_a_failed_write_fails_the_statement_although_it_is_caught(db):
+    def careless(graph):
+        with contextlib.suppress(Exception):
+            graph.query("CREATE (n:N {i: 0}) WITH n SET n.j = 1 / n.i")
+
+    db.register(careless, columns=[], right="write")
+    with pytest.raises(rayft.QueryError, match="zero"):
+        db.query("CALL careless()")
+    assert column(db, "MATCH (n) RETURN count(n)") == [3]
+
+
+@pytest.mark.parametrize(
+    ("right", "text", "read"),
+    [
+        ("read", "CALL run_text($text)", False),
+        ("write", "CALL run_text($text)", True),
+        ("write", "RETURN COLLECT { CALL run_text($text) YIELD value RETURN value }[0]", False),
+    ],
+)
+def test_a_procedure_that_cannot_write_still_reads_and_a_write_fails_at_once(db, right, text, read):
+    db.register(run_text, right=right)
+    assert db.query(text, {"text": "RETURN 1"}, read=read).single()[0] == 3
+    with pytest.raises(rayft.QueryError, match='right="write"'):
+        db.query(text, {"text": "CREATE ()"}, read=read).all()
+
+
+def test_a_scalar_function_reads_the_graph(db):
+    def above(graph, low=0):
+        return len(list(graph.query("MATCH (n:N) WHERE n.i > $low RETURN n", low=low)))
+
+    db.register(above)
+    db.register(lambda graph, low: above(graph, low), "indirect")
+    assert column(db, "CREATE (:N {i: 9}) RETURN [above(), above(2), indirect(3)]") == [[4, 2, 1]]
+
+
+def test_a_function_may_still_take_a_value_that_is_called_graph(db):
+    db.register(lambda graph, more=0: len(graph) + more, "nodeCount")
+    assert column(db, "RETURN [nodeCount({a: []}), nodeCount({a: []}, 1)]") == [[1, 2]]
+
+
+@pytest.mark.parametrize(
+    ("value", "literal"),
+    [
+        (datetime.date(2020, 1, 2), "date('2020-01-02')"),
+        ([datetime.time(3, 4)], "[localtime('03:04')]"),
+        (datetime.timedelta(days=1, seconds=2), "duration('P1DT2S')"),
+        (datetime.datetime(2020, 1, 2, 3), "localdatetime('2020-01-02T03:00')"),
+        (
+            datetime.datetime(2020, 10, 25, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Berlin")),
+            "datetime('2020-10-25T02:30+01:00[Europe/Berlin]')",
+        ),
+    ],
+)
+def test_a_function_returns_pythons_temporal_values(db, value, literal):
+    db.register(lambda: value, "f")
+    db.query("CREATE (:T {value: f()})")
+    assert column(db, f"MATCH (t:T) RETURN t.value = {literal}") == [True]
