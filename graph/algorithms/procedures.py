@@ -28,8 +28,8 @@ from rayft.graph.algorithms.options import positions_of, read_options
 from rayft.graph.algorithms.paths import Paths
 from rayft.graph.algorithms.projection import Columns, Graph, project
 from rayft.graph.algorithms.vectors import vector_procedures
-from rayft.graph.cypher.analysis.kinds import SUBGRAPH
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
+from rayft.graph.cypher.syntax.kinds import SUBGRAPH
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 

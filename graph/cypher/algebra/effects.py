@@ -19,6 +19,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.registry import find_function, is_known
 from rayft.graph.cypher.plan.walk import inner_plans, own_parts
 from rayft.graph.cypher.syntax.variables import descendants, nodes_below
@@ -84,9 +85,6 @@ NODES = {node: reads for reads, _, nodes in _NODES for node in nodes}
 ROW_WISE = frozenset(node for _, row_wise, nodes in _NODES for node in nodes if row_wise)
 # The nodes whose expressions only accept or refuse rows.
 _CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
-_ASSERTIONS = frozenset(("apoc.util.validatepredicate", "assert"))
-# The functions whose result depends on how often they were called before.
-_WITH_STATE = frozenset(("counter",))
 _CALLS = frozenset((s.FunctionCall, s.CallProcedure, p.ProcedureCall, p.WritingCall))
 _READS_NOTHING = (
     s.Binary,
@@ -109,19 +107,14 @@ _READS_NOTHING = (
     s.Unary,
     s.Variable,
 )
-_FUNCTIONS: dict[str, Mark] = {
-    **dict.fromkeys(("@changed", "keys", "point", "properties", "values"), ANY_KEY),
-    **dict.fromkeys(("@tostring", "@tostringlist", "@tostringornull", "labels"), _ANY_LABEL),
-    **dict.fromkeys(("degree", "indegree", "outdegree"), _ANY_TYPE),
-}
 
 
-def is_random(tree: Any) -> bool:
+def is_random(tree: object) -> bool:
     """Whether two evaluations of an expression, clause or whole plan may differ."""
     return any(map(_is_volatile, _calls(tree)))
 
 
-def is_random_condition(tree: Any) -> bool:
+def is_random_condition(tree: object) -> bool:
     """Like ``is_random``, for what only accepts or refuses rows. Users' functions are stable there.
 
     Otherwise a search with such a condition would have to try all trails.
@@ -150,14 +143,14 @@ def _without_input(node: p.Plan) -> tuple[Any, ...]:
     return own_parts(node) + inner_plans(node)
 
 
-def has_state(tree: Any) -> bool:
+def has_state(tree: object) -> bool:
     """Whether the number and the order of a tree's evaluations show in their results."""
-    return any(call.name in _WITH_STATE for call in _calls(tree))
+    return any(function.has_state for function in _functions(tree))
 
 
-def asserts(tree: Any) -> bool:
+def asserts(tree: object) -> bool:
     """Whether a tree calls a function whose purpose is to fail for some rows."""
-    return any(call.name in _ASSERTIONS for call in _calls(tree))
+    return any(function.asserts for function in _functions(tree))
 
 
 def is_row_wise(node: p.Plan) -> bool:
@@ -165,8 +158,14 @@ def is_row_wise(node: p.Plan) -> bool:
     return type(node) in ROW_WISE and not is_write(node) and not tells_duplicates_apart(node)
 
 
-def _calls(tree: Any) -> list[Any]:
+def _calls(tree: object) -> list[Any]:
     return [part for part in descendants(tree) if type(part) in _CALLS]
+
+
+def _functions(tree: object) -> Iterator[Function]:
+    """The built-in functions that a tree calls."""
+    names = [call.name for call in _calls(tree) if isinstance(call, s.FunctionCall)]
+    return filter(None, map(find_function, names))
 
 
 def _is_users(call: Any) -> bool:
@@ -180,7 +179,7 @@ def _is_volatile(call: Any) -> bool:
     return not is_known(call.name) if function is None else function.volatile
 
 
-def reads_structure(tree: Any) -> bool:
+def reads_structure(tree: object) -> bool:
     """Whether a built-in function in a tree may look beyond the entities that it is given."""
     calls = (call for call in _calls(tree) if isinstance(call, s.FunctionCall))
     return any(find_function(c.name) and _ANY_TYPE in read_by_function(c) for c in calls)
@@ -193,12 +192,13 @@ def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) 
     """
     name = call.name
     function = find_function(name)
-    if function is not None and function.reads_graph:
+    reads = function.reads if function else None
+    if reads == "graph":
         return _EVERYTHING
     if name == "point" and isinstance(call.arguments[0], s.MapLiteral):
         return _NOTHING
-    if name in _FUNCTIONS and not all(_is_plain(argument, plain) for argument in call.arguments):
-        return frozenset((_FUNCTIONS[name],))
+    if reads and not all(_is_plain(argument, plain) for argument in call.arguments):
+        return frozenset(((reads, None),))
     return _NOTHING if is_known(name) else _EVERYTHING
 
 

@@ -16,17 +16,11 @@ from functools import reduce
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.types import (
-    ANY,
-    Types,
-    element_of,
-    is_constant,
-    is_total_match,
-    pattern_types,
-    type_of,
-)
+from rayft.graph.cypher.algebra.failures import is_total_match, type_of
+from rayft.graph.cypher.algebra.types import ANY, Types, is_constant, pattern_types
 from rayft.graph.cypher.analysis.subqueries import imported_names
 from rayft.graph.cypher.plan import HIDDEN
+from rayft.graph.cypher.syntax.kinds import element
 from rayft.graph.cypher.syntax.trees import UPDATING, aggregates, conjuncts, returns_rows
 from rayft.graph.cypher.syntax.variables import all_of, descendants
 
@@ -116,13 +110,15 @@ def relation_behind(before: Relation, clause: s.Clause) -> Relation:
         case s.Merge():
             added = pattern_types((clause.pattern,))
         case s.Unwind():
-            added = {clause.variable: element_of(type_of(clause.source, columns)) or ANY}
+            added = {clause.variable: element(type_of(clause.source, columns) or ANY)}
         case s.CallProcedure():
             added = {name: ANY for _, name in clause.yields or ()}
         case s.CallSubquery():
             added = _returned(clause, before)
     constants = {name: value for name, value in before.constants.items() if name not in added}
     columns = {**added, **columns} if isinstance(clause, s.Match) else {**columns, **added}
+    if constants and not only_reads(clause):  # a write may change ``$node.key``
+        constants = {n: v for n, v in constants.items() if type(v) in (s.Literal, s.Parameter)}
     if isinstance(clause, (s.Match, s.Unwind, s.Create, s.Merge, s.Set)) or only_reads(clause):
         return Relation(columns, before.imported, constants)
     # An entity may have been deleted, and then it is an error to read it.

@@ -19,8 +19,7 @@ from typing import Any, Final
 
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import ProcedureSignature, Scope
-from rayft.graph.cypher.analysis.expressions import STORED, VOLATILE
-from rayft.graph.cypher.analysis.kinds import ANY, SUBGRAPH, element, family, is_one_of, shown
+from rayft.graph.cypher.analysis.expressions import STORED, is_volatile_builtin
 from rayft.graph.cypher.analysis.remarks import Remark, old_alternatives
 from rayft.graph.cypher.analysis.subqueries import Place, SubqueryAnalysis
 from rayft.graph.cypher.syntax import (
@@ -56,6 +55,7 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
 from rayft.graph.cypher.syntax.gds_names import GDS
+from rayft.graph.cypher.syntax.kinds import ANY, SUBGRAPH, element, family, is_one_of, shown
 from rayft.graph.cypher.syntax.trees import PATTERNS, UPDATING, concludes, walk
 from rayft.graph.cypher.syntax.variables import descendants, free_variables
 
@@ -368,7 +368,7 @@ class _Analysis(SubqueryAnalysis):
             )
         asked = free_variables(arguments[:2])
         for node in descendants(arguments[2:]):
-            if isinstance(node, syntax.FunctionCall) and node.name in VOLATILE:
+            if isinstance(node, syntax.FunctionCall) and is_volatile_builtin(node.name):
                 self.fail(
                     "UnexpectedSyntax",
                     f"SEARCH tests its matches twice, so they cannot depend on {node.name}()."

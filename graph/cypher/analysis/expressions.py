@@ -11,16 +11,21 @@ checked in ``projections.py``.
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Any, Final
 
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import Base, Scope
-from rayft.graph.cypher.analysis.kinds import (
+from rayft.graph.cypher.functions.registry import find_function
+from rayft.graph.cypher.functions.signatures import signature_of
+from rayft.graph.cypher.parser.did_you_mean import nearest
+from rayft.graph.cypher.parser.patterns import SHORTEST_VALUE
+from rayft.graph.cypher.syntax import Expression
+from rayft.graph.cypher.syntax.gds_names import CATALOG_FUNCTIONS, GDS, PROJECT, missing_gds_name
+from rayft.graph.cypher.syntax.kinds import (
     ANY,
-    ARGUMENTS,
-    FUNCTIONS,
+    LITERAL_KINDS,
     NOT_ARITHMETIC,
     NULL,
     WITH_PROPERTIES,
@@ -32,10 +37,6 @@ from rayft.graph.cypher.analysis.kinds import (
     list_of,
     shown,
 )
-from rayft.graph.cypher.parser.did_you_mean import nearest
-from rayft.graph.cypher.parser.patterns import SHORTEST_VALUE
-from rayft.graph.cypher.syntax import Expression
-from rayft.graph.cypher.syntax.gds_names import CATALOG_FUNCTIONS, GDS, PROJECT, missing_gds_name
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms, mentioned
 from rayft.graph.cypher.syntax.replacements import replacement
 from rayft.graph.cypher.syntax.trees import AGGREGATES
@@ -74,8 +75,6 @@ _CYPHER_NAMESPACES: Final = frozenset(
     {"date", "datetime", "duration", "localdatetime", "localtime", "time"}
     | {"coll", "db", "graph", "point", "string", "vector"}
 )
-# Functions whose value differs from call to call, so an aggregate of them means nothing.
-VOLATILE: Final = frozenset({"counter", "rand", "randomuuid", "uniformsample"})
 
 
 _PREDICATE: Final = "variable IN list WHERE predicate"
@@ -151,12 +150,12 @@ class ExpressionAnalysis(Base):
     # ------------------------------------------------------------------ leaves
 
     def _literal(self, expression: syntax.Literal, scope: Scope) -> str:
-        return _LITERAL_KINDS[type(expression.value)]
+        return LITERAL_KINDS[type(expression.value)]
 
     def _parameter(self, expression: syntax.Parameter, scope: Scope) -> str:
         self.parameters.add(expression.name)
         if expression.name in self.literals:
-            return _LITERAL_KINDS[type(self.literals[expression.name])]
+            return LITERAL_KINDS[type(self.literals[expression.name])]
         return ANY
 
     def _variable(self, expression: syntax.Variable, scope: Scope) -> str:
@@ -407,9 +406,8 @@ class ExpressionAnalysis(Base):
             if name == "id" and position >= 0:  # SEARCH adds a call that nobody wrote
                 self.remark("id", "", position)
             kinds = [self.kind_of(argument, scope) for argument in expression.arguments]
-            if name == "coalesce":
-                return _common_of(kinds)
-        places = ARGUMENTS.get(name, ())
+        signature = signature_of(name)
+        places = signature.arguments
         for argument, kind, allowed in zip(expression.arguments, kinds, places, strict=False):
             if not is_one_of(kind, allowed):
                 *most, last = (_asked(each) for each in sorted(allowed))
@@ -417,9 +415,6 @@ class ExpressionAnalysis(Base):
                 self.mismatch(argument, kind, names)
         if name == "string.join" and kinds and not is_one_of(element(kinds[0]), _STRING):
             self.mismatch(expression.arguments[0], kinds[0], "List<String>")
-        signature = FUNCTIONS.get(name)
-        if signature is None:
-            return ANY
         if signature.exact is not None and len(kinds) != signature.exact:
             self.fail(
                 "InvalidNumberOfArguments",
@@ -474,7 +469,7 @@ class ExpressionAnalysis(Base):
                 f"DISTINCT cannot be used with {name}(...), which does not aggregate",
                 position,
             )
-        if name in VOLATILE and self.aggregation is Aggregation.NESTED:
+        if self.aggregation is Aggregation.NESTED and is_volatile_builtin(name):
             self.fail(
                 "NonConstantExpression",
                 f"{name}() cannot be used inside an aggregating function: "
@@ -629,11 +624,10 @@ def _asked(kind: str) -> str:
     return "List<Any>" if kind == "list" else shown(kind)
 
 
-def _common_of(kinds: Iterable[str]) -> str:
-    result = NULL
-    for kind in kinds:
-        result = common(result, kind)
-    return result
+def is_volatile_builtin(name: str) -> bool:
+    """Whether one of Cypher's own functions, which have no namespace, differs from call to call."""
+    function = None if "." in name else find_function(name)
+    return function is not None and function.volatile
 
 
 def _sum_kind(left: str, right: str) -> str:
@@ -662,14 +656,6 @@ def _number_kind(operator: str, left: str, right: str) -> str:
         return ANY
     return "float" if operator == "^" or "float" in (left, right) else "integer"
 
-
-_LITERAL_KINDS: Final[dict[type, str]] = {
-    type(None): NULL,
-    bool: "boolean",
-    float: "float",
-    int: "integer",
-    str: "string",
-}
 
 _CHECKS: Final[dict[type, Callable[[ExpressionAnalysis, Any, Scope], str]]] = {
     syntax.Binary: ExpressionAnalysis._binary,

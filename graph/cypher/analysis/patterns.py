@@ -14,7 +14,6 @@ from typing import Final
 
 from rayft.graph.cypher.analysis.base import Scope
 from rayft.graph.cypher.analysis.expressions import Aggregation, ExpressionAnalysis
-from rayft.graph.cypher.analysis.kinds import ANY, NULL, element, family, is_list, list_of, shown
 from rayft.graph.cypher.analysis.remarks import hinted
 from rayft.graph.cypher.syntax import (
     Direction,
@@ -30,6 +29,7 @@ from rayft.graph.cypher.syntax import (
     QuantifiedPath,
     RelationshipPattern,
 )
+from rayft.graph.cypher.syntax.kinds import ANY, NULL, element, family, is_list, list_of, shown
 from rayft.graph.cypher.syntax.label_logic import assigned, dynamic_terms, has_one_type, mentioned
 from rayft.graph.cypher.syntax.trees import (
     PATTERNS,

@@ -14,9 +14,9 @@ from typing import Any, Final
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import Scope
 from rayft.graph.cypher.analysis.expressions import Aggregation
-from rayft.graph.cypher.analysis.kinds import is_one_of
 from rayft.graph.cypher.analysis.patterns import PatternAnalysis, names_in
 from rayft.graph.cypher.syntax import Expression, Literal, ProjectionItem, Property, Variable
+from rayft.graph.cypher.syntax.kinds import is_one_of
 from rayft.graph.cypher.syntax.trees import children, is_aggregate
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.errors import CypherSemanticError

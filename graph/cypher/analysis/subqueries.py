@@ -14,7 +14,6 @@ from typing import Final
 
 from rayft.graph.cypher.analysis.base import Scope
 from rayft.graph.cypher.analysis.expressions import Aggregation
-from rayft.graph.cypher.analysis.kinds import ANY, element, is_one_of
 from rayft.graph.cypher.analysis.projections import ProjectionAnalysis
 from rayft.graph.cypher.syntax import (
     CallSubquery,
@@ -29,6 +28,7 @@ from rayft.graph.cypher.syntax import (
     With,
 )
 from rayft.graph.cypher.syntax.clauses import REPLACING
+from rayft.graph.cypher.syntax.kinds import ANY, element, is_one_of
 from rayft.graph.cypher.syntax.trees import declared_anew, returns_rows, walk
 
 __all__ = ["Place", "SubqueryAnalysis", "imported_names"]

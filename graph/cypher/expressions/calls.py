@@ -35,7 +35,7 @@ class CallNode(Compiled):
         self.is_costly = isinstance(function.vector, PlainLists | None)
         # The place of the one argument on which the result depends, if there is only one.
         places = [place for place, each in enumerate(arguments) if not each.constant]
-        is_pure = not function.volatile and not function.reads_graph
+        is_pure = not function.volatile and function.reads != "graph"
         self.varying = places[0] if is_pure and len(places) == 1 else None
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:

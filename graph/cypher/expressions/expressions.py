@@ -123,7 +123,7 @@ def _once_per_run(node: Compiled, expression: syntax.Expression, scope: Scope) -
             return node
         if isinstance(part, syntax.FunctionCall):
             function = scope.functions.get(part.name) or find_function(part.name.lower())
-            if function is not None and function.reads_graph:
+            if function is not None and function.reads == "graph":
                 return node
     return OncePerRun(node)
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
 from rayft.graph.cypher.functions.demands import Demand, admit, demand_of
 from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
@@ -39,6 +39,8 @@ Implementation = Callable[..., Any]
 # be a constant of length 1.
 VectorImplementation = Callable[[Context, Sequence[Vector], int], Vector | None]
 
+Reads = Literal["key", "label", "type", "graph"]
+
 ImplementationT = TypeVar("ImplementationT", bound=Implementation)
 
 
@@ -57,8 +59,13 @@ class Function:
     # Two calls may give different results, so it is never folded into a constant.
     volatile: bool = False
     vector: VectorImplementation | None = None
-    # It may look at more of the graph than the entities that it is given.
-    reads_graph: bool = False
+    # What it reads of the entities that it is given: any ``key``, ``label`` or relationship
+    # ``type``. With ``graph`` it may look at anything.
+    reads: Reads | None = None
+    # Its result depends on how often it was called before.
+    has_state: bool = False
+    # Its purpose is to fail for some rows, so it must see exactly the rows that it is written for.
+    asserts: bool = False
     # Of a user's function; those of the built-in ones are their family's.
     description: Description | None = None
 
@@ -89,6 +96,9 @@ class Family:
         needs_context: bool = False,
         volatile: bool = False,
         vector: VectorImplementation | None = None,
+        reads: Reads | None = None,
+        has_state: bool = False,
+        asserts: bool = False,
     ) -> Callable[[ImplementationT], ImplementationT]:
         """Register a function under the blank-separated ``names``, as a decorator.
 
@@ -105,7 +115,17 @@ class Family:
                 key = name.lower()
                 assert key not in self.functions, f"{name} is defined twice"
                 self.functions[key] = Function(
-                    name, min_args, upper, call, nulls, has_context, volatile, vector
+                    name,
+                    min_args,
+                    upper,
+                    call,
+                    nulls,
+                    has_context,
+                    volatile,
+                    vector,
+                    reads,
+                    has_state,
+                    asserts,
                 )
             return implementation
 

@@ -142,7 +142,7 @@ def _coded(names: Sequence[str]) -> Vector:
     return TextList().add(Vector.objects(names, Kind.STRING))
 
 
-@FAMILY.add("labels", 1, needs_context=True, vector=_labels)
+@FAMILY.add("labels", 1, needs_context=True, vector=_labels, reads="label")
 def labels(context: Context, value: Any) -> list[str]:
     if isinstance(value, Node):  # a virtual one
         return list(value.labels)
@@ -205,7 +205,7 @@ def _properties(context: Context, arguments: Sequence[Vector], length: int) -> V
     return Vector.objects(maps).take(places)
 
 
-@FAMILY.add("properties", 1, needs_context=True, vector=_properties)
+@FAMILY.add("properties", 1, needs_context=True, vector=_properties, reads="key")
 def properties(context: Context, value: Any) -> dict[str, Any] | None:
     return properties_of(value, context)
 
@@ -228,12 +228,12 @@ def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector 
     return lists.take(places)
 
 
-@FAMILY.add("keys", 1, needs_context=True, vector=_keys)
+@FAMILY.add("keys", 1, needs_context=True, vector=_keys, reads="key")
 def keys(context: Context, value: Any) -> list[str]:
     return list(properties_of(value, context) or ())
 
 
-@FAMILY.add("values", 1, needs_context=True)
+@FAMILY.add("values", 1, needs_context=True, reads="key")
 def values(context: Context, value: Any) -> list[Any]:
     return list((properties_of(value, context) or {}).values())
 
@@ -260,7 +260,7 @@ def _degree(name: str, direction: str) -> Callable[[Context, Any], int]:
 
 
 for _name, _direction in {"degree": "both", "inDegree": "in", "outDegree": "out"}.items():
-    FAMILY.add(_name, 1, needs_context=True, vector=_degrees(_direction))(
+    FAMILY.add(_name, 1, needs_context=True, vector=_degrees(_direction), reads="type")(
         _degree(_name, _direction)
     )
 

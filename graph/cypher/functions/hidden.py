@@ -123,10 +123,10 @@ def _text(context: Context, value: Any) -> str:
     return "".join(parts)
 
 
-@FAMILY.add("@toStringList", 1, needs_context=True)
+@FAMILY.add("@toStringList", 1, needs_context=True, reads="label")
 def texts(context: Context, value: Any) -> list[str | None]:
     items = expect_list("toStringList", value)
     return [None if item is None else _text(context, item) for item in items]
 
 
-FAMILY.add("@toString @toStringOrNull", 1, needs_context=True)(_text)
+FAMILY.add("@toString @toStringOrNull", 1, needs_context=True, reads="label")(_text)

@@ -33,7 +33,7 @@ def owner_on(context: Context, base: Any, path: list[Any]) -> Any:
     return _until_entity(context, base, path)[0]
 
 
-@FAMILY.add("@changed", 4, nulls=True, needs_context=True)
+@FAMILY.add("@changed", 4, nulls=True, needs_context=True, reads="key")
 def changed_properties(
     context: Context, base: Any, path: list[Any], changes: Any, must_exist: bool
 ) -> Mapping[str, Any]:

@@ -354,7 +354,7 @@ def value_type(value: Any) -> str:
     return str(type_of(value))
 
 
-@FAMILY.add("assert", 1, 2, nulls=True)
+@FAMILY.add("assert", 1, 2, nulls=True, asserts=True)
 @prints
 def assert_true(value: Any, message: Any = None) -> bool:
     """True if the expression is true; anything else ends the query."""
@@ -363,7 +363,7 @@ def assert_true(value: Any, message: Any = None) -> bool:
     return True
 
 
-@FAMILY.add("counter", 2, 3, needs_context=True, volatile=True)
+@FAMILY.add("counter", 2, 3, needs_context=True, volatile=True, has_state=True)
 def counter(context: Context, name: Any, initial: Any, increment: Any = 1) -> int:
     """``initial`` on the first call with a name in a query, then ``increment`` more each time."""
     key = ("counter", expect_string("counter", name))

@@ -47,7 +47,7 @@ _SYSTEMS = {
 }
 
 
-@FAMILY.add("point", 1, needs_context=True)
+@FAMILY.add("point", 1, needs_context=True, reads="key")
 def point_of(context: Context, value: Any) -> Point | None:
     """A node or relationship stands for its properties."""
     is_entity = isinstance(value, (NodeRef, RelationshipRef))

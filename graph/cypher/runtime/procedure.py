@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from rayft.graph.cypher.analysis.kinds import SUBGRAPH, shown
 from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.syntax.kinds import SUBGRAPH, shown
 from rayft.graph.errors import CypherSemanticError, CypherTypeError
 from rayft.graph.rights import Right
 from rayft.graph.storage.reading.interface import GraphReads

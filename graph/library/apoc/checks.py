@@ -44,6 +44,7 @@ def validate(call: Call, predicate: bool | None, message: str, values: List) -> 
     "BOOLEAN",
     "Ends the query with a message if the predicate is true; else true.",
     nulls=True,
+    asserts=True,
 )
 def validate_predicate(predicate: bool | None, message: str, values: List) -> bool:
     _refuse("function `apoc.util.validatePredicate`", predicate, message, values)

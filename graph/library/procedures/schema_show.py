@@ -524,7 +524,7 @@ def _default(value: Any) -> str:
 
 
 def type_name(kind: str) -> str:
-    """A kind (``analysis/kinds.py``) as Cypher names the type."""
+    """A kind (``syntax/kinds.py``) as Cypher names the type."""
     if kind.startswith("list of "):
         return f"LIST<{type_name(kind.removeprefix('list of '))}>"
     return {"number": "INTEGER | FLOAT", "list": "LIST<ANY>"}.get(kind, kind.upper())

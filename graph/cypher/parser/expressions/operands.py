@@ -277,6 +277,9 @@ class ExpressionParser(OperatorParser):
         if not self.accept("}"):
             self.fail("','", "'}'")
         self.depth -= 1
+        # Explicit entries replace the properties of ``.*``, wherever that is written.
+        first = next((at for at, (_, value) in enumerate(items) if value), len(items))
+        items[first:] = sorted(items[first:], key=lambda item: item != ("*", None))
         return MapProjection(subject, tuple(items), position=subject.position)
 
     def _map_projection_item(self) -> tuple[str, Expression | None]:

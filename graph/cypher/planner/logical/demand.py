@@ -17,6 +17,7 @@ from typing import Any
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.failures import type_of
 from rayft.graph.cypher.algebra.relations import (
     Operation,
     Relation,
@@ -25,7 +26,7 @@ from rayft.graph.cypher.algebra.relations import (
     items_of,
     projecting,
 )
-from rayft.graph.cypher.algebra.types import ENTITIES, type_of
+from rayft.graph.cypher.algebra.types import ENTITIES
 from rayft.graph.cypher.planner.logical.expressions import counted
 from rayft.graph.cypher.planner.logical.names import mentioned, replaced, substituted
 from rayft.graph.cypher.syntax.trees import aggregates, bound_variables, is_aggregate

@@ -18,15 +18,9 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.failures import is_total_match, type_of
 from rayft.graph.cypher.algebra.relations import Operation, is_map
-from rayft.graph.cypher.algebra.types import (
-    ANY,
-    ENTITIES,
-    Types,
-    is_total_match,
-    pattern_types,
-    type_of,
-)
+from rayft.graph.cypher.algebra.types import ANY, ENTITIES, Types, pattern_types
 from rayft.graph.cypher.planner.logical.names import mentioned, substituted
 from rayft.graph.cypher.planner.matching.pattern_graph import ANY_NODE, repetition
 from rayft.graph.cypher.syntax.trees import bound_variables, conjuncts

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.failures import is_total_match, type_of
 from rayft.graph.cypher.algebra.relations import (
     Items,
     Operation,
@@ -22,7 +23,7 @@ from rayft.graph.cypher.algebra.relations import (
     projecting,
     relation_behind,
 )
-from rayft.graph.cypher.algebra.types import NODE, is_total_match, pattern_types, type_of
+from rayft.graph.cypher.algebra.types import NODE, pattern_types
 from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, substituted
 from rayft.graph.cypher.planner.matching.matches import may_join
 from rayft.graph.cypher.syntax.trees import conjuncts

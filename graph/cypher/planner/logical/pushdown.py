@@ -19,8 +19,9 @@ from typing import Any, TypeGuard
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import has_state
+from rayft.graph.cypher.algebra.failures import is_total_match
 from rayft.graph.cypher.algebra.relations import only_reads, selecting
-from rayft.graph.cypher.algebra.types import ENTITIES, is_total_match, pattern_types
+from rayft.graph.cypher.algebra.types import ENTITIES, pattern_types
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
 from rayft.graph.cypher.planner.logical.names import substituted
 from rayft.graph.cypher.syntax.trees import conjuncts

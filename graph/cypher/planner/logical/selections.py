@@ -16,6 +16,7 @@ from typing import Any
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random
+from rayft.graph.cypher.algebra.failures import is_condition
 from rayft.graph.cypher.algebra.relations import (
     Operation,
     groups,
@@ -26,7 +27,7 @@ from rayft.graph.cypher.algebra.relations import (
     projecting,
     selecting,
 )
-from rayft.graph.cypher.algebra.types import ENTITIES, is_condition
+from rayft.graph.cypher.algebra.types import ENTITIES
 from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, substituted
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables, has_pattern

@@ -11,7 +11,8 @@ from collections.abc import Iterable, Sequence, Set
 from typing import Any
 
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.algebra.types import is_total_match, pattern_types
+from rayft.graph.cypher.algebra.failures import is_total_match
+from rayft.graph.cypher.algebra.types import pattern_types
 from rayft.graph.cypher.syntax import Binary, Clause, Expression, FunctionCall, Match, PathPattern
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern

@@ -21,7 +21,8 @@ from typing import Any
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
-from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call, is_condition
+from rayft.graph.cypher.algebra.failures import is_condition
+from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call
 from rayft.graph.cypher.plan import EDGE, FROM, PREVIOUS, STEP, STEP_COLUMNS, WALKED
 from rayft.graph.cypher.planner.access_paths.conditions import readings
 from rayft.graph.cypher.planner.logical.names import substituted

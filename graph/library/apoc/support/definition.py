@@ -182,6 +182,7 @@ class Namespace:
         nulls: bool = False,
         context: bool = False,
         volatile: bool = False,
+        asserts: bool = False,
         vector: VectorImplementation | None = None,
     ) -> Callable[[AnyFunction], AnyFunction]:
         """Declare a function.
@@ -190,6 +191,7 @@ class Namespace:
             nulls: it is called also if its first argument is null; else the result is null then.
             context: its first parameter is the ``Context`` of the run.
             volatile: two calls may give different results.
+            asserts: its purpose is to fail for some rows.
             vector: its form for whole columns, which gets the arguments unchecked.
         """
         name, _, rest = signature.partition("(")
@@ -229,7 +231,8 @@ class Namespace:
                 needs_context=True,
                 volatile=volatile,
                 vector=vector,
-                reads_graph=context or bool(arguments.maps),
+                reads="graph" if context or arguments.maps else None,
+                asserts=asserts,
             )
             return implementation
 
@@ -301,7 +304,7 @@ class Namespace:
 
 
 def _kind(type: str) -> str:
-    """A type as ``analysis/kinds.py`` names it."""
+    """A type as ``syntax/kinds.py`` names it."""
     if type.startswith("LIST<"):
         inner = _kind(type[5:-1])
         return "list" if inner == "any" else f"list of {inner}"

@@ -4,8 +4,8 @@ import pytest
 from frontend_support import refused
 
 from rayft.graph.cypher.analysis.analysis import Access, Analysed, ProcedureSignature, analyse
-from rayft.graph.cypher.analysis.kinds import common, list_of, shown
 from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax.kinds import common, list_of, shown
 from rayft.graph.errors import CypherSemanticError
 
 FUNCTIONS = frozenset({"abs", "coalesce", "head", "labels", "rand", "size", "tointeger", "tolower"})

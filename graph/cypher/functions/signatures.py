@@ -1,111 +1,51 @@
-"""Kinds: what is known of a value before the query runs.
+"""The part of the function registry that declares types: of arguments and results.
 
-A kind is a string: ``any``, ``null``, ``boolean``, ``integer``, ``float``, ``string``, ``map``,
-``node``, ``relationship``, ``path``, ``point``, ``temporal`` (an instant), ``duration`` or
-``list of <kind>``. ``any`` says nothing;
-every kind may also be null at run time. Analysis refuses only what can never be right, so
-where two kinds meet and differ the answer is ``any``.
+The analysis refuses calls by these signatures. The planner derives from them the type of a call,
+and whether it can fail. A function without an entry takes and returns anything, and can fail.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import reduce
 from typing import Final
 
+from rayft.graph.cypher.syntax.kinds import ANY, NULL, SIZE, common, element, family, list_of
 from rayft.graph.cypher.syntax.trees import GQL_NAMES, MEMGRAPH_NAMES
 
-__all__ = [
-    "ANY",
-    "ARGUMENTS",
-    "FUNCTIONS",
-    "NULL",
-    "SUBGRAPH",
-    "Signature",
-    "common",
-    "element",
-    "is_one_of",
-    "list_of",
-    "shown",
-]
-
-ANY: Final = "any"
-NULL: Final = "null"
-
-# The last input of Memgraph's algorithms: what ``project(path)`` gives. It may also stand first.
-SUBGRAPH: Final = ("subgraph", "map")
+__all__ = ["Signature", "signature_of"]
 
 # Other names of functions, with the same kinds of arguments and results.
 _ALIASES: Final = GQL_NAMES | {hidden: name for name, hidden in MEMGRAPH_NAMES.items()}
-_LIST: Final = "list of "
-_UNKNOWN: Final = frozenset({ANY, NULL})
-
-# Kinds that have properties, and kinds that arithmetic other than + can never take.
-WITH_PROPERTIES: Final = frozenset({"duration", "map", "node", "point", "relationship", "temporal"})
-NOT_ARITHMETIC: Final = frozenset(
-    {"boolean", "string", "list", "map", "node", "relationship", "path", "point"}
-)
-
-
-def list_of(kind: str) -> str:
-    return _LIST + kind
-
-
-def is_list(kind: str) -> bool:
-    return kind.startswith(_LIST)
-
-
-def element(kind: str) -> str:
-    """The kind of the elements of a list of this kind; ``any`` of what is no known list."""
-    return kind[len(_LIST) :] if kind.startswith(_LIST) else ANY
-
-
-def family(kind: str) -> str:
-    """The kind without what a list holds."""
-    return "list" if kind.startswith(_LIST) else kind
-
-
-def is_one_of(kind: str, allowed: frozenset[str]) -> bool:
-    """Whether a value of this kind may belong to one of the families ``allowed``."""
-    return kind in _UNKNOWN or family(kind) in allowed
-
-
-def common(first: str, second: str) -> str:
-    """What is known of a value that has one of two kinds.
-
-    >>> common("integer", "null"), common("integer", "string")
-    ('integer', 'any')
-    """
-    if first == second or second == NULL:
-        return first
-    if first == NULL:
-        return second
-    if is_list(first) and is_list(second):
-        return list_of(common(element(first), element(second)))
-    return ANY
-
-
-def shown(kind: str) -> str:
-    """The kind in the spelling of error messages.
-
-    >>> shown("list of node")
-    'List<Node>'
-    """
-    return f"List<{shown(element(kind))}>" if is_list(kind) else kind.capitalize()
+_ALWAYS: Final = frozenset({ANY})
 
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """What is checked of a call: the families its first argument may have, and its result.
+    """What is known of a function's arguments and result before it runs.
 
-    ``result`` may be ``first`` (the kind of the first argument), ``element`` (of its elements)
-    or ``list of first``. ``exact`` is the number of arguments where there is only one.
+    Attributes:
+        result: a kind, or a rule: ``first`` (the kind of the first argument), ``element`` (of its
+            elements), ``list of first``, or ``common`` (what all arguments share).
+        first: the families that the first argument may have.
+        exact: the number of arguments, if only one number is allowed.
+        arguments: the families that each argument may have. A Float that comes as a parameter
+            where an Integer is needed is not seen here, and is cut when the function runs.
+        total: a call cannot fail if all its arguments have one of these families.
+        is_plain: the result holds no node or relationship, even if an argument does.
+        is_size: the integers in the result of a total call have the kind ``SIZE``.
     """
 
     result: str = ANY
     first: frozenset[str] | None = None
     exact: int | None = None
+    arguments: tuple[frozenset[str], ...] = ()
+    total: frozenset[str] = frozenset()
+    is_plain: bool = False
+    is_size: bool = False
 
-    def result_of(self, kinds: list[str]) -> str:
+    def result_of(self, kinds: Sequence[str]) -> str:
         """The kind of the result for arguments of these kinds."""
         given = kinds[0] if kinds else ANY
         if self.result == "first":
@@ -114,7 +54,16 @@ class Signature:
             return element(given)
         if self.result == "list of first":
             return list_of(ANY if given == NULL else given)
+        if self.result == "common":
+            return reduce(common, kinds, NULL)
         return self.result
+
+    def is_total_for(self, kinds: Sequence[str]) -> bool:
+        """Whether a call with arguments of these kinds cannot fail."""
+        if self.total == _ALWAYS:
+            return True
+        # A third argument is the step of ``range``, which must not be 0.
+        return 0 < len(kinds) <= 2 and self.total.issuperset(map(family, kinds))
 
 
 def _signatures() -> dict[str, Signature]:
@@ -123,39 +72,40 @@ def _signatures() -> dict[str, Signature]:
     path, lists = frozenset({"path"}), frozenset({"list"})
     sized = path | lists | {"map", "string"}
     found = {
-        "collect": Signature("list of first", exact=1),
-        "count": Signature("integer", exact=1),
-        "elementid": Signature("string", entity, 1),
+        "coalesce": Signature("common", total=_ALWAYS),
+        "collect": Signature("list of first", exact=1, total=_ALWAYS),
+        "count": Signature("integer", exact=1, total=_ALWAYS, is_plain=True),
+        "elementid": Signature("string", entity, 1, total=entity, is_plain=True),
         "endnode": Signature("node", relationship, 1),
-        "head": Signature("element", lists, 1),
-        "id": Signature("integer", entity, 1),
-        "keys": Signature("list of string", entity | {"map"}, 1),
-        "labels": Signature("list of string", node, 1),
-        "last": Signature("element", lists, 1),
-        "length": Signature("integer", sized, 1),
-        "max": Signature("first", exact=1),
-        "min": Signature("first", exact=1),
-        "nodes": Signature("list of node", path, 1),
+        "head": Signature("element", lists, 1, total=lists),
+        "id": Signature("integer", entity, 1, total=entity, is_plain=True),
+        "keys": Signature("list of string", entity | {"map"}, 1, total=entity, is_plain=True),
+        "labels": Signature("list of string", node, 1, total=node, is_plain=True),
+        "last": Signature("element", lists, 1, total=lists),
+        "length": Signature("integer", sized, 1, total=path, is_plain=True, is_size=True),
+        "max": Signature("first", exact=1, total=_ALWAYS),
+        "min": Signature("first", exact=1, total=_ALWAYS),
+        "nodes": Signature("list of node", path, 1, total=path),
         "percentilecont": Signature("float", exact=2),
         "percentiledisc": Signature(ANY, exact=2),
-        "properties": Signature("map", entity | {"map"}, 1),
+        "properties": Signature("map", entity | {"map"}, 1, total=entity),
         "path_length": Signature("integer", path, 1),
-        "range": Signature("list of integer"),
-        "relationships": Signature("list of relationship", path, 1),
+        "range": Signature("list of integer", total=frozenset({SIZE}), is_size=True),
+        "relationships": Signature("list of relationship", path, 1, total=path),
         "reverse": Signature("first", frozenset({"list", "string"}), 1),
-        "size": Signature("integer", sized, 1),
+        "size": Signature("integer", sized, 1, total=lists, is_plain=True, is_size=True),
         "split": Signature("list of string"),
         "startnode": Signature("node", relationship, 1),
         "stdev": Signature("float", exact=1),
         "stdevp": Signature("float", exact=1),
         "sum": Signature(ANY, exact=1),
         "avg": Signature(ANY, exact=1),
-        "tail": Signature("first", lists, 1),
+        "tail": Signature("first", lists, 1, total=lists),
         "toboolean": Signature("boolean", exact=1),
         "tofloat": Signature("float", exact=1),
         "tointeger": Signature("integer", exact=1),
         "tostring": Signature("string", exact=1),
-        "type": Signature("string", relationship, 1),
+        "type": Signature("string", relationship, 1, total=relationship, is_plain=True),
     }
     for name in ("format", "string.regexreplace"):
         found[name] = Signature("string")
@@ -222,9 +172,12 @@ def _arguments() -> dict[str, tuple[frozenset[str], ...]]:
     return found | {name: found[older] for name, older in _ALIASES.items() if older in found}
 
 
-# The families that arguments may have, by their places. A Float that comes as a parameter where an
-# Integer is needed is not seen here, and cut when the function runs.
-ARGUMENTS: Final = _arguments()
+_UNKNOWN: Final = Signature()
+_SIGNATURES: Final = _signatures()
+for _name, _families in _arguments().items():
+    _SIGNATURES[_name] = replace(_SIGNATURES.get(_name, _UNKNOWN), arguments=_families)
 
-# Functions of which something is known before they run; the others give ``any``.
-FUNCTIONS: Final = _signatures()
+
+def signature_of(name: str) -> Signature:
+    """The signature of the function or aggregate with this name in lower case."""
+    return _SIGNATURES.get(name, _UNKNOWN)

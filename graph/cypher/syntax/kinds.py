@@ -1,0 +1,113 @@
+"""Kinds are the static types of values, which the analysis and the planner share.
+
+A kind is a string: ``any``, ``null``, ``boolean``, ``integer``, ``float``, ``string``, ``map``,
+``node``, ``relationship``, ``path``, ``point``, ``temporal`` (an instant), ``duration`` or
+``list of <kind>``. ``any`` says nothing;
+every kind may also be null at run time. Analysis refuses only what can never be right, so
+where two kinds meet and differ the answer is ``any``.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+__all__ = [
+    "ANY",
+    "BOOLEAN",
+    "ENTITIES",
+    "LITERAL_KINDS",
+    "MAP",
+    "NODE",
+    "NULL",
+    "NUMBERS",
+    "PATH",
+    "RELATIONSHIP",
+    "SIZE",
+    "SUBGRAPH",
+    "common",
+    "element",
+    "family",
+    "is_list",
+    "is_one_of",
+    "list_of",
+    "shown",
+]
+
+ANY: Final = "any"
+NULL: Final = "null"
+BOOLEAN: Final = "boolean"
+MAP: Final = "map"
+NODE: Final = "node"
+RELATIONSHIP: Final = "relationship"
+PATH: Final = "path"
+# An integer such as the size of a list, which is so small that no sum in a statement overflows.
+# Only the planner tells it from other integers.
+SIZE: Final = "size"
+ENTITIES: Final = (NODE, RELATIONSHIP)
+NUMBERS: Final = frozenset({"float", "integer", SIZE})
+LITERAL_KINDS: Final[dict[type, str]] = {
+    type(None): NULL,
+    bool: BOOLEAN,
+    float: "float",
+    int: "integer",
+    str: "string",
+}
+
+# The last input of Memgraph's algorithms: what ``project(path)`` gives. It may also stand first.
+SUBGRAPH: Final = ("subgraph", "map")
+
+_LIST: Final = "list of "
+_UNKNOWN: Final = frozenset({ANY, NULL})
+
+# Kinds that have properties, and kinds that arithmetic other than + can never take.
+WITH_PROPERTIES: Final = frozenset({"duration", "map", "node", "point", "relationship", "temporal"})
+NOT_ARITHMETIC: Final = frozenset(
+    {"boolean", "string", "list", "map", "node", "relationship", "path", "point"}
+)
+
+
+def list_of(kind: str) -> str:
+    return _LIST + kind
+
+
+def is_list(kind: str) -> bool:
+    return kind.startswith(_LIST)
+
+
+def element(kind: str) -> str:
+    """The kind of the elements of a list of this kind; ``any`` of what is no known list."""
+    return kind[len(_LIST) :] if kind.startswith(_LIST) else ANY
+
+
+def family(kind: str) -> str:
+    """The kind without what a list holds."""
+    return "list" if kind.startswith(_LIST) else kind
+
+
+def is_one_of(kind: str, allowed: frozenset[str]) -> bool:
+    """Whether a value of this kind may belong to one of the families ``allowed``."""
+    return kind in _UNKNOWN or family(kind) in allowed
+
+
+def common(first: str, second: str) -> str:
+    """What is known of a value that has one of two kinds.
+
+    >>> common("integer", "null"), common("integer", "string")
+    ('integer', 'any')
+    """
+    if first == second or second == NULL:
+        return first
+    if first == NULL:
+        return second
+    if is_list(first) and is_list(second):
+        return list_of(common(element(first), element(second)))
+    return ANY
+
+
+def shown(kind: str) -> str:
+    """The kind in the spelling of error messages.
+
+    >>> shown("list of node")
+    'List<Node>'
+    """
+    return f"List<{shown(element(kind))}>" if is_list(kind) else kind.capitalize()
