@@ -62,6 +62,7 @@ __all__ = [
     "IDENTITIES",
     "KEPT_TRIGGER_RUNS",
     "LABEL_SETS",
+    "LOST_GROUPS",
     "MEMGRAPH_PRIVILEGES",
     "NESTED_PROPERTIES",
     "NEWEST",
@@ -135,6 +136,10 @@ LABEL_SETS = 7
 GROUPS = 7
 # From here on checkpoints have text, point and full-text indexes, and the marks of vectors.
 STORED_SEARCHES = 7
+
+# From here on a lost group can be given up, a further group can add a server with any id, and
+# servers tell gateways their catalog's version and their free space (``groups/DESIGN.md``).
+LOST_GROUPS = 8
 
 
 def require(needed: int, in_force: int, what: str) -> None:
