@@ -15,11 +15,11 @@ groups:
           summary: No server leads, so nothing can be written.
           description: A majority of the servers must be up. See rayft status.
       - alert: RayftGroupHasNoLeader
-        expr: max by (job, namespace, cluster, group) (rayft_group_has_leader) == 0
+        expr: max by (job, namespace, cluster, rayft_group) (rayft_group_has_leader) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: No server leads group {{ $labels.group }}, so its databases cannot be written.
+          summary: No server leads group {{ $labels.rayft_group }}, so its databases cannot be written.
       - alert: RayftServerDown
         expr: rayft_member_up == 0
         for: 1m
@@ -29,10 +29,10 @@ groups:
       - alert: RayftCannotLoseAnotherServer
         # Only voters count. Two servers may report the members for a moment, when the leader changes.
         expr: |
-          count by (job, namespace, cluster, group) (
-            group by (job, namespace, cluster, group, server) (rayft_member_up == 1 and rayft_member_voter == 1)
+          count by (job, namespace, cluster, rayft_group) (
+            group by (job, namespace, cluster, rayft_group, server) (rayft_member_up == 1 and rayft_member_voter == 1)
           ) <= floor((
-            count by (job, namespace, cluster, group) (group by (job, namespace, cluster, group, server) (rayft_member_voter == 1)) > 2
+            count by (job, namespace, cluster, rayft_group) (group by (job, namespace, cluster, rayft_group, server) (rayft_member_voter == 1)) > 2
           ) / 2) + 1
         for: 5m
         labels: { severity: critical }
@@ -90,8 +90,8 @@ groups:
           summary: Queries wait on server {{ $labels.server }}. SHOW TRANSACTIONS shows those that run.
       - alert: RayftManyElections
         expr: |
-          max by (job, namespace, cluster, group) (rayft_term)
-            - max by (job, namespace, cluster, group) (min_over_time(rayft_term[15m])) > 5
+          max by (job, namespace, cluster, rayft_group) (rayft_term)
+            - max by (job, namespace, cluster, rayft_group) (min_over_time(rayft_term[15m])) > 5
         labels: { severity: warning }
         annotations:
           summary: More than 5 elections in 15 minutes. See whether hosts are overloaded, or their network loses packets.

@@ -159,5 +159,6 @@ def test_two_groups_lose_no_write_with_a_host() -> None:
             assert page(database, host, "/health/caught-up") == "caught-up\n"
             lines = page(database, host, "/metrics").splitlines()
             up = [line for line in lines if line.startswith("rayft_server_up")]
-            assert up == [f'rayft_server_up{{group="{group}",server="{host}"}} 1.0']
+            labels = f'group="{group}",rayft_group="{group}",server="{host}"'
+            assert up == [f"rayft_server_up{{{labels}}} 1.0"]
         assert "all 3 databases" in command(database, 6, "backup", "all.backup")

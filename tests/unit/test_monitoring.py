@@ -16,7 +16,7 @@ import yaml
 from rayft.actors.database.gateway.connections.metrics import Metrics, _ServerGauges
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
-_METRIC = re.compile(r"\brayft_\w+")
+_METRIC = re.compile(r"\brayft_(?!group\b)\w+")
 
 
 def questions(name: str) -> list[str]:
@@ -56,7 +56,9 @@ def gauges(job: str, **values: str) -> dict[str, str]:
 
 
 def in_group(group: int, series: dict[str, str]) -> dict[str, str]:
-    return {name.replace("{", f'{{group="{group}", '): values for name, values in series.items()}
+    """The series of one group, from a target that has a label ``group`` of its own."""
+    labels = f'{{group="production", exported_group="{group}", rayft_group="{group}", '
+    return {name.replace("{", labels): values for name, values in series.items()}
 
 
 GONE = dict.fromkeys(cluster("a", "VVV"), "1x3 stale")

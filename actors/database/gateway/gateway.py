@@ -19,6 +19,7 @@ from typing import Any
 
 from ray.exceptions import ActorUnavailableError
 
+from rayft.actors.database.gateway.cluster.heartbeats import Heartbeats
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 # isort: split
@@ -176,6 +177,8 @@ class Gateway:
         self._router.access = advertised, self._frontend.secret, certificate
         self._background(self._housekeeping())
         self._note_groups()
+        self._router.locator.first_new_group = self._router.locator.catalog.next_group
+        self._background(Heartbeats(self._router).run())
         if not process:
             locator = self._router.locator
             self._background(keep_publishing(Caller(self._router), lambda: locator.has_groups))
@@ -428,9 +431,7 @@ class Gateway:
 
     def _note_groups(self) -> None:
         """Make a router for each group of the host's catalog, even if none of its servers runs."""
-        catalog = self._router.locator.catalog = stored_catalog(Path(self._directory))
-        for number in range(catalog.next_group):
-            self._router.in_group(number)
+        self._router.on_catalog(stored_catalog(Path(self._directory)))
 
     async def _housekeeping(self) -> None:
         assert self._listener is not None

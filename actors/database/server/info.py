@@ -39,10 +39,12 @@ LARGEST_DATABASES = 20
 def raft_info(request: Request, core: RaftCore, replica: Replica) -> Reply:
     """The reply to SHOW RAFT INFO: the row (is_leader, term_id) as a PackStream list.
 
-    A server is the leader when it can serve as one: its own term's first entry is applied.
+    A server is the leader when it can serve as one: its own term's first entry is applied. The
+    reply's index is the version of its catalog (``gateway/cluster/heartbeats.py``).
     """
     leads = core.role is Role.LEADER and replica.leading_term == core.term
-    return Reply(request.id, Status.DONE, body=_PACKER.pack([leads, core.term]))
+    version = replica.databases.directory.catalog.version
+    return Reply(request.id, Status.DONE, version, body=_PACKER.pack([leads, core.term]))
 
 
 def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from bolt_cluster import BoltCluster, _Servers
 
 from rayft.actors.base import formats
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.heartbeats import Heartbeats
 from rayft.actors.database.gateway.cluster.moving import keep_moving
 from rayft.actors.database.gateway.cluster.publishing import change_groups, keep_publishing, publish
 from rayft.actors.database.groups.changes import CreateGroup
@@ -17,6 +18,36 @@ from rayft.actors.database.rpc.introduction import Introduction
 
 class BoltGroups(BoltCluster):
     """``groups`` has the servers of each group."""
+
+    def __init__(self, *arguments: Any, **settings: Any) -> None:
+        super().__init__(*arguments, **settings)
+        self._unread: dict[Any, list[tuple[int, Introduction, bytes]]] = {}  # by paused server
+
+    def pause(self, group: int, *server_ids: int) -> None:
+        """Stop servers as SIGSTOP does, by default all of the group. Nobody is told."""
+
+        def pause() -> None:
+            servers = self.groups[group].servers
+            for server in map(servers.get, server_ids or servers):
+                server.alive, self._unread[server] = False, []
+
+        self.do(pause)
+
+    def resume(self) -> None:
+        def resume() -> None:
+            while self._unread:
+                server, messages = self._unread.popitem()
+                server.alive = True
+                for message in messages:
+                    self._send(*message)
+
+        self.do(resume)
+
+    def _send(self, gateway: int, server: Introduction, data: bytes) -> None:
+        if server.handle in self._unread:
+            self._unread[server.handle].append((gateway, server, data))
+        else:
+            super()._send(gateway, server, data)
 
     def add_group(self) -> int:
         """Do what CREATE GROUP and the hosts' supervisors do, and return the group's number."""
@@ -37,7 +68,8 @@ class BoltGroups(BoltCluster):
         if group == 1:
             for one in map(Caller, self.routers.values()):
                 self._beginning += map(
-                    asyncio.create_task, (keep_publishing(one), keep_moving(one))
+                    asyncio.create_task,
+                    (keep_publishing(one), keep_moving(one), Heartbeats(one.router).run()),
                 )
         return group
 

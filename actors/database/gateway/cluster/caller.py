@@ -27,6 +27,9 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Caller", "value_of"]
 
+# An unresponsive server still gets a request such as TERMINATE, but with this short timeout.
+_UNRESPONSIVE_SECONDS = 0.05
+
 
 class Caller:
     """Sends requests to servers for one client, or for the gateway, which has all rights.
@@ -128,6 +131,8 @@ class Caller:
     ) -> Any:
         """Send a request to one server, and return the value of its reply within ``seconds``."""
         request.database = request.database or self.database
+        if server in self.view.unresponsive:
+            seconds = _UNRESPONSIVE_SECONDS
         reply = await self.router.run(self._delivery.ask(self.client, request, server, 0, seconds))
         # The server does not know the client's login yet.
         if _checked(reply).status is not Status.DONE:

@@ -341,7 +341,7 @@ class Delivery:
                 except ServerLost:
                     continue
                 except TimeoutError:
-                    raise NotLeader(error_texts.NOT_ANSWERED) from None
+                    raise NotLeader(self._in_group(error_texts.NOT_ANSWERED)) from None
                 if _is_answered(reply):
                     return reply
                 yield from self._refused(leader, term, reply)
@@ -371,10 +371,11 @@ class Delivery:
                     continue
                 except (NotLeader, TimeoutError) as error:
                     if changes and (asked or isinstance(error, TimeoutError)):
-                        raise OutcomeUnknown(error_texts.UNKNOWN_CHANGE) from None
+                        raise OutcomeUnknown(self._in_group(error_texts.UNKNOWN_CHANGE)) from None
                     if isinstance(error, TimeoutError) and self.view.leader:
                         raise NoLeader(str(self._unanswered(request, leader, term))) from None
-                    raise NoLeader(error_texts.no_leader_because(self.view.silent())) from None
+                    text = error_texts.no_leader_because(self.view.silent())
+                    raise NoLeader(self._in_group(text)) from None
                 if _is_answered(reply):
                     return reply
                 yield from self._refused(leader, term, reply)
@@ -417,11 +418,16 @@ class Delivery:
             self._suspects.note_death(request, (server, lost.incarnation), self._clock())
         return True
 
+    def _in_group(self, text: str) -> str:
+        """An error's text, which names this group if the cluster has several."""
+        return error_texts.in_group(self.group, text) if self.locator.has_groups else text
+
     def _silence(self, server: int, term: int) -> str:
         """What this gateway has seen of a server whose answer is overdue."""
+        name = f"server {server}" + (f" of group {self.group}" if self.locator.has_groups else "")
         if 0 < term <= self.view.vacant_term:
-            return f"server {server} has given up the leadership, and has not answered"
-        return f"server {server} has not answered in time"
+            return f"{name} has given up the leadership, and has not answered"
+        return f"{name} has not answered in time"
 
     def _unanswered(self, request: Request, server: int, term: int) -> Exception:
         """The error for an overdue request that changes nothing.
@@ -432,6 +438,8 @@ class Delivery:
         text = f"{self._silence(server, term).capitalize()}. Nothing was done"
         if 0 < term <= self.view.vacant_term or not getattr(request, "statement", None):
             return NotLeader(f"{text}; try again.")
+        if server in self.view.unresponsive:
+            return GraphError(f"{text}.", code=codes.TRANSACTION_TIMED_OUT)
         return GraphError(f"{text}. {error_texts.MAY_RUN}", code=codes.TRANSACTION_TIMED_OUT)
 
     def _ask(
@@ -472,15 +480,15 @@ class Delivery:
         view, now = self.view, self._clock()
         deadline -= self._timeout
         if now >= deadline:  # what was sent now could only become unknown
-            raise NotLeader(error_texts.OUT_OF_TIME)
+            raise NotLeader(self._in_group(error_texts.OUT_OF_TIME))
         while view.term <= after or not (
-            view.serving_leader if with_graph else view.leader in view.servers
+            view.serving_leader if with_graph else view.leader in view.responsive
         ):
             left = min(deadline, now + self._timeout) - self._clock()
-            if left <= 0:
-                raise NoLeader(error_texts.NO_LEADER)
+            if left <= 0 or view.is_dropped:
+                raise NoLeader(self._in_group(error_texts.NO_LEADER))
             if client.routed and view.isolated and not after:
-                raise NoLeader(error_texts.ISOLATED)
+                raise NoLeader(self._in_group(error_texts.ISOLATED))
             yield Pause(min(left, POLL_SECONDS), for_leader=True, group=self.group)
         return view.leader, view.term
 
@@ -522,9 +530,9 @@ class Delivery:
                 except ServerLost:
                     continue
                 except (TimeoutError, NotLeader):
-                    raise OutcomeUnknown(unknown) from None
+                    raise OutcomeUnknown(self._in_group(unknown)) from None
                 if reply.status is Status.FORGOTTEN:
-                    raise OutcomeUnknown(unknown)
+                    raise OutcomeUnknown(self._in_group(unknown))
                 if reply.status is not Status.NOT_LEADER:
                     return reply
                 yield from self._refused(leader, term, reply)
@@ -573,14 +581,14 @@ class Delivery:
         if self._is_read_server(view.home):
             return view.home
         # Only if no read server is left is a server asked that may be far behind, or no member.
-        servers = [server for server in sorted(view.servers) if not view.is_witness(server)]
+        servers = [server for server in view.responsive if not view.is_witness(server)]
         chosen = list(filter(self._is_read_server, servers)) or servers
         return chosen[request.id % len(chosen)] if chosen else 0
 
     def _is_read_server(self, server_id: int) -> bool:
         server = self.view.servers.get(server_id)
         usable = server is not None and server.avoided_until <= self._clock()
-        return usable and self.view.may_read(server_id)
+        return usable and server_id not in self.view.unresponsive and self.view.may_read(server_id)
 
     def _reads_parts(self, server_id: int) -> bool:
         return server_id != self.view.leader and self._is_read_server(server_id)
@@ -594,7 +602,7 @@ class Delivery:
             try:
                 return (yield from self._leader(client, min(deadline, soon)))
             except NotLeader:
-                raise NoLeader(error_texts.NO_CURRENT_READ) from None
+                raise NoLeader(self._in_group(error_texts.NO_CURRENT_READ)) from None
         patience = min(deadline - self._timeout, self._clock() + self._timeout)
         while not (server := self._any_read_server(request)):
             yield self._retry(patience, error_texts.NO_READ_SERVER)
@@ -610,7 +618,7 @@ class Delivery:
 
     def _retry(self, deadline: float, reason: str) -> Pause:
         if self._clock() > deadline:
-            raise NotLeader(reason)
+            raise NotLeader(self._in_group(reason))
         return Pause(RETRY_SECONDS)
 
 

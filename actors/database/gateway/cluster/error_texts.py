@@ -34,6 +34,7 @@ __all__ = [
     "TIMED_OUT",
     "UNKNOWN_CHANGE",
     "gateway_full",
+    "in_group",
     "no_leader_because",
     "two_databases",
     "unknown",
@@ -118,6 +119,11 @@ def unknown(observed: str) -> str:
         "again. To find out such outcomes, give your transactions a rayft.transaction_id and use "
         "SHOW TRANSACTION OUTCOME."
     )
+
+
+def in_group(group: int, text: str) -> str:
+    """One of these texts as it applies to one group of a cluster that has several."""
+    return f"Group {group}: {text.replace('the cluster', 'the group')}"
 
 
 def gateway_full(what: str) -> str:

@@ -4,8 +4,10 @@ A gateway only keeps hints. A group that is asked for a database of another one 
 names that one (``rpc/redirects.py``). So a wrong hint costs one more request, and no server takes
 part in the requests of other groups.
 
-Without a hint, or if the hinted group has no leader, a server is asked what it knows. That needs no
-majority, so a group without one holds up no database of another group.
+A hint expires when the gateway learns of a newer catalog (``heartbeats.py``), because the group
+that a database has left may hang instead of redirecting. Without a valid hint, or if the hinted
+group has no leader, a server is asked what it knows. That needs no majority, so a group without one
+holds up no database of another group.
 """
 
 from __future__ import annotations
@@ -36,6 +38,9 @@ HINTS_MAX: Final = 65_536
 # While a database is between two groups, a request is sent so often, with such pauses.
 REDIRECTS_MAX: Final = 400
 REDIRECT_SECONDS: Final = 0.05
+# A gateway that has just started waits up to this time for the first group before it asks another
+# one, which may have been given up while the host was away.
+START_SECONDS: Final = 5.0
 _NOT_FOUND: Final = codes.DATABASE_NOT_FOUND.encode()
 
 
@@ -45,11 +50,12 @@ class Locator:
     def __init__(self, delivery_of: Callable[[int], Delivery]) -> None:
         self.delivery_of = delivery_of
         self.deliveries: dict[int, Delivery] = {}  # by group
-        self.catalog = NO_GROUPS  # as this host has stored it, which may be seconds behind
+        self.catalog = NO_GROUPS  # the newest one that this gateway has seen
+        self.first_new_group = 1  # groups from this number on were created while the gateway ran
         self.has_groups = False  # a further group is known
         self.request_ids = itertools.count(1)  # the names of transactions are made of them
         self.database_names = DatabaseNames()
-        self._hints: OrderedDict[Hashable, int] = OrderedDict()
+        self._hints: OrderedDict[Hashable, tuple[int, int]] = OrderedDict()  # group and version
 
     def add(self, delivery: Delivery) -> None:
         self.deliveries[delivery.group] = delivery
@@ -74,26 +80,32 @@ class Locator:
         return sorted(groups)
 
     def by_health(self) -> list[Delivery]:
-        """The deliveries in the order of their groups, but those without a leader last."""
-        return sorted(self.deliveries.values(), key=lambda d: (not d.view.serving_leader, d.group))
+        """The deliveries in the order of their groups, but those that do not serve last."""
+        present = (one for one in self.deliveries.values() if not one.view.is_dropped)
+        return sorted(present, key=lambda one: (not one.view.is_serving, one.group))
 
     def locate(self, client: Client, name: str, *, anew: bool = False) -> Steps[Delivery]:
         """The delivery of the group that probably has a database; "" is the home database."""
         if not self.has_groups or name == SYSTEM_DATABASE:
             return self.deliveries[client.system_group]
-        hint = self._hints.get(_key(client, name))
-        if hint is not None and not anew and self.deliveries[hint].view.serving_leader:
-            return self.deliveries[hint]
+        hint, version = self._hints.get(_key(client, name), (FIRST_GROUP, -1))
+        hinted = self.deliveries[hint]
+        if version == self.catalog.version and not anew and hinted.view.is_serving:
+            return hinted
+        first = self.deliveries[FIRST_GROUP].view
+        while not first.term and (left := first.created_at + START_SECONDS - first.clock()) > 0:
+            yield Pause(left, for_leader=True)
+        version = self.catalog.version
         for delivery in self.by_health():
             reply = yield from _find(delivery, client, name.partition(SEPARATOR)[0])
             if is_redirect(reply):
-                return self._remember(client, name, reply.index)
+                return self._remember(client, name, reply.index, version)
             if reply.status is Status.DONE:
-                return self._remember(client, name, delivery.group)
+                return self._remember(client, name, delivery.group, version)
             is_final = delivery.group == 0 and delivery.view.serving_leader
             if reply.status is Status.FAILED and (is_final or reply.head != _NOT_FOUND):
                 return delivery
-        return self.deliveries[hint or 0]
+        return hinted
 
     def redirect(
         self, client: Client, name: str, asked: Delivery, reply: Reply, count: int
@@ -102,7 +114,7 @@ class Locator:
         if is_redirect(reply) and count < REDIRECTS_MAX:
             if count:
                 yield Pause(REDIRECT_SECONDS)
-            return self._remember(client, name, reply.index)
+            return self._remember(client, name, reply.index, self.catalog.version)
         if reply.head == _NOT_FOUND and asked.group and not count:
             # The name may have been given to a database of another group a moment ago.
             self._hints.pop(_key(client, name), None)
@@ -122,8 +134,8 @@ class Locator:
                 return reply
             delivery, count = other, count + 1
 
-    def _remember(self, client: Client, name: str, group: int) -> Delivery:
-        self._hints[_key(client, name)] = group
+    def _remember(self, client: Client, name: str, group: int, version: int) -> Delivery:
+        self._hints[_key(client, name)] = group, version
         if len(self._hints) > HINTS_MAX:
             self._hints.popitem(last=False)
         return self.delivery_of(group)

@@ -31,6 +31,7 @@ __all__ = [
     "FAILURES",
     "change_groups",
     "keep_publishing",
+    "patience_with",
     "publish",
     "read_catalog",
     "read_status",
@@ -38,28 +39,41 @@ __all__ = [
 ]
 
 FAILURES: Final = (RayftError, GraphError, ServerLost, TimeoutError)
-# A change waits so long for a group that needs it, which is enough for several elections.
+# The timeout of a change in a group that needs it, which is enough for several elections. The time
+# for which that group has already been without a leader is subtracted.
 AWAITED_SECONDS = 15.0
-# And so long for any other group that has a leader.
+# The timeout in any other group that has a leader, and the least one in a group that needs it.
 OTHER_SECONDS: Final = 2.0
 ROUND_SECONDS: Final = 1.0
 _RETRY_SECONDS: Final = 0.1
+_STATUS_TIMEOUT_MS: Final = 30_000
 
 
 async def read_status(caller: Caller) -> GroupStatus:
     """Ask the leader of the caller's group for its catalog and its members."""
-    return json.decode(await caller.read(requests.ReadCatalog()), type=GroupStatus)
+    request = requests.ReadCatalog(timeout_ms=_STATUS_TIMEOUT_MS)
+    status = json.decode(await caller.read(request), type=GroupStatus)
+    caller.view.is_blank = caller.group != FIRST_GROUP and not status.catalog.version
+    return status
 
 
 async def read_catalog(caller: Caller) -> Catalog:
     """The first group's catalog, with every change that was committed before the call."""
-    return (await read_status(caller.as_cluster(FIRST_GROUP))).catalog
+    catalog = (await read_status(caller.as_cluster(FIRST_GROUP))).catalog
+    caller.router.on_catalog(catalog)
+    return catalog
 
 
 async def change_groups(caller: Caller, change: GroupChange | MoveChange) -> bool:
     """Have the first group change the catalog, and return whether that was needed."""
     request = requests.ChangeGroups(change=json.encode(change))
     return not (await caller.in_group(FIRST_GROUP).write(request)).body
+
+
+def patience_with(group: Caller, seconds: float = 0.0) -> float:
+    """The timeout for a group's answer: ``seconds``, less the time that it has had no leader."""
+    seconds = seconds or AWAITED_SECONDS
+    return max(seconds - group.view.leaderless_seconds, min(seconds, OTHER_SECONDS))
 
 
 async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float = 0.0) -> None:
@@ -81,8 +95,9 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
     except FAILURES:
         problems = dict.fromkeys(awaited, "The first group has lost its leader.")
     else:
+        timeouts = {n: patience_with(caller.in_group(n), seconds) for n in awaited}
         tries = {
-            n: _problem_of(bring(n, catalog), seconds if n in awaited else OTHER_SECONDS)
+            n: _problem_of(bring(n, catalog), timeouts.get(n, OTHER_SECONDS))
             for n in (group.number for group in catalog.further)
             if n in awaited or caller.in_group(n).view.serving_leader
         }
@@ -115,6 +130,7 @@ async def _bring_up(caller: Caller, group: int, wanted: Catalog) -> GroupStatus:
         since = has.version if has.cluster_id == wanted.cluster_id else 0
         copy = await first.read(requests.ReadCopy(target=group, since=since))
         if not (await target.write(requests.TakeCopy(copy=copy))).body:
+            target.view.is_blank = False
             return status
         await asyncio.sleep(_RETRY_SECONDS / 10)  # another gateway was faster
     if has.version > wanted.version:

@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 from msgspec import Struct, msgpack
 
 from rayft.actors.base import formats
+from rayft.actors.database.databases.catalog import Catalog
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
@@ -264,6 +265,17 @@ class Router:
         owner.view.lose(gone)
         owner._drop_lost_servers()
 
+    def on_catalog(self, catalog: Catalog) -> None:
+        """Take a catalog if it is newer, and never use the servers of its dropped groups again."""
+        if catalog.version <= self.locator.catalog.version:
+            return
+        self.locator.catalog = catalog
+        for router in map(self.in_group, range(catalog.next_group)):
+            if catalog.group(router.group) is None:
+                router.view.is_dropped = True
+                for server in router.view.introductions():
+                    router.lose(server)
+
     def on_announcement(
         self, server_id: int, term: int, leader: int, role: int = Role.FOLLOWER
     ) -> None:
@@ -298,6 +310,11 @@ class Router:
         """End the wait for a request's answer with an error; by default with ``ServerLost``."""
         if waiting := self._waiting.get(request.id):
             self._end(waiting, error or ServerLost())
+
+    def time_out(self, server: Server) -> None:
+        """End the wait for all answers of one server, as if their deadlines had passed."""
+        for waiting in [one for one in self._waiting.values() if one.server is server]:
+            self._end(waiting, TimeoutError())
 
     def _drop_lost_servers(self) -> None:
         readers, servers = self._readers, self.view.servers

@@ -43,6 +43,12 @@ class ClusterView:
         self.clock = clock
         self.leaving = False  # this gateway is about to end, and begins nothing new
         self.table_seconds = limits.ROUTING_TABLE_SECONDS  # for which drivers keep a routing table
+        self.created_at = clock()
+        self.is_dropped = False  # the group is gone, and its servers are ignored if they come back
+        # The leader has no users and no databases: the group is starting, or has lost its log.
+        self.is_blank = False
+        # The connected servers that answer no heartbeats, and since when (``heartbeats.py``).
+        self.unresponsive: dict[int, float] = {}
         self.leader = 0
         self.leaderless_at = clock()  # when ``leader`` last became 0
         self.term = 0
@@ -77,7 +83,7 @@ class ClusterView:
 
     def meet(self, newcomer: Introduction) -> bool:
         """Record a server or gateway that has introduced itself, and return whether it is new."""
-        if self._is_foreign(newcomer):
+        if self.is_dropped or self._is_foreign(newcomer):
             return False
         if newcomer.kind == "gateway":
             place = newcomer.server_id, newcomer.process
@@ -123,6 +129,7 @@ class ClusterView:
         if server is None or server.introduction is not gone:
             return
         del self.servers[gone.server_id]
+        self.unresponsive.pop(gone.server_id, None)
         self.lost_at[gone.server_id] = self.clock()
         self._lost_incarnations[gone.server_id] = gone.incarnation
         self._record("lost", gone.server_id, self.term)
@@ -177,22 +184,41 @@ class ClusterView:
 
     @property
     def serving_leader(self) -> int:
-        """The id of the leader if it is alive and has a graph, otherwise 0."""
+        """The id of the leader if it is alive, responds and has a graph, otherwise 0."""
         server = self.servers.get(self.leader)
-        return self.leader if server is not None and not server.introduction.witness else 0
+        if server is None or server.introduction.witness or self.leader in self.unresponsive:
+            return 0
+        return self.leader
+
+    @property
+    def is_serving(self) -> bool:
+        """Whether the group has a leader that can serve its databases."""
+        return bool(self.serving_leader) and not self.is_blank
+
+    @property
+    def leaderless_seconds(self) -> float:
+        """For how long the group has had no ``serving_leader``; 0 if it has one."""
+        if self.leader in self.unresponsive:
+            return self.clock() - self.unresponsive[self.leader]
+        return 0.0 if self.leader in self.servers else self.clock() - self.leaderless_at
+
+    @property
+    def responsive(self) -> list[int]:
+        """The ids of the servers that are alive and answer heartbeats, in ascending order."""
+        return sorted(self.servers.keys() - self.unresponsive.keys())
 
     @property
     def nearest(self) -> int:
-        """A living server with a graph, or 0. Members come first, and of those ``home``."""
-        servers = (server for server in self.servers if not self.is_witness(server))
+        """A responsive server with a graph, or 0. Members come first, and of those ``home``."""
+        servers = (server for server in self.responsive if not self.is_witness(server))
         return min(
             servers, key=lambda server: (not self.may_read(server), server != self.home), default=0
         )
 
     @property
     def has_members(self) -> bool:
-        """Whether a server lives that may answer reads."""
-        return any(map(self.may_read, self.servers))
+        """Whether a server responds that may answer reads."""
+        return any(map(self.may_read, self.responsive))
 
     @property
     def best_informed(self) -> int:
@@ -239,9 +265,9 @@ class ClusterView:
 
     def silent(self) -> dict[int, int | None]:
         """The unreachable members, each with the seconds since it was last heard, if known."""
-        now = self.clock()
+        now, since = self.clock(), self.lost_at | self.unresponsive
         known = self.readers if self.readers is not None else frozenset(self.lost_at)
         return {
-            server: round(now - self.lost_at[server]) if server in self.lost_at else None
-            for server in sorted(known - self.servers.keys())
+            server: round(now - since[server]) if server in since else None
+            for server in sorted(known.difference(self.responsive))
         }

@@ -9,6 +9,7 @@ from typing import Any, Final
 from msgspec import structs
 from neo4j.time import DateTime, Duration
 
+from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.databases import changes
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, decode_records
 from rayft.actors.database.databases.positions import datetime_of, position_of
@@ -28,6 +29,9 @@ from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.cypher.syntax import commands as c
 
 __all__ = ["FUNCTIONS"]
+
+# How often a listing checks that the server which it waits for still responds.
+_POLL_SECONDS: Final = 0.1
 
 _COLUMNS: Final = ["name", "branch", "parent", "owner", "createdAt", "expiresAt", "memory"]
 _PAST_COLUMNS: Final = ["name", "retention", "oldest", "bytes", "limit"]
@@ -60,13 +64,28 @@ async def _ask_holders(context: Context, name: str, request: requests.StateReque
         return [await caller.read_about(name, request)]
 
     async def ask(group: Caller) -> Any:
-        own = structs.replace(request)
-        if not group.view.serving_leader:  # it must not hide what the other groups have
-            own.read_only, own.staleness_ms_max = True, requests.ANY_STALENESS
-        return await group.read(own)
+        """The answer of a group's leader, or else of any server; None if none answers."""
+        while server := group.view.best_informed if group.view.has_members else 0:
+            own = structs.replace(request)
+            if server != group.view.serving_leader:
+                own.read_only, own.staleness_ms_max = True, requests.ANY_STALENESS
+            reading = asyncio.create_task(group.read(own))
+            asked = server, group.view.serving_leader
+            try:
+                while asked == (group.view.best_informed, group.view.serving_leader):
+                    if group.view.is_blank:
+                        return None
+                    await asyncio.wait([reading], timeout=_POLL_SECONDS)
+                    if reading.done():
+                        return reading.result()
+            except NotLeader:
+                break
+            finally:
+                reading.cancel()
+        return None
 
-    groups = [one for one in map(caller.in_group, caller.groups()) if one.view.has_members]
-    return await asyncio.gather(*map(ask, groups or [caller]))
+    answers = await asyncio.gather(*(ask(caller.in_group(group)) for group in caller.groups()))
+    return [one for one in answers if one is not None] or [await caller.read(request)]
 
 
 def _lifetime_ms(context: Context, action: c.CreateBranch) -> int:

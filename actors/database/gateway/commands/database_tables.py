@@ -145,7 +145,7 @@ def database_rows(
         readable = sum(map(view.may_read, places))
         for server, place in places.items() or [(0, [None, "unknown", False])]:
             current = [status, ""]
-            if server not in view.servers:
+            if server not in view.servers or server in view.unresponsive:
                 away = f"Server {server}" if server else f"Group {record.group}"
                 current = ["unknown", f"{away} is out of reach."]
             row = [*first, *place, status, *current, *roles]

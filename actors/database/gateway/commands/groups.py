@@ -128,9 +128,10 @@ async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
             return change
     if isinstance(change, DropDatabase | CreateDatabase):
         request = requests.ShowBranches(parent=change.name)
-        asked = caller.as_cluster(FIRST_GROUP).read_about(change.name, request)
+        cluster = caller.as_cluster(FIRST_GROUP)
+        seconds = publishing.patience_with(await cluster.in_group_of(change.name))
         with suppress(*FAILURES):  # or the databases of a lost group could never be dropped
-            found = await asyncio.wait_for(asked, publishing.AWAITED_SECONDS)
+            found = await asyncio.wait_for(cluster.read_about(change.name, request), seconds)
             names = tuple(branch.name for branch in decode_records(found["records"])[:10])
             change = structs.replace(change, branches=names)
     return change

@@ -18,6 +18,7 @@ from rayft.actors.database.databases.directory import (
 )
 from rayft.actors.database.gateway.cluster import moving
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.heartbeats import await_all_gateways
 from rayft.actors.database.gateway.cluster.publishing import (
     FAILURES,
     change_groups,
@@ -105,6 +106,8 @@ async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -
                 code=_FAILED,
             )
     await publish(cluster)
+    if targets:  # no client may be sent to the old groups once this statement has returned
+        await await_all_gateways()
     return _table(records, targets)
 
 

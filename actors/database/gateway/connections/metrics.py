@@ -7,7 +7,9 @@ of a gateway's further processes are added.
 A cluster may have many thousand databases, so only the largest have series of their own. Their
 names are shown only to a client that may use them.
 
-If there are several groups, each server of the host has its own series, with the label ``group``.
+If there are several groups, each server of the host has its own series, with the labels ``group``
+and ``rayft_group``. Alerts use the second one, because a target label of Prometheus that is called
+``group`` displaces the first.
 """
 
 from __future__ import annotations
@@ -42,6 +44,7 @@ __all__ = ["Metrics"]
 
 _VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
 
+_GROUP_LABELS = ["group", "rayft_group"]
 _DEFAULT_SIZES = ("vertex_count", "edge_count")
 
 # By the items of SHOW STORAGE INFO.
@@ -199,12 +202,13 @@ class Metrics:
         asked = asyncio.gather(*(self._facts(self._router.in_group(g), login) for g in groups))
         found, clients = await asyncio.gather(asked, self._ask_siblings())
         self._clients.set(len(self._router.clients) + clients)
-        gauges = _ServerGauges(self._router.view.home, ["group"] * locator.has_groups)
+        labels = _GROUP_LABELS if locator.has_groups else []
+        gauges = _ServerGauges(self._router.view.home, labels)
         for group, facts in zip(groups, found, strict=True):
-            gauges.add(facts, [group] * locator.has_groups)
+            gauges.add(facts, [group] * len(labels))
         if locator.catalog.further and locator.has_groups:
             for group in (one.number for one in locator.catalog.groups):
-                gauges.led.labels(group).set(bool(self._router.in_group(group).view.serving_leader))
+                gauges.led.labels(group, group).set(self._router.in_group(group).view.is_serving)
         return (generate_latest(self._registry) + generate_latest(gauges.registry)).decode()
 
     async def _facts(self, router: Router, login: Login | None) -> _Facts:

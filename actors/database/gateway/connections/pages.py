@@ -16,13 +16,15 @@ A supervisor such as Kubernetes asks about the gateway's own server (``server_pr
     GET /health/server     the server answers
     GET /health/caught-up  the server is a member, and has all that the leader had a moment ago
 
-In a cluster of several groups, those two are about all servers of the host. A gateway is ready or
-writable if any group is, since one lost group must not take all gateways out of a load balancer.
-``?group=N`` asks about one group.
+In a cluster of several groups, one failing group must not take all hosts out of a load balancer. So
+a gateway is ready or writable if any group is. The other two paths are about all servers of the
+host, except those of a group that is starting or fails as a whole. ``?group=N`` asks about one
+group, which is ready only if it has a leader.
 """
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
 import re
@@ -35,6 +37,7 @@ from urllib.parse import parse_qsl
 from prometheus_client import CONTENT_TYPE_LATEST
 
 from rayft.actors.base.errors import NotDone
+from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.view import ClusterView
 from rayft.actors.database.gateway.connections.metrics import Metrics
@@ -57,6 +60,11 @@ _OF_SERVERS = {
     "/health/server": ServerProbe.why_not_answering,
     "/health/caught-up": ServerProbe.why_not_caught_up,
 }
+# The time in which a host that has just started must have found the leaders of its groups.
+_HOST_START_SECONDS = 30.0
+# The time in which a new group must have started all its servers.
+_GROUP_START_SECONDS = 90.0
+_BLANK = "It has no databases: it is starting, or has lost its directories."
 _HOST = re.compile(r"[A-Za-z0-9._-]+(:\d{1,5})?|\[[0-9A-Fa-f:.]+\](:\d{1,5})?")
 
 
@@ -106,19 +114,50 @@ class Pages:
         )
 
     async def _health_page(self, path: str, named: str | None) -> Page:
-        locator, is_of_host = self._router.locator, path in _OF_SERVERS
-        if named is not None and locator.has_groups:
-            groups = [group for group in locator.deliveries if str(group) == named]
-        else:
-            groups = locator.groups_of_host() if is_of_host else sorted(locator.deliveries)
+        locator = self._router.locator
+        if not locator.has_groups or self._router.view.leaving:
+            return Page(*await self._health_of(FIRST_GROUP, path))
+        groups = [one.group for one in locator.by_health() if named in (None, str(one.group))]
+        if named is None and path in _OF_SERVERS:
+            return await self._host_page(path)
         pages = []
         for group in groups:
-            status, text = await self._health_of(group, path)
-            is_named = status == UNAVAILABLE and locator.has_groups
-            pages.append(Page(status, f"Group {group}: {text}" if is_named else text))
-            if (status == OK) != is_of_host:
+            pages.append(await self._group_page(group, path, needs_leader=named is not None))
+            if pages[-1].status == OK:
                 return pages[-1]
         return pages[0] if pages else Page(NOT_FOUND, "There is no such group.\n")
+
+    async def _host_page(self, path: str) -> Page:
+        """Fail if a server fails for a reason of this host, or if all of them fail."""
+        groups = self._router.locator.groups_of_host()
+        pages = await asyncio.gather(*(self._group_page(group, path) for group in groups))
+        for group, page in zip(groups, pages, strict=True):
+            if page.status != OK and not self._fails_as_a_whole(group, path):
+                return page
+        return min(pages, key=lambda page: page.status)
+
+    def _fails_as_a_whole(self, group: int, path: str) -> bool:
+        """Whether a check that has just failed is likely to fail on all hosts of the group."""
+        view, probe = self._router.in_group(group).view, self._probe(group)
+        age = view.clock() - view.created_at
+        is_new = group >= self._router.locator.first_new_group and age < _GROUP_START_SECONDS
+        if is_new and not probe.has_passed:
+            return True
+        if not view.term and age < _HOST_START_SECONDS:
+            return False
+        if path == "/health/server":  # a restart of the host helps only a server that is frozen
+            return view.home not in view.servers and not view.is_serving
+        return not (view.is_serving and probe.leader_is_well)
+
+    async def _group_page(self, group: int, path: str, *, needs_leader: bool = False) -> Page:
+        status, text = await self._health_of(group, path)
+        view = self._router.in_group(group).view
+        if status == OK and path not in ("/health/alive", "/health/server"):
+            if needs_leader and not view.serving_leader:
+                status, text = _verdict(path, error_texts.NO_LEADER)
+            elif view.is_blank:
+                status, text = _verdict(path, _BLANK)
+        return Page(status, error_texts.in_group(group, text) if status == UNAVAILABLE else text)
 
     async def _health_of(self, group: int, path: str) -> tuple[int, str]:
         if path in _OF_SERVERS:
@@ -208,6 +247,6 @@ def _why_not(view: ClusterView, *, writes: bool) -> str:
         return error_texts.LEAVING
     if writes and not view.serving_leader:
         return error_texts.NO_LEADER
-    if not any(view.may_read(server) for server in view.servers):
+    if not view.has_members:
         return error_texts.NO_READ_SERVER
     return ""

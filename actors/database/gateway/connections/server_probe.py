@@ -43,6 +43,9 @@ class ServerProbe:
         self._view = router.view
         self._running: asyncio.Task[str] | None = None
         self._asking: asyncio.Task[str] | None = None
+        self.has_passed = False  # the server has been caught up at some time
+        # At the last check, the group's leader has answered and has had no problem itself.
+        self.leader_is_well = False
 
     async def why_not_answering(self) -> str:
         """Check that the home server answers. This does not depend on a leader."""
@@ -78,10 +81,13 @@ class ServerProbe:
     async def _look(self) -> str:
         if self._view.leaving:
             return error_texts.LEAVING
-        if problem := await self.why_not_answering():
-            return problem
+        own, of_leader = await asyncio.gather(self.why_not_answering(), self._compare_with_leader())
+        self.has_passed |= not (own or of_leader)
+        return own or of_leader
+
+    async def _compare_with_leader(self) -> str:
         problem = "No leader answers, so it is not known whether this server is up to date."
-        target = None
+        target, servers = None, []
         try:
             async with asyncio.timeout(CATCH_UP_SECONDS_MAX):
                 while True:
@@ -94,6 +100,8 @@ class ServerProbe:
                     await asyncio.sleep(POLL_SECONDS)
         except (GraphError, RequestFailed, RayftError, ServerLost, TimeoutError):
             pass
+        leaders = (row["id"] for row in servers if row["role"] == "leader")
+        self.leader_is_well = any(not _problem(servers, leader, 0) for leader in leaders)
         return problem
 
 

@@ -15,6 +15,7 @@ import rayft
 from rayft.actors.base.bookmarks import index_of, place_of
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.rpc.codec import decode_requests
 
 pytestmark = pytest.mark.extended
@@ -164,7 +165,10 @@ def test_a_write_is_read_after_another_group_has_replaced_its_bookmark(cluster, 
         assert db.use(name).query(COUNT, read="bookmark").single()[0] == 2
 
 
-def test_a_write_is_read_though_a_follower_of_the_old_group_still_has_the_database(cluster):
+def test_a_write_is_read_though_a_follower_of_the_old_group_still_has_the_database(
+    cluster, monkeypatch
+):
+    monkeypatch.setattr(Router, "on_catalog", lambda *_: None)  # the old hint stays valid
     name, bookmarks = cluster.create(2), neo4j.GraphDatabase.bookmark_manager()
     with cluster.lagging(2, name) as server:
         other = server % 3 + 1

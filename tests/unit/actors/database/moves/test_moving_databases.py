@@ -15,7 +15,7 @@ from bolt_groups import BoltGroups
 from neo4j.exceptions import ClientError, Neo4jError, TransientError
 
 from rayft.actors.database.auth import passwords
-from rayft.actors.database.gateway.cluster import publishing
+from rayft.actors.database.gateway.cluster import heartbeats, publishing
 from rayft.actors.database.gateway.cluster.moving import MoveDriver
 from rayft.actors.database.moves.protocol import Stage
 from rayft.actors.database.state_machine.moving import export, mover
@@ -82,6 +82,7 @@ class Cluster(BoltGroups):
 def started(further):
     with pytest.MonkeyPatch.context() as patch, Cluster(1) as found, found.driver() as found.client:
         patch.setattr(publishing, "ROUND_SECONDS", 0.03)
+        patch.setattr(heartbeats, "INTERVAL_SECONDS", 0.03)
         patch.setattr(export, "PIECE_BYTES", 20_000)
         patch.setattr(passwords, "_LOG_N", 4)
         for _ in range(further):

@@ -21,6 +21,7 @@ import rayft
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.backup_commands import _in_this_context, backup, restore
 from rayft.actors.database.auth import passwords
+from rayft.actors.database.gateway.cluster import heartbeats
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.gateway.connections.pages import Page, Pages
@@ -67,6 +68,7 @@ class Groups(Site, BoltGroups):
 @pytest.fixture(autouse=True)
 def logins(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(passwords, "_LOG_N", 2)
+    monkeypatch.setattr(heartbeats, "INTERVAL_SECONDS", 0.05)
     monkeypatch.setenv("NEO4J_USERNAME", ADMINISTRATOR)
     monkeypatch.setenv("NEO4J_PASSWORD", PASSWORD)
 
@@ -409,11 +411,14 @@ def test_status_health_and_metrics_name_a_group_without_a_leader(capsys: Capture
         found = status(0)
         assert [group["leader"] for group in found["groups"]] == [site.leader(), leader]
         assert (found["can_lose"], site.page("/health/caught-up").status) == (1, 200)
-        assert 'rayft_server_up{group="1",server="1"} 1.0' in site.page("/metrics").text
+        assert (
+            'rayft_server_up{group="1",rayft_group="1",server="1"} 1.0'
+            in site.page("/metrics").text
+        )
 
         site.set_majority(1, False)
         found = status(1)
         assert found["problems"] == ["group 1: no server leads"]
         assert not any(server["may_be_stopped"] for server in found["servers"])
         paths = "writable", "writable?group=1", "writable?group=7", "caught-up"
-        assert [site.page(f"/health/{path}").status for path in paths] == [200, 503, 404, 503]
+        assert [site.page(f"/health/{path}").status for path in paths] == [200, 503, 404, 200]

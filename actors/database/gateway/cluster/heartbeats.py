@@ -1,0 +1,102 @@
+"""A gateway's heartbeats to the servers of all groups, if the cluster has several.
+
+A paused server keeps its sockets open. Normally its peers elect another leader and announce that,
+but a group without a majority announces nothing. So each gateway finds unresponsive servers itself.
+
+A reply carries the version of the server's catalog, and the gateway fetches a newer catalog. It
+thus learns of a move or a dropped group from any server that knows of it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec import json
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.errors import Overloaded
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.publishing import FAILURES
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.cluster.view import Server
+from rayft.actors.database.groups.status import GroupStatus
+from rayft.actors.database.rpc.requests import RaftInfo, ReadCatalog
+
+__all__ = ["Heartbeats", "await_all_gateways"]
+
+INTERVAL_SECONDS = 0.5
+# A server is unresponsive after this number of intervals without a reply. Intervals are counted,
+# and not seconds, so that a stall of the gateway is not blamed on the servers.
+MISSED_MAX: Final = 5
+# An unanswered heartbeat is repeated after this timeout, in case its reply was lost.
+_REPEAT_SECONDS: Final = 5.0
+
+
+@dataclass(slots=True)
+class _Heartbeat:
+    """The newest heartbeat to one server."""
+
+    task: asyncio.Task[None] | None = None
+    missed: int = 0
+
+
+async def await_all_gateways() -> None:
+    """Wait until every gateway that is in reach has had time to fetch the newest catalog."""
+    await asyncio.sleep(1.5 * INTERVAL_SECONDS)
+
+
+class Heartbeats:
+    """Keeps a gateway's catalog and each ``ClusterView.unresponsive`` up to date."""
+
+    def __init__(self, router: Router) -> None:
+        self._first = router
+        self._sent: dict[Server, _Heartbeat] = {}
+        self._fetched_version = 0  # the newest catalog that was requested in this interval
+
+    async def run(self) -> None:
+        """Send heartbeats until the task is cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                if self._first.locator.has_groups:
+                    self._send_round(tasks)
+                await asyncio.sleep(INTERVAL_SECONDS)
+
+    def _send_round(self, tasks: asyncio.TaskGroup) -> None:
+        earlier, self._sent, self._fetched_version = self._sent, {}, 0
+        for router in list(self._first.routers.values()):
+            view = router.view
+            for server_id, server in list(view.servers.items()):
+                heartbeat = self._sent[server] = earlier.get(server) or _Heartbeat()
+                if heartbeat.missed >= MISSED_MAX:
+                    view.unresponsive.setdefault(server_id, view.clock())
+                # Peers would have replaced this server by now. A server without peers may be
+                # stalled by a long statement, which keeps its own timeout.
+                is_overdue = heartbeat.missed * INTERVAL_SECONDS > limits.STALL_SECONDS_MAX
+                if is_overdue and len(view.readers or view.servers) > 1:
+                    router.time_out(server)
+                heartbeat.missed += 1
+                if heartbeat.task is None or heartbeat.task.done():
+                    heartbeat.task = tasks.create_task(self._send(router, server_id, heartbeat))
+
+    async def _send(self, router: Router, server_id: int, heartbeat: _Heartbeat) -> None:
+        caller, view = Caller(router), router.view
+        with suppress(*FAILURES):
+            try:
+                steps = router.delivery.ask(
+                    caller.client, RaftInfo(), server_id, 0, _REPEAT_SECONDS
+                )
+                version = (await router.run(steps)).index
+            except Overloaded:  # this gateway's own limit says nothing about the server
+                heartbeat.missed = 0
+                return
+            heartbeat.missed = 0
+            view.unresponsive.pop(server_id, None)
+            if server_id == view.serving_leader and view.has_format(server_id, formats.LOST_GROUPS):
+                view.is_blank = router.group > 0 and version == 0
+            if version > max(router.locator.catalog.version, self._fetched_version):
+                self._fetched_version = version
+                status = await caller.ask(server_id, ReadCatalog(read_only=True))
+                self._first.on_catalog(json.decode(status, type=GroupStatus).catalog)
