@@ -11,7 +11,7 @@ import pytest
 from running import ROOT, free_ports, new_place
 
 import rayft
-from tests.released.record import answers
+from tests.released.record import SEARCHES, answers
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
@@ -46,3 +46,25 @@ def test_databases_branches_past_rights_and_backups(archive: Path) -> None:
                 seen = db.query("MATCH (n:Item) RETURN count(n.id), count(n.price)").single()
                 assert list(seen) == [8994, 0]
             assert server.stop() == 0, server.output
+
+
+@pytest.mark.parametrize(
+    "archive",
+    sorted(ROOT.glob("tests/released/*/groups.tar.xz")),
+    ids=lambda path: path.parent.name,
+)
+def test_a_moved_database_and_its_search_indexes(archive):
+    with new_place() as place:
+        place.data.mkdir()
+        subprocess.run(["tar", "-xf", archive], cwd=place.data, check=True)
+        port = free_ports(2)
+        (place.path / "members.json").write_text(json.dumps([[1, "127.0.0.1", port + 1]]))
+        server = place.run("--coordination_config_file=members.json", f"--port={port}")
+        server.wait_for("^ready: ")
+        with rayft.connect(f"bolt://127.0.0.1:{port}", database="library") as db:
+            for search in SEARCHES:
+                assert sorted(row[0] for row in db.query(f"{search} RETURN b.id")) == [70, 72]
+            assert db.query("SHOW DATABASE library YIELD group").single()[0] == 1
+            db.query("CREATE (:Book)")
+            assert db.query("MATCH (b:Book) RETURN count(b)").single()[0] == 10_000
+        assert server.stop() == 0, server.output

@@ -4,6 +4,7 @@
 folder of its backups; and what that version answered in each of these states.
 ``triggers.tar.xz`` has a directory and a backup with nested values, time to live, and a trigger
 whose runs wait for room.
+``groups.tar.xz`` has a host of two groups, whose moved database has every kind of search index.
 
 python tests/released/record.py tests/released/COMMIT
 """
@@ -79,6 +80,24 @@ TRIGGERS = [
 ]
 ORDER = "CREATE (:Order:TTL {id: $n, to: {city: 'Split', lines: ['Riva', $n]}, ttl: 10 ^ 17})"
 
+# There are enough vectors for an approximate index, and all of them lie on one line.
+LIBRARY = [
+    "CREATE TEXT INDEX FOR (b:Book) ON (b.title)",
+    "CREATE POINT INDEX FOR (b:Book) ON (b.shelf)",
+    "CREATE FULLTEXT INDEX titles FOR (b:Book) ON EACH [b.title]",
+    "CREATE VECTOR INDEX plots FOR (b:Book) ON b.plot"
+    " OPTIONS {indexConfig: {`vector.dimensions`: 2, `vector.similarity_function`: 'euclidean'}}",
+    "UNWIND range(0, 9999) AS i CREATE (:Book {id: i, title: 'volume ' + i + '.',"
+    " shelf: point({x: i, y: 0}), plot: [toFloat(i), 1.0]})",
+]
+# Each finds the books 70 and 72, since 71 is deleted after the checkpoint.
+SEARCHES = [
+    "MATCH (b:Book) WHERE b.title CONTAINS 'e 7' AND 69 < b.id < 73",
+    "MATCH (b:Book) WHERE point.distance(b.shelf, point({x: 71, y: 0})) < 1.5",
+    "MATCH (b:Book) SEARCH b IN (FULLTEXT INDEX titles FOR '70 71 72' LIMIT 5)",
+    "MATCH (b:Book) SEARCH b IN (VECTOR INDEX plots FOR [71, 1] LIMIT 2)",
+]
+
 
 def answers(db: rayft.Database) -> list[str]:
     """For each question, the number of its rows and their hash, in any order."""
@@ -109,12 +128,13 @@ def recording(target: Path, scratch: Path) -> Iterator[str]:
         finally:
             server.kill()  # a clean stop could put all of the log into a snapshot
     ignored = shutil.ignore_patterns("lock", "*.lock", "*.log", "*.pid")
-    shutil.copytree(scratch / "data/server_1", target / "server_1", ignore=ignored)
+    for folder in (scratch / "data/server_1", *scratch.glob("data/group_*")):
+        shutil.copytree(folder, target / folder.name, ignore=ignored)
 
 
-def await_checkpoint(db: rayft.Database, scratch: Path) -> None:
+def await_checkpoint(db: rayft.Database, scratch: Path, group: str = "") -> None:
     """Write to the log until there is a new checkpoint."""
-    folder = scratch / "data/server_1/snapshots"
+    folder = scratch / "data" / group / "server_1/snapshots"
     before = set(folder.glob("*.snapshot"))
     for _ in range(300):
         db.query("CREATE (:Filler)")
@@ -178,7 +198,24 @@ def record_triggers(target: Path, scratch: Path) -> None:
     shutil.make_archive(str(target / "triggers"), "xztar", folder)
 
 
+def record_groups(target: Path, scratch: Path) -> None:
+    folder = scratch / "groups"
+    with recording(folder, scratch) as address, rayft.connect(address) as db:
+        db.query("CREATE DATABASE library")
+        library = db.use("library")
+        for statement in LIBRARY:
+            library.query(statement)
+        db.query("CREATE GROUP ON SERVERS 1")
+        db.query("ALTER DATABASE library SET GROUP 1")
+        for search in SEARCHES:
+            library.query(f"{search} RETURN b.id").all()
+        for _ in range(2):
+            await_checkpoint(library, scratch, "group_1")
+        library.query("MATCH (b:Book {id: 71}) DELETE b")
+    shutil.make_archive(str(target / "groups"), "xztar", folder)
+
+
 if __name__ == "__main__":
-    for part in (record, record_tenants, record_triggers):
+    for part in (record, record_tenants, record_triggers, record_groups):
         with tempfile.TemporaryDirectory() as directory:
             part(Path(sys.argv[1]).absolute(), Path(directory))
