@@ -32,7 +32,6 @@ from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationship
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
 from rayft.graph.cypher.statements.division import one_part
 from rayft.graph.cypher.statements.prepared import Executable, Prepared
-from rayft.graph.cypher.statements.written_order import or_as_written
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement
@@ -387,8 +386,6 @@ class Transaction:
             chunks = division.rows(execution, limits, is_asked=prepared.is_parallel)
         else:
             chunks = executable.operator.stream(execution)
-        if part[1] == 1:  # another plan would have other parts
-            chunks = or_as_written(chunks, prepared.shape, executable.plan, execution)
         cursor = _Cursor(chunks, executable.fields, execution)
         if not self.read_only:
             # A write that comes while rows are left must not change this root.
@@ -419,8 +416,7 @@ class Transaction:
         execution.writer = writer
         batches: list[Batch] = []
         try:
-            chunks = executable.operator.stream(execution)
-            for chunk in or_as_written(chunks, prepared.shape, executable.plan, execution):
+            for chunk in executable.operator.stream(execution):
                 if prepared.held:
                     execution.budget.charge(chunk_bytes(chunk))
                     vectors: Any = [chunk.columns[name] for name in executable.fields]

@@ -13,7 +13,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
-from functools import partial
 from itertools import islice, repeat
 from math import inf
 from random import Random
@@ -101,7 +100,6 @@ class Way:
     counted: bool = False  # even few matches are counted, and not listed
     memoized: bool = False  # even small branches run once for each key
     divided: bool = False  # a read runs in parts
-    as_written: bool = False  # by the plan that follows an error
 
 
 _PLAIN = Way("no rewrites", rules=False, literal=True)
@@ -109,7 +107,6 @@ _WAYS = (
     _PLAIN,
     Way("as it is"),
     Way("indexes", indexes=True),
-    Way("indexes, as written", indexes=True, as_written=True),
     Way("one row at a time, in stages", chunk_rows=1, staged=True),
     Way("indexes, three rows at a time, memoized", indexes=True, chunk_rows=3, memoized=True),
     Way("invented statistics, counted, memoized", invented=1, memoized=True, counted=True),
@@ -209,9 +206,6 @@ def _engine_of(way: Way, seed: int) -> Iterator[Engine]:
             stack.enter_context(patch.object(prepared, "rewrite_plan", lambda plan, *_: plan))
         for owner, name, plain in _LITERAL if way.literal else ():
             stack.enter_context(patch.object(owner, name, plain))
-        if way.as_written:
-            as_written = partial(planner.plan_query, as_written=True)
-            stack.enter_context(patch.object(prepared, "plan_query", as_written))
         if way.counted:
             stack.enter_context(always_counting(tiny=way.chunk_rows < 10))
         if way.memoized:

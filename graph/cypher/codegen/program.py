@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, fields, is_dataclass
 from typing import Any
 
@@ -17,9 +18,10 @@ from rayft.graph.cypher.codegen import (
     writes,
 )
 from rayft.graph.cypher.codegen.embedded import embedded
-from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Producer
+from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Producer, Row
 from rayft.graph.cypher.codegen.source import NotGeneratedError
 from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.plan.walk import is_recheck
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax import FunctionCall
 
@@ -38,7 +40,7 @@ _PRODUCERS: dict[Any, Any] = {
 # The fields of each plan node that its producer heeds, or may ignore. A node that has any other
 # field set is run by its operator, so a new field cannot make the two ways differ.
 _KNOWN_FIELDS: dict[type, str] = {
-    p.AccessUnion: "variable parts row entity",
+    p.AccessUnion: "variable parts row entity fallback_label",
     p.Aggregation: "keys aggregates",
     p.AllNodesScan: "variable equal",
     p.Apply: "inner row imports names unit optional writes each_row guards plain",
@@ -145,10 +147,19 @@ def _called(plan: p.Plan) -> Iterator[str]:
             stack += [getattr(part, field.name) for field in fields(part)]
 
 
+def _without_recheck(
+    g: Generator, plan: p.Filter | p.SemiApply, enclosing: Enclosing
+) -> AbstractContextManager[Row]:
+    """A recheck needs no code, because a run falls back at the first error of an early step."""
+    return g.rows(plan.input, enclosing)
+
+
 def _producer_of(plan: p.Plan) -> Producer:
     if type(plan) not in _PRODUCERS:
         return embedded
-    known = ["rows", "input", *_KNOWN_FIELDS[type(plan)].split()]
+    if is_recheck(plan):
+        return _without_recheck
+    known = ["rows", "input", "timing", *_KNOWN_FIELDS[type(plan)].split()]
     others = [field for field in fields(plan) if field.name not in known]
     if any(getattr(plan, field.name) != field.default for field in others):
         return embedded

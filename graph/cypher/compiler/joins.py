@@ -31,7 +31,8 @@ def _semi_apply(compiler: Compiler, plan: p.SemiApply, outer: Columns) -> tuple[
     source, columns = compiler.compile(plan.input, outer)
     inner, _ = compiler.inner(plan.inner, columns, plan.row)
     ordered = streams_in_order(plan.inner, renumbered=True)
-    return apply.SemiApplyOperator(source, inner, plan.row, plan.negated, ordered), columns
+    operator = apply.SemiApplyOperator(source, inner, plan.row, plan.negated, ordered, plan.timing)
+    return operator, columns
 
 
 def _roll_up(compiler: Compiler, plan: p.RollUp, outer: Columns) -> tuple[Operator, Columns]:
@@ -70,7 +71,7 @@ def _hash_join(compiler: Compiler, plan: p.HashJoin, outer: Columns) -> tuple[Op
     pairs = zip(plan.left_keys, plan.right_keys, strict=True)
     keys = [compiler.equated(left, right, columns, added) for left, right in pairs]
     left_keys, right_keys = zip(*keys, strict=True)
-    operator = joins.HashJoinOperator(source, right, left_keys, right_keys)
+    operator = joins.HashJoinOperator(source, right, left_keys, right_keys, plan.timing)
     return operator, {**columns, **added}
 
 

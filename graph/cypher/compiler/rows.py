@@ -33,7 +33,8 @@ __all__ = ["METHODS"]
 
 def _filter(compiler: Compiler, plan: p.Filter, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    return rows.FilterOperator(source, compiler.expression(plan.predicate, columns)), columns
+    predicate = compiler.expression(plan.predicate, columns)
+    return rows.FilterOperator(source, predicate, plan.timing), columns
 
 
 def _extend(compiler: Compiler, plan: p.Extend, outer: Columns) -> tuple[Operator, Columns]:

@@ -39,7 +39,7 @@ def _access_union(
     source, columns = compiler.compile(plan.input, outer)
     parts = tuple(compiler.inner(part, columns, plan.row)[0] for part in plan.parts)
     kind = Kind.NODE if plan.entity == "node" else Kind.RELATIONSHIP
-    operator = AccessUnionOperator(source, plan.variable, kind, parts, plan.row)
+    operator = AccessUnionOperator(source, plan, kind, parts)
     return operator, {**columns, plan.variable: kind}
 
 
@@ -63,7 +63,7 @@ def _dynamic_type(
 
 
 def _members(plan: Any, *keys: str, kind: str = RANGE) -> Members:
-    return Members(plan.variable, plan.entity, plan.label, keys, kind)
+    return Members(plan.variable, plan.entity, plan.label, keys, kind, plan.timing)
 
 
 def _index_seek(compiler: Compiler, plan: p.IndexSeek, outer: Columns) -> tuple[Operator, Columns]:
@@ -114,7 +114,7 @@ def _id_seek(compiler: Compiler, plan: p.IdSeek, outer: Columns) -> tuple[Operat
     source, columns = compiler.compile(plan.input, outer)
     value = compiler.expression(plan.value, columns)
     kind = Kind.NODE if plan.entity == "node" else Kind.RELATIONSHIP
-    operator = scans.IdSeekOperator(source, plan.variable, value, plan.many, kind)
+    operator = scans.IdSeekOperator(source, plan.variable, value, plan.many, kind, plan.timing)
     return operator, {**columns, plan.variable: kind}
 
 

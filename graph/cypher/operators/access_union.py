@@ -7,6 +7,12 @@ from collections.abc import Iterator
 import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, pick, slices
+from rayft.graph.cypher.operators.deferred_errors import (
+    VALUE_ERRORS,
+    defer_error,
+)
+from rayft.graph.cypher.operators.scans import all_ids
+from rayft.graph.cypher.plan import AccessUnion, Timing
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -17,18 +23,21 @@ class AccessUnionOperator(Operator):
     """Each input row with what any of the parts finds for it, once.
 
     No part finds anything twice for a row, so only the finds of earlier parts are remembered.
+    An early union remembers all finds, because it repeats a part that has failed.
     """
 
-    __slots__ = ("input", "kind", "parts", "row", "variable")
+    __slots__ = ("fallback_label", "input", "is_early", "kind", "parts", "row", "variable")
 
     def __init__(
-        self, input: Operator, variable: str, kind: Kind, parts: tuple[Operator, ...], row: str
+        self, input: Operator, plan: AccessUnion, kind: Kind, parts: tuple[Operator, ...]
     ) -> None:
         self.input = input
-        self.variable = variable
+        self.variable = plan.variable
         self.kind = kind
         self.parts = parts
-        self.row = row
+        self.row = plan.row
+        self.is_early = plan.timing is Timing.EARLY
+        self.fallback_label = plan.fallback_label
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         # Each of many parts may find one row. The operators above should not run for each.
@@ -45,23 +54,47 @@ class AccessUnionOperator(Operator):
 
     def _pairs(self, execution: Execution, chunk: Chunk) -> Iterator[IntArray]:
         """What the parts find, each as ``id * chunk.length + row``."""
-        numbered = chunk.with_columns({self.row: Vector(Kind.INT, arange(chunk.length))})
-        inner, budget = execution.inner(numbered, self.row), execution.budget
-        seen: IntArray = np.zeros(0, dtype=np.int64)
-        for part in self.parts:
+        budget, seen = execution.budget, np.zeros(0, dtype=np.int64)
+        # Each task is a part, or None for the fallback scan, and a range of the chunk's rows.
+        tasks: list[tuple[Operator | None, int, int]]
+        tasks = [(part, 0, chunk.length) for part in reversed(self.parts)]
+        while tasks:
+            part, start, stop = tasks.pop()
             pieces = [seen]
-            for found in part.stream(inner):
-                budget.check()
-                columns = found.columns
-                pairs = columns[self.variable].data * chunk.length + columns[self.row].data
-                pairs = pairs[~among(pairs, seen)]
-                if part is not self.parts[-1]:
-                    pieces.append(pairs)
-                    budget.charge(pairs.nbytes)
-                yield pairs
+            try:
+                for found in self._found(execution, part, chunk, start, stop):
+                    budget.check()
+                    pairs = found[~among(found, seen)]
+                    if tasks or self.is_early:
+                        pieces.append(pairs)
+                        budget.charge(pairs.nbytes)
+                    yield pairs
+            except VALUE_ERRORS:
+                if not self.is_early or part is None:
+                    raise
+                defer_error(execution)
+                middle = (start + stop) // 2
+                if middle == start:
+                    tasks.append((None, start, stop))
+                else:
+                    tasks += (part, middle, stop), (part, start, middle)
             if len(pieces) > 1:
                 seen = distinct(np.concatenate(pieces))
         budget.release(seen.nbytes)
+
+    def _found(
+        self, execution: Execution, part: Operator | None, chunk: Chunk, start: int, stop: int
+    ) -> Iterator[IntArray]:
+        """Yield the pairs of one task."""
+        if part is None:
+            for ids in all_ids(execution, self.kind, self.fallback_label):
+                yield ids * chunk.length + start
+            return
+        numbers = Vector(Kind.INT, arange(stop - start))
+        numbered = chunk.slice(start, stop).with_columns({self.row: numbers})
+        for found in part.stream(execution.inner(numbered, self.row)):
+            rows = found.columns[self.row].data + start
+            yield found.columns[self.variable].data * chunk.length + rows
 
     def _rows(self, execution: Execution, chunk: Chunk, pairs: list[IntArray]) -> Iterator[Chunk]:
         ids, rows = np.divmod(np.concatenate(pairs), chunk.length)

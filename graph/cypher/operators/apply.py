@@ -21,6 +21,10 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
+from rayft.graph.cypher.operators.deferred_errors import (
+    passing_rows,
+)
+from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.budget import chunk_bytes, vector_bytes
 from rayft.graph.values.nested.list_operations import lists_by_group
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
@@ -141,10 +145,16 @@ class KeepOrderOperator(Operator):
 class SemiApplyOperator(Operator):
     """Input rows for which the inner plan gives a row, or (``negated``) none."""
 
-    __slots__ = ("inner", "input", "negated", "ordered", "row")
+    __slots__ = ("inner", "input", "negated", "ordered", "row", "timing")
 
     def __init__(
-        self, input: Operator, inner: Operator, row: str, negated: bool, ordered: bool = False
+        self,
+        input: Operator,
+        inner: Operator,
+        row: str,
+        negated: bool,
+        ordered: bool,
+        timing: Timing,
     ) -> None:
         """``ordered`` says that the inner plan keeps the order of its argument's rows."""
         self.ordered = ordered
@@ -152,12 +162,16 @@ class SemiApplyOperator(Operator):
         self.inner = inner
         self.row = row
         self.negated = negated
+        self.timing = timing
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
+        def test(rows: Chunk) -> BoolArray:
+            found = exists(execution, self.inner, self.row, rows, self.ordered)
+            return ~found if self.negated else found
+
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
-            found = exists(execution, self.inner, self.row, chunk, self.ordered)
-            mask = ~found if self.negated else found
+            mask = passing_rows(test, self.timing, chunk, execution)
             count = int(np.count_nonzero(mask))
             if count:
                 yield chunk.take(np.flatnonzero(mask), count)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -24,7 +25,13 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
+from rayft.graph.cypher.operators.deferred_errors import (
+    FAILED,
+    VALUE_ERRORS,
+    lookup_values,
+)
 from rayft.graph.cypher.operators.scans import cross
+from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import distinct
@@ -32,7 +39,6 @@ from rayft.graph.storage.index.point_keys import box_around
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, POINT, RANGE, TEXT, IndexInfo
-from rayft.graph.values.references import boxed
 from rayft.graph.values.semantics import as_list, group_key
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -51,13 +57,20 @@ _PAGED_ROWS = 64
 
 
 class Members:
-    """What an index is on, and the column that its finds go to."""
+    """What an index is on, the column that its finds go to, and the timing of the lookup."""
 
-    __slots__ = ("entity", "keys", "kind", "label", "variable", "vector")
+    __slots__ = ("entity", "keys", "kind", "label", "timing", "variable", "vector")
 
     def __init__(
-        self, variable: str, entity: str, label: str, keys: tuple[str, ...], kind: str = RANGE
+        self,
+        variable: str,
+        entity: str,
+        label: str,
+        keys: tuple[str, ...],
+        kind: str = RANGE,
+        timing: Timing = Timing.WRITTEN,
     ) -> None:
+        self.timing = timing
         self.variable = variable
         self.entity = entity
         self.label = label
@@ -98,25 +111,32 @@ class _RowsOperator(Operator):
     ) -> Iterator[IntArray]:
         """Yield the ids that the index has for one row's evaluated ``values``."""
 
+    def candidates(
+        self, execution: Execution, index: IndexInfo, values: list[Any]
+    ) -> Iterator[IntArray]:
+        """Yield all ids that a row might match, if some of its ``values`` have ``FAILED``."""
+        return _everything(execution, index)
+
     def run(self, execution: Execution) -> Iterator[Chunk]:
         index = self.members.index(execution.context.root)
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             yield from self._row_by_row(execution, index, chunk)
 
     def _row_by_row(self, execution: Execution, index: IndexInfo, chunk: Chunk) -> Iterator[Chunk]:
-        context = execution.context
-        columns = [
-            [value.value(context)] * chunk.length
-            if value.constant
-            else boxed(value.evaluate(chunk, context))
-            for value in self.given
-        ]
+        timing = self.members.timing
+        columns = [lookup_values(value, timing, chunk, execution) for value in self.given]
         for row in range(chunk.length):
             execution.budget.check()
-            for ids in self.found(execution, index, [column[row] for column in columns]):
+            values = [column[row] for column in columns]
+            find = self.candidates if _has_failed(values) else self.found
+            for ids in find(execution, index, values):
                 execution.budget.check()
                 if len(ids):
                     yield from self.members.joined(chunk, row, ids, execution)
+
+
+def _has_failed(values: list[Any]) -> bool:
+    return any(value is FAILED for value in values)
 
 
 def _with_key(execution: Execution, index: IndexInfo, values: list[Any]) -> Iterator[IntArray]:
@@ -146,27 +166,34 @@ class IndexSeekOperator(_RowsOperator):
         return _with_key(execution, index, values)
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        context, members = execution.context, self.members
-        root = context.root
-        index = members.index(root)
-        fixed = all(value.constant for value in self.given)
+        index = self.members.index(execution.context.root)
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
-            if _worth_paging(execution, index, chunk.length):
-                yield from self._row_by_row(execution, index, chunk)
-            elif fixed:
-                found = root.index_lookup_one(index, [value.value(context) for value in self.given])
-                ids = np.array(found, dtype=np.int64)
-                same = Chunk({members.variable: Vector(members.vector, ids)}, len(found))
-                if chunk.length == 1 == len(found):
-                    yield chunk.with_columns(same.columns)
-                else:
-                    yield from cross(chunk, same, execution.chunk_rows)
-            else:
-                columns = [value.evaluate(chunk, context) for value in self.given]
-                rows, ids = root.index_lookup_rows(index, columns)
-                joined = pick(chunk, rows, {members.variable: Vector(members.vector, ids)})
-                yield from slices(joined, execution.chunk_rows)
+            probe = (
+                self._row_by_row if _worth_paging(execution, index, chunk.length) else self._at_once
+            )
+            try:
+                found = probe(execution, index, chunk)
+            except VALUE_ERRORS:
+                if self.members.timing is not Timing.EARLY:
+                    raise
+                found = self._row_by_row(execution, index, chunk)
+            yield from found
+
+    def _at_once(self, execution: Execution, index: IndexInfo, chunk: Chunk) -> Iterator[Chunk]:
+        """Probe the index for all rows. The keys are evaluated before this returns."""
+        context, members = execution.context, self.members
+        if not all(value.constant for value in self.given):
+            columns = [value.evaluate(chunk, context) for value in self.given]
+            rows, ids = context.root.index_lookup_rows(index, columns)
+            joined = pick(chunk, rows, {members.variable: Vector(members.vector, ids)})
+            return slices(joined, execution.chunk_rows)
+        found = context.root.index_lookup_one(index, [value.value(context) for value in self.given])
+        ids = np.array(found, dtype=np.int64)
+        same = Chunk({members.variable: Vector(members.vector, ids)}, len(found))
+        if chunk.length == 1 == len(found):
+            return iter((chunk.with_columns(same.columns),))
+        return cross(chunk, same, execution.chunk_rows)
 
 
 def _everything(execution: Execution, index: IndexInfo) -> Iterator[IntArray]:
@@ -217,6 +244,15 @@ class IndexRangeOperator(_RowsOperator):
             index, self.shape, values, page_sizes(execution)
         )
         return found
+
+    def candidates(
+        self, execution: Execution, index: IndexInfo, values: list[Any]
+    ) -> Iterator[IntArray]:
+        shape = replace(self.shape, branches=())
+        own = values[: shape.equal + shape.low + shape.high + shape.prefix]
+        if _has_failed(own):  # no row will pass the recheck, so the order does not matter
+            return _everything(execution, index)
+        return execution.context.root.index_pages(index, shape, own, page_sizes(execution))
 
 
 class IndexSearchOperator(_RowsOperator):

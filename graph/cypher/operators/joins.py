@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
 from itertools import chain
 
+import numpy as np
+
 from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, pick, slices
+from rayft.graph.cypher.operators.deferred_errors import (
+    attempts,
+)
 from rayft.graph.cypher.operators.join_table import JoinTable
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.spilling.join import by_hash, joined
 from rayft.graph.cypher.operators.spilling.sorter import Sorter, lent
-from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.plan import Timing
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context, scatter
 from rayft.graph.storage.overlay import Overlay
-from rayft.graph.values.vector import Chunk
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]
 
@@ -30,6 +36,27 @@ class _Held:
     writes: int  # the steps that the statement had applied when they were read
     table: JoinTable | None = None
     spilled: Sorter | None = None  # has the rows in place of ``rows``, by hash if there are keys
+    failed: list[Chunk] = field(default_factory=list)  # the rows whose early key has failed
+
+
+class _EarlyKey(Compiled):
+    """A key for one run of an early join. A row for which it fails gets null, and is set aside."""
+
+    __slots__ = ("execution", "failed", "key")
+
+    def __init__(self, key: Compiled, execution: Execution, failed: list[Chunk]) -> None:
+        super().__init__(key)
+        self.key, self.execution, self.failed = key, execution, failed
+
+    def evaluate(self, chunk: Chunk, context: Context) -> Vector:
+        pieces = [*attempts(lambda rows: self.key.evaluate(rows, context), chunk, self.execution)]
+        if len(pieces) == 1 and pieces[0][1] is not None:
+            return pieces[0][1]
+        if failed := [rows.start for rows, keys in pieces if keys is None]:
+            self.failed.append(chunk.take(np.array(failed), len(failed)))
+        places = np.arange(chunk.length)
+        found = [(places[rows], keys) for rows, keys in pieces if keys is not None]
+        return scatter(found, chunk.length) if found else Vector.nulls(Kind.OBJECT, chunk.length)
 
 
 def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()) -> _Held:
@@ -106,9 +133,12 @@ class CartesianOperator(Operator):
 
 
 class HashJoinOperator(Operator):
-    """Input rows with the rows of ``right`` whose keys are equal; null equals nothing."""
+    """Input rows with the rows of ``right`` whose keys are equal; null equals nothing.
 
-    __slots__ = ("input", "left_keys", "right", "right_keys")
+    In an early join, a row whose key fails is paired with all rows of the other side.
+    """
+
+    __slots__ = ("input", "left_keys", "right", "right_keys", "timing")
 
     def __init__(
         self,
@@ -116,33 +146,62 @@ class HashJoinOperator(Operator):
         right: Operator,
         left_keys: tuple[Compiled, ...],
         right_keys: tuple[Compiled, ...],
+        timing: Timing,
     ) -> None:
         self.input = input
         self.right = right
         self.left_keys = left_keys
         self.right_keys = right_keys
+        self.timing = timing
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         held: _Held | None = None
+        failed: list[Chunk] = []
+        keys = self._keys(self.left_keys, execution, failed)
         for chunk in (chunks := self.input.stream(execution)):
             execution.budget.check()
-            held = held or _hold(self.right, execution, self.right_keys)
+            held = held or self._build(execution)
             if held.spilled is not None:
-                asking = by_hash(chain([chunk], chunks), self.left_keys, execution)
-                yield from joined(asking, held.spilled, len(self.left_keys), execution)
-            if held.rows is None:
+                asking = by_hash(chain([chunk], () if held.failed else chunks), keys, execution)
+                yield from joined(asking, held.spilled, len(keys), execution)
+            elif held.rows is None or held.table is None:
                 break
-            if held.table is None:
-                keys = [key.evaluate(held.rows, execution.context) for key in self.right_keys]
-                execution.budget.charge(size_bytes := JoinTable.size_bytes(keys))
-                held.size_bytes += size_bytes
-                held.table = JoinTable(keys)
-            keys = [key.evaluate(chunk, execution.context) for key in self.left_keys]
-            for left, right in held.table.matches(keys, execution.chunk_rows):
-                execution.budget.check()
-                added = {name: vector.take(right) for name, vector in held.rows.columns.items()}
-                yield pick(chunk, left, added)
+            else:
+                values = [key.evaluate(chunk, execution.context) for key in keys]
+                for left, right in held.table.matches(values, execution.chunk_rows):
+                    execution.budget.check()
+                    yield pick(chunk, left, held.rows.take(right, len(right)).columns)
+            yield from _products(chunk, held.failed, execution)
+            while failed:
+                yield from _products(failed.pop(), self.right.stream(execution.alone()), execution)
         execution.budget.release(0 if held is None else held.size_bytes)
+
+    def _build(self, execution: Execution) -> _Held:
+        """The right side, with its table unless it is empty or has spilled."""
+        failed: list[Chunk] = []
+        keys = self._keys(self.right_keys, execution, failed)
+        held = _hold(self.right, execution, keys)
+        if held.rows is not None and held.table is None:
+            values = [key.evaluate(held.rows, execution.context) for key in keys]
+            execution.budget.charge(size_bytes := JoinTable.size_bytes(values))
+            held.size_bytes += size_bytes
+            held.table = JoinTable(values)
+        held.failed += failed
+        return held
+
+    def _keys(
+        self, keys: tuple[Compiled, ...], execution: Execution, failed: list[Chunk]
+    ) -> tuple[Compiled, ...]:
+        if self.timing is not Timing.EARLY:
+            return keys
+        return tuple(_EarlyKey(key, execution, failed) for key in keys)
+
+
+def _products(left: Chunk, rights: Iterable[Chunk], execution: Execution) -> Iterator[Chunk]:
+    for right in rights:
+        for found in cross(left, right, execution.chunk_rows):
+            execution.budget.check()
+            yield found
 
 
 class UnionOperator(Operator):

@@ -14,6 +14,9 @@ import numpy as np
 from msgspec import Struct, msgpack
 
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
+from rayft.graph.cypher.operators.deferred_errors import (
+    has_deferred_error,
+)
 from rayft.graph.cypher.operators.profile import Measured, Profile, ProfiledBudget
 from rayft.graph.cypher.operators.scans import NodeScanOperator, RelationshipScanOperator
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits, chunk_bytes
@@ -162,6 +165,8 @@ class PartRun:
             size_bytes += more
             if size_bytes > ROWS_BYTES_MAX:
                 raise LimitError("A part has more rows than a worker holds.")
+        if has_deferred_error(self._execution):  # its recheck may lie above the part
+            raise LimitError("A part has kept a row for which a predicate failed.")
         budget.lift()  # lists among the rows ask it for the deadline when they become objects
         measured = {} if profile is None else profile.operators
         return Outcome(rows, max(budget.used_bytes - size_bytes, 0), seconds() - began, measured)

@@ -19,6 +19,10 @@ from rayft.graph.cypher.operators.base import (
     pick,
     true_rows,
 )
+from rayft.graph.cypher.operators.deferred_errors import (
+    passing_rows,
+)
+from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
@@ -26,7 +30,7 @@ from rayft.graph.values.nested.list_operations import as_lists, joined, singleto
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.nested.structs import PathVector
 from rayft.graph.values.references import PathRef, RelationshipRef, boxed, tighten
-from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "AsEntityOperator",
@@ -47,19 +51,25 @@ __all__ = [
 class FilterOperator(Operator):
     """Rows for which the predicate is true."""
 
-    __slots__ = ("input", "predicate")
+    __slots__ = ("input", "predicate", "timing")
 
-    def __init__(self, input: Operator, predicate: Compiled) -> None:
+    def __init__(self, input: Operator, predicate: Compiled, timing: Timing) -> None:
         self.input = input
         self.predicate = predicate
+        self.timing = timing
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         context, predicate, budget = execution.context, self.predicate, execution.budget
+
+        def test(rows: Chunk) -> BoolArray:
+            lent = budget.lent_bytes
+            mask = true_rows(predicate.evaluate(rows, context))
+            budget.returned(budget.lent_bytes - lent, budget.holdings)
+            return mask
+
         for chunk in by_bytes(self.input.stream(execution), self.keys_read, execution):
             budget.check()
-            lent = budget.lent_bytes
-            mask = true_rows(predicate.evaluate(chunk, context))
-            budget.returned(budget.lent_bytes - lent, budget.holdings)
+            mask = passing_rows(test, self.timing, chunk, execution)
             if chunk.length == 1:
                 if mask[0]:
                     yield chunk

@@ -17,11 +17,16 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
+from rayft.graph.cypher.operators.deferred_errors import (
+    FAILED,
+    has_deferred_error,
+    lookup_values,
+)
+from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.element_ids import node_number, relationship_number
-from rayft.graph.values.references import boxed
 from rayft.graph.values.semantics import as_list
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -29,6 +34,7 @@ __all__ = [
     "IdSeekOperator",
     "NodeScanOperator",
     "RelationshipScanOperator",
+    "all_ids",
     "cross",
     "denoted_id",
     "with_ends",
@@ -51,6 +57,17 @@ def cross(left: Chunk, right: Chunk, rows: int) -> Iterator[Chunk]:
         right_rows = np.tile(arange(right.length), piece.length)
         added = {name: v.take(right_rows) for name, v in right.columns.items()}
         yield from slices(pick(piece, left_rows, added), rows)
+
+
+def all_ids(execution: Execution, kind: Kind, label: str | None = None) -> Iterator[IntArray]:
+    """Yield the nodes or relationships with a label or type, or all of them, in pages."""
+    root = execution.context.root
+    scan = root.scan_nodes if kind is Kind.NODE else root.scan_relationships
+    start: int | None = 0
+    while start is not None:
+        execution.budget.check()
+        ids, start = scan(label, start, execution.chunk_rows)
+        yield ids
 
 
 def _between(ids: IntArray, first: int, end: int | None) -> IntArray:
@@ -121,7 +138,7 @@ def _ids_asked(
     ids: list[int] = []
     for row, value in enumerate(values):
         members = value if many else [value]
-        if members is None:
+        if members is None or value is FAILED:
             continue
         wanted = sorted(
             {number for m in as_list(members) if (number := denoted_id(m, number_of)) is not None}
@@ -147,11 +164,18 @@ def denoted_id(value: Any, number_of: Callable[[str], int | None]) -> int | None
 class IdSeekOperator(Operator):
     """Nodes or relationships by id or element id; a filter above tests the exact form."""
 
-    __slots__ = ("input", "kind", "many", "value", "variable")
+    __slots__ = ("input", "kind", "many", "timing", "value", "variable")
 
     def __init__(
-        self, input: Operator, variable: str, value: Compiled, many: bool, kind: Kind
+        self,
+        input: Operator,
+        variable: str,
+        value: Compiled,
+        many: bool,
+        kind: Kind,
+        timing: Timing,
     ) -> None:
+        self.timing = timing
         self.input = input
         self.variable = variable
         self.value = value
@@ -166,12 +190,21 @@ class IdSeekOperator(Operator):
         exists = root.nodes_alive if of_nodes else root.relationships_alive
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
-            asked = boxed(self.value.evaluate(chunk, context))
+            asked = lookup_values(self.value, self.timing, chunk, execution)
             rows, ids = _ids_asked(asked, lambda text: read(text, database), many=self.many)
             alive = exists(ids)
             rows, ids = rows[alive], ids[alive]
             found = pick(chunk, rows, {self.variable: Vector(self.kind, ids)})
             yield from slices(found, execution.chunk_rows)
+            if has_deferred_error(execution):
+                yield from self._candidates(execution, chunk, asked)
+
+    def _candidates(self, execution: Execution, chunk: Chunk, asked: list[Any]) -> Iterator[Chunk]:
+        """Yield the rows whose value has ``FAILED``, each with all entities."""
+        failed = np.flatnonzero([value is FAILED for value in asked])
+        for ids in all_ids(execution, self.kind) if len(failed) else ():
+            found = Chunk({self.variable: Vector(self.kind, ids)}, len(ids))
+            yield from cross(chunk.take(failed, len(failed)), found, execution.chunk_rows)
 
 
 class RelationshipScanOperator(Operator):

@@ -18,6 +18,7 @@ from rayft.graph.cypher.plan.base import (
     HIDDEN,
     Argument,
     Plan,
+    Timing,
     children,
 )
 from rayft.graph.cypher.plan.counting import (
@@ -66,6 +67,7 @@ from rayft.graph.cypher.plan.rows import (
     WritingCall,
 )
 from rayft.graph.cypher.plan.scans import (
+    LOOKUPS,
     AccessUnion,
     AllNodesScan,
     CountStore,
@@ -107,6 +109,7 @@ __all__ = [
     "EDGE",
     "FROM",
     "HIDDEN",
+    "LOOKUPS",
     "OUTPUTS_MAX",
     "PREVIOUS",
     "STEP",
@@ -175,6 +178,7 @@ __all__ = [
     "Sort",
     "Stages",
     "StepNodes",
+    "Timing",
     "Top",
     "Transition",
     "Union",

@@ -5,10 +5,19 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field, fields
+from enum import Enum
 from functools import cache
 from typing import Any
 
 HIDDEN = "@"
+
+
+class Timing(Enum):
+    """When a step evaluates its predicate. See ``planner/matching/rechecks.py``."""
+
+    WRITTEN = "written"  # the step raises the error
+    EARLY = "early"  # the step keeps the row, and a recheck above decides
+    RECHECK = "recheck"  # the step runs only after an early one has kept such a row
 
 
 @dataclass(frozen=True, slots=True)

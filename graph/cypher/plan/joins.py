@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Plan, Timing
 from rayft.graph.cypher.syntax import Expression
 
 
@@ -26,6 +26,7 @@ class SemiApply(Plan):
     inner: Plan
     row: str
     negated: bool = False
+    timing: Timing = Timing.WRITTEN
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +77,7 @@ class HashJoin(Plan):
     right: Plan
     left_keys: tuple[Expression, ...]
     right_keys: tuple[Expression, ...]
+    timing: Timing = Timing.WRITTEN
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Plan, Timing
 from rayft.graph.cypher.syntax import Expression
 
 
@@ -12,6 +12,7 @@ from rayft.graph.cypher.syntax import Expression
 class Filter(Plan):
     input: Plan
     predicate: Expression
+    timing: Timing = Timing.WRITTEN
 
 
 @dataclass(frozen=True, slots=True)

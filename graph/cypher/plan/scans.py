@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Plan, Timing
 from rayft.graph.cypher.syntax import Direction, Expression
 from rayft.graph.storage.index.ranges import RangeShape
 
@@ -36,6 +36,7 @@ class AccessUnion(Plan):
     """What any of ``parts`` finds, once for each input row.
 
     The parts have the rows of ``input`` as their argument, numbered in the column ``row``.
+    If an early union fails for a row, that row gets all entities with ``fallback_label``.
     """
 
     input: Plan
@@ -43,6 +44,8 @@ class AccessUnion(Plan):
     parts: tuple[Plan, ...]
     row: str
     entity: str = "node"
+    timing: Timing = Timing.WRITTEN
+    fallback_label: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +83,7 @@ class IndexSeek(Plan):
     values: tuple[Expression, ...]
     unique: bool = False
     entity: str = "node"
+    timing: Timing = Timing.WRITTEN
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +96,7 @@ class IndexIn(Plan):
     key: str
     values: Expression
     entity: str = "node"
+    timing: Timing = Timing.WRITTEN
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +157,7 @@ class IndexRange(Plan):
     descending: bool = False
     missing: int = 0
     ordered: bool = False
+    timing: Timing = Timing.WRITTEN
 
     @property
     def range(self) -> KeyRange:
@@ -190,6 +196,7 @@ class IndexSearch(Plan):
     value: Expression
     kind: str
     entity: str = "node"
+    timing: Timing = Timing.WRITTEN
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,6 +214,7 @@ class IndexArea(Plan):
     shape: str
     values: tuple[Expression, ...]
     entity: str = "node"
+    timing: Timing = Timing.WRITTEN
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,6 +226,10 @@ class IdSeek(Plan):
     value: Expression
     many: bool
     entity: str = "node"
+    timing: Timing = Timing.WRITTEN
+
+
+LOOKUPS = (IdSeek, IndexArea, IndexIn, IndexRange, IndexSearch, IndexSeek)
 
 
 @dataclass(frozen=True, slots=True)

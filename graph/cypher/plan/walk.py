@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from rayft.graph.cypher.plan import Plan, children
+from rayft.graph.cypher.plan import Filter, Plan, SemiApply, Timing, children
 from rayft.graph.cypher.plan.base import plan_fields
 from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS
 
@@ -15,6 +15,7 @@ __all__ = [
     "bottom_up",
     "chain_of",
     "inner_plans",
+    "is_recheck",
     "own_parts",
     "stacked",
     "walk",
@@ -52,6 +53,10 @@ def stacked(steps: Iterable[Any], plan: Plan) -> Plan:
 def inner_plans(step: Plan) -> tuple[Plan, ...]:
     """The plans of a step but for its input."""
     return children(step)[hasattr(step, "input") :]
+
+
+def is_recheck(step: Plan) -> bool:
+    return isinstance(step, (Filter, SemiApply)) and step.timing is Timing.RECHECK
 
 
 def own_parts(step: Plan) -> tuple[Any, ...]:

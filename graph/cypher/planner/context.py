@@ -112,6 +112,10 @@ class Statistics:
     values: Callable[[str, str | None, str], tuple[float, float]]
     # (entity, label or type, key) -> whether each value of the property is likely to be common.
     few_values: Callable[[str, str | None, str], bool]
+    # (entity, label or type, keys, range) -> how many lie in the range; None if that is not known.
+    range_rows: Callable[[str, str | None, tuple[str, ...], p.KeyRange], float | None] = lambda *_: (
+        None
+    )
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.
     dangling: bool = False
 
@@ -161,8 +165,6 @@ class PlannerContext:
     reached: dict[str, Way] = field(default_factory=dict)
     # Whether a clause that is planned already may delete what a variable holds.
     has_deleted: bool = False
-    # Whether each clause and condition must guard the later ones (``statements/written_order.py``).
-    as_written: bool = False
     _counter: int = field(default=0)
 
     def fresh(self, prefix: str) -> str:

@@ -28,7 +28,6 @@ from rayft.graph.cypher.planner.context import (
     united,
 )
 from rayft.graph.cypher.planner.logical.normal_form import normal_form
-from rayft.graph.cypher.planner.logical.pushdown import filtered_early
 from rayft.graph.cypher.planner.matching.matches import apart_from_rows, together
 from rayft.graph.cypher.planner.matching.patterns import PatternSolver, plan_pattern
 from rayft.graph.cypher.planner.projection import plan_projection, projected
@@ -45,11 +44,9 @@ __all__ = ["context_of", "plan_clauses", "plan_query"]
 _UNWIND_ROWS = 10.0
 
 
-def plan_query(
-    query: s.Query, statistics: Statistics, procedures: Procedures, *, as_written: bool = False
-) -> PlannedQuery:
+def plan_query(query: s.Query, statistics: Statistics, procedures: Procedures) -> PlannedQuery:
     """The plan of an analysed query, before rewrites."""
-    context = context_of(statistics, procedures, as_written=as_written)
+    context = context_of(statistics, procedures)
     return united(query, [plan_clauses(context, part.clauses, {}, {}) for part in query.parts])
 
 
@@ -64,11 +61,8 @@ def plan_clauses(
 
     Those that are ``imported`` from around a subquery stay in scope whatever WITH projects.
     """
-    if context.as_written:
-        groups = together(filtered_early(clauses), with_searches=False)
-    else:
-        given = Relation(context.types_of(scope), context.types_of(imported), {})
-        groups = together(normal_form(clauses, given, context.fresh_variable))
+    given = Relation(context.types_of(scope), context.types_of(imported), {})
+    groups = together(normal_form(clauses, given, context.fresh_variable))
     plan: p.Plan = p.Argument()
     for clause, *others in groups:
         if others:

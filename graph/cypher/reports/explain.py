@@ -16,7 +16,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators.profile import Measured, Profile
-from rayft.graph.cypher.plan.walk import walk
+from rayft.graph.cypher.plan.walk import is_recheck, walk
 from rayft.graph.cypher.reports.plan_details import INDEXED, arrow, details
 from rayft.graph.cypher.reports.plan_text import plan_text
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV
@@ -217,6 +217,8 @@ def _show_parts(arguments: dict[str, Any], seconds: dict[str, list[float]]) -> N
 
 
 def _name(node: p.Plan) -> str:
+    if is_recheck(node):
+        return "Recheck"
     if isinstance(node, p.Expand) and node.into:
         return "Expand(Into)"
     if isinstance(node, p.Top) and node.presorted:

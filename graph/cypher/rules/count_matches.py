@@ -408,7 +408,8 @@ def _as_degree(gathered: Gathered, first: Any, needed: Names) -> p.Degree | None
     nodes: p.Plan = first.input
     labels, tests = [label for _, label in gathered.labels], gathered.parts.get(source, [])
     if isinstance(first, p.RelationshipScan):
-        if not 0 < first.nodes <= first.rows or any(type(test) is not p.Filter for test in tests):
+        may_move = all(type(t) is p.Filter and t.timing is p.Timing.WRITTEN for t in tests)
+        if not 0 < first.nodes <= first.rows or not may_move:
             return None
         nodes = node_scan(first, source, labels)
         predicates = [s.HasLabels(s.Variable(source), (label,)) for label in labels[1:]]

@@ -139,7 +139,8 @@ class Gathered:
             own = {link.source, link.relationship, link.target}
             is_its_own = names <= own and (len(names) > 1 or link.relationship in names)
             if link.role == "each" and is_its_own:
-                self.links[number] = replace(link, tests=(*link.tests, test))
+                if test not in link.tests:  # a recheck repeats an early test
+                    self.links[number] = replace(link, tests=(*link.tests, test))
                 return True
         return False
 

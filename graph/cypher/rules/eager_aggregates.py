@@ -24,11 +24,11 @@ from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.aggregates import decomposed, partial_column
-from rayft.graph.cypher.algebra.columns import argument_names, bound_by
+from rayft.graph.cypher.algebra.columns import argument_names, bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random, writes
 from rayft.graph.cypher.algebra.properties import key_of
 from rayft.graph.cypher.functions.aggregates import definition_of
-from rayft.graph.cypher.plan.walk import chain_of, stacked, walk
+from rayft.graph.cypher.plan.walk import chain_of, is_recheck, stacked, walk
 from rayft.graph.cypher.syntax import Binary, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
@@ -58,7 +58,11 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Plan]) -> p
     bound = frozenset[str]().union(*map(bound_by, branch))
     if bound & free_variables(plan.keys) or not free_variables(plan.aggregates) <= bound:
         return None
-    each = [replace(step, rows=step.rows / max(below.rows, 1.0)) for step in branch]
+    # A recheck of the rows below waits until the branch is known to have a match.
+    later = [step for step in branch if is_recheck(step) and not read_for(step, ()) & bound]
+    each = [
+        replace(step, rows=step.rows / max(below.rows, 1.0)) for step in branch if step not in later
+    ]
     inner = p.Aggregation(stacked(each, p.Argument()), (), plan.aggregates)
     seen, key = argument_names(inner, ()), key_of(below)
     if len(seen) != 1 or (key is not None and key <= seen) or is_random(plan) or writes(plan):
@@ -76,7 +80,7 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Plan]) -> p
     row = f"{p.HIDDEN}row eager {len(walk(inner))}"  # any such subquery within it is smaller
     joined = p.Apply(below, inner, row, tuple(seen), names, rows=below.rows)
     matched = p.Filter(joined, Binary(">", found, Literal(0)), rows=below.rows)
-    return replace(plan, input=matched, aggregates=tuple(merged))
+    return replace(plan, input=stacked(later, matched), aggregates=tuple(merged))
 
 
 def _merged(

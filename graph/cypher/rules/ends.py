@@ -54,6 +54,10 @@ def ends(plan: p.Plan, limited: bool = False) -> p.Plan:
 
 
 def _below(plan: p.Plan, needed: Names) -> p.Plan:
+    is_recheck = isinstance(plan, p.Filter) and plan.timing is p.Timing.RECHECK
+    if is_recheck and isinstance(below_run(plan, p.Filter)[0], p.VariableExpand):
+        # A search stops pooling once a recheck has work to do, so these columns do not count.
+        return with_children(plan, lambda below: _below(below, needed))
     if isinstance(plan, _ROW_WISE) and is_row_wise(plan):
         return replace(
             plan, input=_below(plan.input, needed | read_for(plan, getattr(plan, "names", ())))

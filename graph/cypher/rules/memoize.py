@@ -38,7 +38,7 @@ from rayft.graph.cypher.algebra.columns import (
 )
 from rayft.graph.cypher.algebra.effects import is_random_step, is_write
 from rayft.graph.cypher.algebra.properties import Key, key_behind, work_of
-from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.plan.walk import chain_of, is_recheck, stacked
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
 from rayft.graph.cypher.planner.context import Statistics
@@ -197,7 +197,12 @@ class _Rule:
         """The branch with one more step; None if that cannot belong to it."""
         if not isinstance(step, (*_FIRST, p.Filter, p.Prune)) or getattr(step, "pooled", False):
             return None
-        if is_write(step) or is_random_step(step) or bound_by(step) & branch.keys:
+        if (
+            is_write(step)
+            or is_random_step(step)
+            or is_recheck(step)
+            or bound_by(step) & branch.keys
+        ):
             return None
         is_safe = cannot_fail(step.predicate) if type(step) is p.Filter else type(step) is p.Prune
         if branch.is_guarded and not is_safe:
@@ -212,7 +217,7 @@ class _Rule:
         foreign = read_for(step, bound_by(step)) - branch.bound - branch.keys
         if foreign <= constants:
             return replace(branch, keys=branch.keys | foreign).with_step(step, _share(step))
-        if isinstance(step, p.Filter):
+        if isinstance(step, p.Filter) and step.timing is p.Timing.WRITTEN:
             return branch.with_test(step.predicate, _share(step))
         return self._closed(branch, step, foreign) if isinstance(step, p.Expand) else None
 

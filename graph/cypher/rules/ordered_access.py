@@ -20,7 +20,15 @@ from rayft.graph.cypher.algebra.effects import is_random, is_random_step
 from rayft.graph.cypher.plan.walk import own_parts
 from rayft.graph.cypher.planner.access_paths.conditions import Conditions, ensured_by, property_at
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
-from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, IsNull
+from rayft.graph.cypher.syntax import (
+    Binary,
+    Expression,
+    HasLabels,
+    IsNull,
+    Literal,
+    Parameter,
+    Variable,
+)
 from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
 __all__ = ["Wanted", "ordered_access"]
@@ -134,7 +142,16 @@ def _scan(
         return scan, 0
     missing = used if wanted.nulls and not present and not scan.given else 0
     scan = replace(scan, branches=_branches(tests, index.keys), missing=missing, rows=leaf.rows)
-    return replace(scan, ordered=True, descending=descending), provided
+    return replace(scan, ordered=True, descending=descending, timing=_timing(leaf)), provided
+
+
+def _timing(leaf: p.Plan) -> p.Timing:
+    """An ordered scan leaves errors to the filters that it reads, unless its leaf had none."""
+    if not isinstance(leaf, (p.IndexRange, p.IndexSeek)):
+        return p.Timing.EARLY
+    given = leaf.values if isinstance(leaf, p.IndexSeek) else leaf.given
+    is_plain = all(isinstance(value, (Literal, Parameter, Variable)) for value in given)
+    return p.Timing.EARLY if is_plain else leaf.timing
 
 
 def _asks_as_much(scan: p.IndexRange, leaf: p.IndexRange | p.IndexSeek) -> bool:

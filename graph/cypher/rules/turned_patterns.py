@@ -16,6 +16,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.properties import below_run
+from rayft.graph.cypher.plan.walk import is_recheck
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.labels import labels_in
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
@@ -40,13 +41,14 @@ def beginning_at(
         return None
     scan, run = below_run(plan, p.Expand, p.Filter, p.VariableExpand)
     edges: list[Any] = [step for step in run if not isinstance(step, p.Filter)]
-    tests = [step.predicate for step in run if isinstance(step, p.Filter)]
+    filters = [step for step in run if isinstance(step, p.Filter)]
     if isinstance(scan, p.RelationshipScan) and scan.source != scan.target:
         edges.insert(0, replace(as_expansion(scan), rows=1.0))
     elif isinstance(scan, p.NodeLabelScan):
-        tests.insert(0, HasLabels(Variable(scan.variable), (scan.label,)))
+        filters.insert(0, p.Filter(scan, HasLabels(Variable(scan.variable), (scan.label,))))
     elif not isinstance(scan, p.AllNodesScan):
         return None
+    tests = [step.predicate for step in filters]
     own, last = bound_by(scan).union(*map(bound_by, edges)), edges[-1]
     is_tree = all(_may_turn(e) and read_for(e, ()) <= own for e in edges)
     is_wide = all(isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests)
@@ -66,7 +68,7 @@ def beginning_at(
     if p.VariableExpand in map(type, edges) and [getattr(scan, "label", None)] != labels[:1]:
         return None  # from nodes of another kind, most paths may never reach the old beginning
     is_soon = plan.rows >= _MATCHES_MIN * size
-    return _followed(replace(first, rows=size), own, edges, tests) if is_soon else None
+    return _followed(replace(first, rows=size), own, edges, filters) if is_soon else None
 
 
 def _may_turn(e: p.Expand | p.VariableExpand) -> bool:
@@ -88,14 +90,15 @@ def turned(link: Any) -> Any:
     return replace(link, source=link.target, target=link.source, direction=flipped(link.direction))
 
 
-def _followed(plan: p.Plan, names: Names, edges: list[Any], tests: list[Expression]) -> p.Plan:
+def _followed(plan: p.Plan, names: Names, edges: list[Any], filters: list[p.Filter]) -> p.Plan:
     """``plan`` with the other edges of the pattern, which is a tree, and with its predicates."""
     differing = [{edge.relationship, other} for edge in edges for other in edge.distinct_from]
     while True:
         names -= bound_by(plan)
-        for test in [test for test in tests if not free_variables(test) & names]:
-            plan = p.Filter(plan, test, rows=plan.rows)
-            tests.remove(test)
+        for step in [*filters]:
+            if not names or not (is_recheck(step) or free_variables(step.predicate) & names):
+                plan = replace(step, input=plan, rows=plan.rows)
+                filters.remove(step)
         if not names:
             return plan
         edge = next(e for e in edges if (e.source in names) != (e.target in names))

@@ -32,5 +32,5 @@ class _TreeFields(dict[type, tuple[str, ...] | None]):
         return names
 
 
-_FLAT = re.compile(r"(?:\W|None|Direction|bool|float|int|str|tuple)*")
+_FLAT = re.compile(r"(?:\W|None|Direction|Timing|bool|float|int|str|tuple)*")
 TREE_FIELDS = _TreeFields()

@@ -25,6 +25,9 @@ from collections.abc import Iterator
 import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, entity_ids, pick
+from rayft.graph.cypher.operators.deferred_errors import (
+    has_deferred_error,
+)
 from rayft.graph.cypher.operators.paths.frontiers import (
     NO_PAIRS,
     Frontiers,
@@ -114,7 +117,9 @@ class ReachOperator(Operator):
             usable = usable if valid is None else usable & valid
         rows = np.flatnonzero(usable)
         stepper = Stepper(execution, self.steps.bounded(execution), chunk, reverse=self.reverse)
-        if self.pooled and len(rows) > 1 and execution.argument.length == 1:
+        # A recheck must see which input row has reached a node.
+        is_pooled = self.pooled and not has_deferred_error(execution)
+        if is_pooled and len(rows) > 1 and execution.argument.length == 1:
             origins = Origins.at(rows[:1], sources[rows[:1]])
             yield from self._everywhere(stepper, origins, distinct(sources[rows]))
             return

@@ -129,7 +129,8 @@ def _by_id(wanted: Conditions) -> Iterator[AccessPath]:
         elif not is_id and subject != call("elementid", own):
             continue
         seek = p.IdSeek(p.Argument(), own.name, value, many, entity)
-        yield AccessPath(own.name, rows, True, (test,) if is_id and not many else (), seek, entity)
+        consumed, implied = ((test,), ()) if is_id and not many else ((), (test,))
+        yield AccessPath(own.name, rows, True, consumed, seek, entity, implied)
 
 
 def _any_label(wanted: Conditions, test: s.Expression, counts: Statistics) -> Iterator[AccessPath]:

@@ -33,7 +33,7 @@ _UNION_SHARE_MAX = 0.9
 Access = Callable[[list[Expression]], AccessPath | None]
 
 
-def union_of(parts: Sequence[AccessPath]) -> AccessPath:
+def union_of(parts: Sequence[AccessPath], *implied: Expression) -> AccessPath:
     """The access path that unites ``parts``. It answers the predicates that all of them do."""
     first = parts[0]
     leaves = tuple(part.on(Argument()) for part in parts)
@@ -42,7 +42,8 @@ def union_of(parts: Sequence[AccessPath]) -> AccessPath:
     union = AccessUnion(Argument(), first.variable, leaves, row, first.entity)
     consumed = tuple(test for test in first.consumed if all(part.answers(test) for part in parts))
     rows, seek = sum(part.rows for part in parts), all(part.seek for part in parts)
-    return AccessPath(first.variable, rows, seek, consumed, union, first.entity)
+    implied += tuple(test for part in parts for test in (*part.consumed, *part.implied))
+    return AccessPath(first.variable, rows, seek, consumed, union, first.entity, implied)
 
 
 def with_disjunctions(
@@ -66,7 +67,7 @@ def with_disjunctions(
         if guards:
             guarded.append((lookups, guards))
             continue
-        union = union_of(lookups)
+        union = union_of(lookups, predicate)
         if best is not None and not best.seek:
             union = replace(union, rows=min(union.rows, best.rows * _UNION_SHARE_MAX))
         best = union if best is None or union.rows < best.rows else best
@@ -84,7 +85,9 @@ def _with_guards(
     if sum(lookup.rows for lookup in lookups) > usual.rows * _GUARDED_SHARE_MAX or len(guards) > 1:
         return usual
     guarded = usual.on(Filter(Argument(), guards[0], rows=_GUARD_SHARE))
-    union = union_of([*lookups, replace(usual, rows=usual.rows * _GUARD_SHARE, leaf=guarded)])
+    union = union_of(
+        [*lookups, replace(usual, rows=usual.rows * _GUARD_SHARE, leaf=guarded)], *guards
+    )
     # A scan for each row would take the place of a hash join.
     return usual if not usual.seek and union.needs(bound) else union
 

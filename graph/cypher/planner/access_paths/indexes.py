@@ -43,7 +43,8 @@ _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # share t
 class AccessPath:
     """A leaf plan that can be put on any input. ``seek``: it finds rows without a scan.
 
-    ``leaf`` stands on an ``Argument``.
+    ``leaf`` stands on an ``Argument``. It answers the ``consumed`` predicates exactly. The
+    ``implied`` ones narrow it too, but stay as filters.
     """
 
     variable: str
@@ -52,6 +53,7 @@ class AccessPath:
     consumed: tuple[s.Expression, ...]
     leaf: p.Plan
     entity: str = NODE
+    implied: tuple[s.Expression, ...] = ()
 
     def on(self, plan: p.Plan) -> p.Plan:
         *first, last = chain_of(self.leaf)[1:]
@@ -110,7 +112,9 @@ class _Lookup(NamedTuple):
             # An index on just the first keys knows best how many entries they have.
             exact = [i for i in self.indexes if (i.keys, i.kind) == (keys[:length], "range")]
             rows = exact[0].rows_of() * _WIDER if exact else index.rows_of(length)
-            yield self._path(p.IndexRange, max(rows * share, 1.0), *tests, keys=keys, **part)
+            path = self._path(p.IndexRange, max(rows * share, 1.0), *tests, keys=keys, **part)
+            bounds = wanted.on(keys[length], "<", "<=", ">", ">=", "STARTS_WITH")
+            yield replace(path, implied=tuple(each.test for each in bounds))
         for listed in wanted.on(keys[length], "IN")[:1]:
             yield from self._by_list(keys[length], listed)
 
@@ -136,18 +140,23 @@ class _Lookup(NamedTuple):
             yield search(rows, each.test, comparison=comparison, value=each.value)
         if key in wanted.equal:
             # The index does not know all values, so the predicate is tested again.
-            yield search(index.rows_of() * _WIDER, comparison="=", value=wanted.equal[key].value)
-        for shape, point, values in _areas(wanted) if index.kind == "point" else ():
+            path = search(index.rows_of() * _WIDER, comparison="=", value=wanted.equal[key].value)
+            yield replace(path, implied=(wanted.equal[key].test,))
+        for test, shape, point, values in _areas(wanted) if index.kind == "point" else ():
             if property_of(wanted.variable, point) == key and wanted.knows(values):
                 rows = max(index.size * _AREA_SHARE, 1.0)
-                yield self._path(p.IndexArea, rows, key=key, shape=shape, values=values)
+                path = self._path(p.IndexArea, rows, key=key, shape=shape, values=values)
+                yield replace(path, implied=(test,))
 
 
-def _areas(wanted: Conditions) -> Iterator[tuple[str, s.Expression, tuple[s.Expression, ...]]]:
-    """The shape, the point and the other values of each area in which a point must lie."""
+def _areas(
+    wanted: Conditions,
+) -> Iterator[tuple[s.Expression, str, s.Expression, tuple[s.Expression, ...]]]:
+    """The predicate, shape, point and other values of each area in which a point must lie."""
     for each in (*wanted.comparisons, *wanted.tests):
         match each:
             case s.FunctionCall("point.withinbbox", (point, low, high)):
-                yield "box", point, (low, high)
+                yield each, "box", point, (low, high)
             case Compared(s.FunctionCall("point.distance" | "distance", (a, b)), _, "<" | "<="):
-                yield from (("distance", a, (b, each.value)), ("distance", b, (a, each.value)))
+                yield each.test, "distance", a, (b, each.value)
+                yield each.test, "distance", b, (a, each.value)

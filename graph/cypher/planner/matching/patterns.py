@@ -26,7 +26,7 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import bound_by, columns_of, read_for
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.properties import below_run, repeats_no_rows
-from rayft.graph.cypher.algebra.types import NODE, pattern_types
+from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, pattern_types
 from rayft.graph.cypher.planner.access_paths.access import (
     either_end,
     node_access,
@@ -61,6 +61,7 @@ from rayft.graph.cypher.planner.matching.pattern_graph import (
     repetition,
     step_test,
 )
+from rayft.graph.cypher.planner.matching.rechecks import Rechecks
 from rayft.graph.cypher.planner.matching.semi_joins import through_pattern
 from rayft.graph.cypher.planner.matching.shortest import plan_shortest
 from rayft.graph.cypher.planner.matching.step_predicates import (
@@ -126,8 +127,7 @@ class PatternSolver:
         self.reached = {name: way for name, way in context.reached.items() if name in scope}
         self.order: list[Edge] = []  # to follow next
         self.clauses = 0
-        self.written: list[s.Expression] = []  # all predicates, in their order
-        self.deferred: list[s.Expression] = []  # those that wait for the whole pattern
+        self.rechecks = Rechecks(context, scope)
         # The best ways to unbound variables, until something is bound that may give better ones.
         self.ways: dict[str, list[AccessPath]] = {}
 
@@ -143,16 +143,26 @@ class PatternSolver:
             self._add_path(pattern)
         edges = [edge.variable for edge in self.graph.edges]
         self.names = self.names.union(self.graph.nodes, edges, self.bound, pattern_types(patterns))
+        self.rechecks.add_patterns(patterns)
         for predicate in (*self.inside, where):
-            tests = (conjuncts if self.context.as_written else factors)(predicate)
-            if self.graph.paths and not (self.context.as_written or self.context.has_deleted):
-                tests = [one for test in tests for one in of_each_element(self.graph, test)]
-            for conjunct in tests:
-                # For a deleted node, ``labels()`` fails, and a label test does not.
-                named = None if self.context.has_deleted else self.graph.as_label_test(conjunct)
-                for expression in label_conjuncts(named or conjunct):
-                    self._add_predicate(expression)
+            for conjunct in conjuncts(predicate):
+                match conjunct:
+                    case s.Unary("TRY", copied):
+                        self._add_conjunct(copied, is_copy=True)
+                    case _:
+                        self._add_conjunct(conjunct, is_copy=False)
         self.inside = []
+
+    def _add_conjunct(self, conjunct: s.Expression, *, is_copy: bool) -> None:
+        tests = factors(conjunct)
+        if self.graph.paths and not self.context.has_deleted:
+            tests = [one for test in tests for one in of_each_element(self.graph, test)]
+        for test in tests:
+            # For a deleted node, ``labels()`` fails, and a label test does not.
+            named = None if self.context.has_deleted else self.graph.as_label_test(test)
+            for expression in label_conjuncts(named or test):
+                self.rechecks.add_predicate(expression, is_copy=is_copy)
+                self._add_predicate(expression)
 
     def _add_predicate(self, expression: s.Expression) -> None:
         if narrows(expression, self.graph.edges):
@@ -160,11 +170,7 @@ class PatternSolver:
         free = free_variables(expression) & self.names
         if not free and is_random(expression):
             free = self.names  # it is asked of each row, and not once before there are rows
-        self.written.append(expression)
-        if self.context.as_written and isinstance(expression, s.Comparison) and len(free) > 1:
-            self.deferred.append(expression)  # no lookup may begin with one of its links
-        else:
-            self.graph.predicates.append(Predicate(expression, free))
+        self.graph.predicates.append(Predicate(expression, free))
         if isinstance(expression, s.HasLabels) and isinstance(expression.subject, s.Variable):
             known = self.graph.labels.setdefault(expression.subject.name, set())
             known.update(expression.labels)
@@ -191,10 +197,8 @@ class PatternSolver:
         tests = own_tests(node, name)
         if node.labels:  # the labels of all nodes come before the other tests
             self.graph.predicates.append(Predicate(next(tests), frozenset((name,))))
-        if node.where and not self.context.as_written:  # it may guard the values of the map
-            self.inside += sorted(tests, key=lambda t: type(t) is s.Binary and t is not node.where)
-        else:
-            self.inside += tests
+        self.inside += tests
+        self.rechecks.add_variable(name, NODE)
         return name
 
     def _edge(self, path: s.PathPattern, step: Any, left: str, right: str) -> Edge:
@@ -220,6 +224,7 @@ class PatternSolver:
             edge.test = step_test(replace(once, relationships=(single,)))
         else:
             self.inside += own_tests(single, name)
+            self.rechecks.add_variable(name, RELATIONSHIP)
         begins, ends = (node.variable for node in once.nodes)
         if begins is not None or ends is not None:
             hidden = self.context.fresh("p")
@@ -249,7 +254,9 @@ class PatternSolver:
                 "The filters of paths in this pattern refer to one another's variables: "
                 "put them into MATCH clauses of their own"
             )
-        assert not self.graph.predicates and not (matches and self.deferred), "unsolved pattern"
+        assert not self.graph.predicates, "unsolved pattern"
+        if matches:  # otherwise this is one side of a join
+            self.plan = self.rechecks.completed(self.plan)
         self.context.labels.update(self.graph.labels)
         for name in {*self.graph.nodes}.difference(self.outer):
             self.context.reached.pop(name, None)
@@ -274,26 +281,25 @@ class PatternSolver:
     def _filter_bound(self) -> None:
         ready = [each.expression for each in self.graph.predicates if each.variables <= self.bound]
         self.graph.discard(ready)
-        if self.context.as_written:
-            ready = self._guarded(ready)
         # Cheap tests first: those with a pattern inside run a plan of their own.
-        for predicate in sorted(ready, key=has_pattern):
-            self._filter(predicate)
+        ready.sort(key=has_pattern)
+        for predicate in ready:
+            self._filter(predicate, is_last=predicate is ready[-1] and self._is_complete())
 
-    def _guarded(self, ready: list[s.Expression]) -> list[s.Expression]:
-        """The tests to make now, if none may fail before the whole pattern has matched."""
-        own = [test for test in ready if test in self.written and free_variables(test)]
-        others = [test for test in ready if test not in own]
-        self.deferred += own
-        if self.graph.edges or not self.names <= self.bound:
-            return others + [s.Unary("TRY", test) for test in own if not has_pattern(test)]
-        due, self.deferred[:] = sorted(self.deferred, key=self.written.index), []
-        return others + due
+    def _is_complete(self) -> bool:
+        """Whether all of the pattern is bound, and no predicate waits."""
+        graph = self.graph
+        is_bound = not graph.edges and not graph.predicates and self.names <= self.bound
+        return is_bound and self.clauses > 0
 
-    def _filter(self, expression: s.Expression) -> None:
-        self.plan, lifted = self.context.lift(self.plan, expression, self.scope)
-        rows = self.plan.rows * self.estimates.share(expression, self.reached)
-        self.plan = p.Filter(self.plan, lifted, rows=rows)
+    def _filter(self, test: s.Expression, *, is_last: bool = False) -> None:
+        rows = self.plan.rows * self.estimates.share(test, self.reached)
+        # Rules may move a plain filter below the relationships, so it stays an early one there.
+        stays_last = is_last and (not self.solved or has_pattern(test))
+        if stays_last and self.rechecks.is_last(test):
+            self.plan = p.Filter(*self.context.lift(self.plan, test, self.scope), rows=rows)
+        else:
+            self.plan = self.rechecks.filter(self.plan, test, self.scope, rows)
 
     def _build_paths(self) -> None:
         waiting: Any
@@ -542,7 +548,7 @@ class PatternSolver:
                 scope = {each: self.scope[each] for each in sorted(predicate.variables - {name})}
                 found = through_pattern(self.context, name, labels, predicate.expression, scope)
                 if found is not None and found[1] * _SEMI_JOIN_GAIN < best.rows:
-                    best = found[0]
+                    best = replace(found[0], implied=(predicate.expression,))
         return best
 
     def _cost_from(self, start: AccessPath) -> float:
@@ -583,7 +589,8 @@ class PatternSolver:
         elif not is_first and (apart := self._apart(start)):
             self._join(apart)
         else:
-            self.plan = start.on(self.plan)
+            label = self.estimates.label(start.variable) if start.entity == NODE else None
+            self.plan = self.rechecks.lookup(start, label).on(self.plan)
             self.graph.discard(start.consumed)
             self._bind(start.variable, Kind.NODE if start.entity == NODE else Kind.RELATIONSHIP)
 
@@ -683,7 +690,7 @@ class PatternSolver:
         """Plan nodes and edges with the predicates on these alone, and join them to the rows."""
         part = PatternSolver(self.context, p.Argument(), {})
         part.graph, part.names = self.graph.split_off(names), self.names
-        part.estimates, part.written, part.deferred = self.estimates, self.written, self.deferred
+        part.estimates, part.rechecks = self.estimates, self.rechecks
         right, found = part.solve()
         if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
             self._unwind_membership(names)
@@ -694,7 +701,8 @@ class PatternSolver:
             share = self.estimates.join_share(links, right.rows)
             rows = self.plan.rows * max(right.rows * share, 1.0)
             left_keys, right_keys = zip(*keys, strict=True)
-            self.plan = p.HashJoin(self.plan, right, left_keys, right_keys, rows=rows)
+            timing = self.rechecks.join_timing(links)
+            self.plan = p.HashJoin(self.plan, right, left_keys, right_keys, timing, rows=rows)
         else:
             self.plan = p.Cartesian(self.plan, right, rows=self.plan.rows * right.rows)
         for edge in part.solved:

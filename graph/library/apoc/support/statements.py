@@ -15,7 +15,6 @@ from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.statements.written_order import or_as_written
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import CypherArgumentError, LimitError
@@ -106,8 +105,7 @@ def rows_of(
     )
     executable = prepared.shape.executable(context.root)
     run = Execution(inner, execution.budget, ONE_ROW, execution.chunk_rows, execution.writer)
-    chunks = executable.operator.stream(run)
-    for chunk in or_as_written(chunks, prepared.shape, executable.plan, run):
+    for chunk in executable.operator.stream(run):
         execution.budget.check()
         columns = [boxed(chunk.columns[name]) for name in executable.fields]
         for row in zip(*columns, strict=True):

@@ -1,0 +1,107 @@
+"""How an early step keeps the rows for which it fails (``planner/matching/rechecks.py``).
+
+An expression fails for a whole chunk, so the step halves the chunk to find the rows at fault. It
+notes in the run's context that it has kept such rows. Until then, every recheck lets rows pass
+without evaluating anything.
+
+Generated code never keeps a failed row. It gives up its run, and the operators take over.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from math import inf
+from typing import Any, TypeVar
+
+import numpy as np
+
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.plan import Timing
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.references import boxed
+from rayft.graph.values.vector import BoolArray, Chunk
+
+__all__ = [
+    "FAILED",
+    "VALUE_ERRORS",
+    "attempts",
+    "defer_error",
+    "has_deferred_error",
+    "lookup_values",
+    "passing_rows",
+]
+
+# The errors that a row's values cause. Limits and refusals end the statement at once.
+VALUE_ERRORS = (CypherArgumentError, CypherTypeError)
+# Stands for a lookup value that could not be computed.
+FAILED = object()
+# A filter halves a chunk this often, which isolates a single bad row. Where bad rows are many,
+# the recheck is the cheaper way to decide their neighbours.
+_FILTER_SPLITS_MAX = 14
+
+_Result = TypeVar("_Result")
+
+
+def defer_error(execution: Execution) -> None:
+    """Note that a step has kept a row for which it failed."""
+    execution.budget.before_long_step()  # generated code has no rechecks, and ends here
+    execution.context.cache[defer_error] = True
+
+
+def has_deferred_error(execution: Execution) -> bool:
+    return defer_error in execution.context.cache
+
+
+def attempts(
+    compute: Callable[[Chunk], _Result], chunk: Chunk, execution: Execution, splits_max: float = inf
+) -> Iterator[tuple[slice, _Result | None]]:
+    """Yield slices that cover a chunk, in any order, each with its result or None if it failed."""
+    budget, pending, splits = execution.budget, deque([(0, chunk.length)]), 0
+    while pending:
+        start, stop = pending.popleft()
+        used_bytes, result = budget.used_bytes, None
+        try:
+            result = compute(chunk.slice(start, stop) if splits else chunk)
+        except VALUE_ERRORS:
+            defer_error(execution)
+        if result is None:
+            budget.release(max(budget.used_bytes - used_bytes, 0))
+            budget.check()
+        if result is not None or stop - start <= 1 or splits >= splits_max:
+            yield slice(start, stop), result
+        else:
+            middle, splits = (start + stop) // 2, splits + 1
+            pending += (start, middle), (middle, stop)
+
+
+def passing_rows(
+    test: Callable[[Chunk], BoolArray], timing: Timing, chunk: Chunk, execution: Execution
+) -> BoolArray:
+    """The mask of the rows that a filtering step keeps."""
+    if timing is Timing.WRITTEN or (timing is Timing.RECHECK and has_deferred_error(execution)):
+        return test(chunk)
+    mask = np.ones(chunk.length, np.bool_)
+    if timing is Timing.EARLY:
+        for rows, passed in attempts(test, chunk, execution, _FILTER_SPLITS_MAX):
+            if passed is not None:
+                mask[rows] = passed
+    return mask
+
+
+def lookup_values(value: Compiled, timing: Timing, chunk: Chunk, execution: Execution) -> list[Any]:
+    """The value of each row. For an early lookup, ``FAILED`` takes the place of an error."""
+
+    def compute(rows: Chunk) -> list[Any]:
+        if value.constant:
+            return [value.value(execution.context)] * rows.length
+        return boxed(value.evaluate(rows, execution.context))
+
+    if timing is not Timing.EARLY:
+        return compute(chunk)
+    values = [FAILED] * chunk.length
+    for rows, found in attempts(compute, chunk, execution, 0 if value.constant else inf):
+        if found is not None:
+            values[rows] = found
+    return values
