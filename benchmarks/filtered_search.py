@@ -1,7 +1,7 @@
 """Recall and processor time of ``SEARCH ... AMONG MATCHES``, by the share of nodes that match.
 
 Run ``python benchmarks/filtered_search.py [SIZE]``. It needs no cluster. Vectors lie around
-centres, as those of texts do, or have no clusters, which is the hard case for an HNSW graph. The
+centres, as those of texts do, or have no clusters, which is the hard case for any index. The
 matches are a random share of the nodes, or the share that lies farthest in one direction.
 """
 

@@ -6,21 +6,21 @@ from typing import Any, TypeVar
 
 import numpy as np
 
-from rayft.graph.branches.diff import diff, pages
+from rayft.graph.branches.diff import diff
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.part_map import PartMap
 from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES
 from rayft.graph.storage.cells.tables import CellTable
-from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.segments import Segment
 from rayft.graph.storage.schema import NODE, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.parts import Unopened
 from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX
 
-__all__ = ["borrowed_index", "index_from", "own_bytes", "unfilled_index"]
+__all__ = ["index_from", "own_bytes", "unfilled_index"]
 
 T = TypeVar("T")
 
@@ -28,44 +28,27 @@ T = TypeVar("T")
 _PIECE_BYTES = 400
 _EDIT_BYTES = 120
 _SLOT_BYTES = 40
-# At twice the entries that it needs, the lender would build its index anew.
-_BORROWED_GROWTH_MAX = 1.5
 
 
-def borrowed_index(index: Index, lender: Root, root: Root) -> Index | None:
-    """Enter what ``root`` has changed into an index of a related root, and return that index.
+def index_from(lender: Root, root: Root, info: IndexInfo) -> Index | None:
+    """Give ``root`` entries that share the segments of a related root, and return their index.
 
-    Returns None if the new entries would slow the searches of ``lender``. Of a search index,
-    ``root`` gets entries of its own that share the segments, unless it has changed much.
+    Returns None if ``lender`` has no such search index, or if ``root`` has changed much.
     """
-    info = index.info
+    index = lender.schema.indexes.get(info.name)
+    if index is None or index.info != info or index.failure is not None or not index.segmented:
+        return None
     found = diff(lender, root, keys=None if info.whole else info.top_keys)
     changed = found.nodes if info.entity == NODE else found.relationships
     relabelled = [ids for label, ids in changed.labels.items() if label in info.labels]
     ids = distinct(np.concatenate([changed.created, *changed.properties.values(), *relabelled]))
-    if index.segmented:
-        ids = distinct(np.concatenate([ids, changed.deleted]))
-        are_members = root.members(info, ids)
-        if np.count_nonzero(are_members) > FILL_ROWS_MAX:
-            return None
-        entries = lender.searches[info.name].with_changes(ids)
-        root.searches = {**root.searches, info.name: entries}
-        entries.refreshed(root, index)
-        return index
-    ids = ids[root.members(info, ids)]
-    if index.size + len(ids) > _BORROWED_GROWTH_MAX * lender.live_max(index) + GARBAGE_SPARE / 2:
+    ids = distinct(np.concatenate([ids, changed.deleted]))
+    if np.count_nonzero(root.members(info, ids)) > FILL_ROWS_MAX:
         return None
-    for page in pages(ids):
-        index.add(root.entry_keys(index, page), page.tolist())
+    entries = lender.searches[info.name].with_changes(ids)
+    root.searches = {**root.searches, info.name: entries}
+    entries.refreshed(root, index)
     return index
-
-
-def index_from(lender: Root, root: Root, info: IndexInfo) -> Index | None:
-    """Borrow for ``root`` the index ``info`` of a related root, if that has it and can lend it."""
-    index = lender.schema.indexes.get(info.name)
-    if index is None or index.info != info or index.failure is not None:
-        return None
-    return borrowed_index(index, lender, root)
 
 
 def unfilled_index(root: Root, info: IndexInfo) -> Index:

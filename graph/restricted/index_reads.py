@@ -22,6 +22,7 @@ from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box
 from rayft.graph.storage.index.ranges import RangeShape
+from rayft.graph.storage.index.search_entries import Parts
 from rayft.graph.storage.index.words import FulltextIndex, FulltextReader, all_texts
 from rayft.graph.storage.overlay import NeedsRootError
 from rayft.graph.storage.reading.interface import GraphReads
@@ -66,6 +67,10 @@ class RestrictedIndexReads(RestrictedReads):
 
     def serving_index(self, info: IndexInfo) -> Index:
         return self._root.serving_index(info)
+
+    def search_parts(self, index: Index) -> Parts:
+        """The parts with hidden entities, too. A vector search scores them through this view."""
+        return self._root.search_parts(index)
 
     def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
         before_long_step()

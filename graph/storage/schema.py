@@ -222,8 +222,9 @@ class Schema:
     A schema with one index or constraint more or less shares most of its tables with this one.
     Writes and plans look up what concerns them, so neither visits the others.
 
-    ``by_label`` and ``by_type`` have the indexes with entries of such nodes or relationships, and
-    ``shared`` those whose entries roots share. ``count`` is the number of names. ``key`` is equal
+    ``by_label`` and ``by_type`` have the indexes with entries of such nodes or relationships.
+    ``vectors`` has the vector indexes, and ``stand_ins`` the indexes that were left without entries
+    because this root is never searched. ``count`` is the number of names. ``key`` is equal
     for schemas with the same indexes. ``has_required`` says that some constraint looks at one
     entity alone, and so may be broken half-way through a transaction.
     """
@@ -244,7 +245,8 @@ class Schema:
         "has_required",
         "indexes",
         "key",
-        "shared",
+        "stand_ins",
+        "vectors",
     )
 
     def __init__(
@@ -261,7 +263,8 @@ class Schema:
         # By entity and label or type. A constraint comes with its place in the order of creation.
         self._described: MutableMapping[tuple[str, str], tuple[IndexInfo, ...]] = {}
         self._rules: MutableMapping[tuple[str, str], tuple[tuple[int, ConstraintInfo], ...]] = {}
-        self.shared: tuple[Index, ...] = ()
+        self.stand_ins: tuple[Index, ...] = ()
+        self.vectors: tuple[Index, ...] = ()
         self.guarded = Guarded({}, {}, {}, {})
         self.count, self.key, self.has_required = 0, 0, False
         self._last_place = self._required_count = 0
@@ -293,7 +296,9 @@ class Schema:
         if not self._is_filled(index):
             return
         if not (index.ordered or index.segmented):
-            self.shared += (index,)
+            self.stand_ins += (index,)
+        elif info.kind == VECTOR:
+            self.vectors += (index,)
         for name in info.labels:
             _append(self.by_label if info.entity == NODE else self.by_type, name, index)
         for key in dict.fromkeys(info.top_keys):
@@ -310,7 +315,9 @@ class Schema:
             _remove(self._described, (info.entity, info.label), info)
         if self._is_filled(index):
             if not (index.ordered or index.segmented):
-                self.shared = _less(self.shared, index)
+                self.stand_ins = _less(self.stand_ins, index)
+            elif info.kind == VECTOR:
+                self.vectors = _less(self.vectors, index)
             for name in info.labels:
                 _remove(self.by_label if info.entity == NODE else self.by_type, name, index)
             for key in dict.fromkeys(info.top_keys):
@@ -351,6 +358,11 @@ class Schema:
     def _is_filled(self, index: Index) -> bool:
         # Indexes on labels are descriptions only: labels are always indexed by their bitmaps.
         return bool(index.info.properties) and index is self._by_form[_form(index.info)]
+
+    @property
+    def shared(self) -> tuple[Index, ...]:
+        """The former name of ``vectors``."""
+        return self.vectors
 
     @property
     def filled(self) -> list[Index]:

@@ -75,7 +75,7 @@ from rayft.graph.storage.schema import (
 )
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import ByteReader, write_options, write_vector
-from rayft.graph.storage.writes.index_upkeep import Saved, build_index, entry_batches
+from rayft.graph.storage.writes.index_upkeep import build_index, entry_batches
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["VERSION", "describe", "described", "read_snapshot", "write_snapshot"]
@@ -312,16 +312,15 @@ def _put_texts(out: bytearray, texts: Sequence[str]) -> None:
 
 def read_snapshot(
     image: Iterable[bytes],
-    saved: Saved | None = None,
     *,
     grown: Callable[[Root, int], None] = lambda root, size_bytes: None,
     fills_indexes: bool = True,
 ) -> Root:
     """Read a root from an image, which may come in pieces of any size.
 
-    ``saved`` finds saved HNSW graphs for vector indexes (``index/neighbours.py``). ``grown`` is
-    called with the unfinished root and the size of each section or batch of index entries, and may
-    store the root in blocks. Without ``fills_indexes``, only range indexes get their entries.
+    ``grown`` is called with the unfinished root and the size of each section or batch of index
+    entries, and may store the root in blocks. Without ``fills_indexes``, only range indexes get
+    their entries.
 
     Raises ``CorruptionError`` that names the section, for an unknown version, damage, a missing
     section or bytes after the end.
@@ -354,7 +353,7 @@ def read_snapshot(
         raise CorruptionError(f"snapshot section {count} (END): sections are missing")
     if source.more():
         raise CorruptionError("bytes after the end of a snapshot image")
-    return loader.finish(saved, fills_indexes, grown)
+    return loader.finish(fills_indexes, grown)
 
 
 def described(description: bytes) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
@@ -580,15 +579,13 @@ class _Loader:
         if len(ids):
             root.own_topology().add(table, types.astype(np.int64), ids, sources, targets)
 
-    def finish(
-        self, saved: Saved | None, fills_indexes: bool, grown: Callable[[Root, int], None]
-    ) -> Root:
+    def finish(self, fills_indexes: bool, grown: Callable[[Root, int], None]) -> Root:
         """Build the indexes and return the root, after all sections have been read."""
         if not self.begun:
             raise CorruptionError("a snapshot image without a META section")
         root = self.root
         indexes = {
-            info.name: build_index(root, info, saved)
+            info.name: build_index(root, info)
             if fills_indexes or info.kind in ORDERED
             else Index(info)
             for info in self.indexes

@@ -96,8 +96,6 @@ def test_each_server_finds_what_exact_search_finds(cluster: Cluster) -> None:
                 cluster.kill(cluster.leader())
             eventually(lambda rows=rows: write(driver, rows), "a batch is written")
     check(cluster, vectors)
-    saved = cluster.place.data.rglob
-    eventually(lambda: len(list(saved("*.vectors"))) == len(SERVERS), "graphs are saved")
     cluster.stop()
     cluster.start()
     check(cluster, vectors)

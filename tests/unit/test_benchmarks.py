@@ -26,7 +26,6 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
     "filtered_search": (["200"], {"QUERIES": 2}, 20),
     "memory": (["--nodes=1000", "--degree=3"], {}, 4),
     "merges": (["5000"], {}, 2),
-    "neighbours": (["200"], {}, 30),
     "refresh": (["1000"], {}, 3),
     "projections": (["--relationships=1000"], {}, 4),
     "request_path": ([], {}, 8),

@@ -53,7 +53,7 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
 from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UPLOAD
 from rayft.bolt import status as codes
-from rayft.graph.branches.sharing import borrowed_index, unfilled_index
+from rayft.graph.branches.sharing import index_from, unfilled_index
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
@@ -74,8 +74,6 @@ _IDLE_COMPARED = 15
 _CLOSED_COMPARED = 4
 # Databases that one round of housekeeping looks at to close them.
 _CLOSED_AT_ONCE_MAX = 500
-# Related graphs that a branch is compared with, before it builds an index of its own.
-_LENDERS_MAX = 8
 
 
 class View(Struct, frozen=True):
@@ -152,7 +150,6 @@ class Database:
     _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
     _opened_ids = 0  # that the graph had used when it was last opened
     _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
-    _indexes: Mapping[str, Index] | None = None  # those that the graph had when it was closed
 
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
         self.record = record
@@ -170,7 +167,7 @@ class Database:
     def head(self) -> Root:
         """The graph with all writes so far. Its first use opens or creates the graph."""
         root = open_graph(self.record, self._stored(), self._borrow_index)
-        self._databases.open[self], self._indexes = None, None
+        self._databases.open[self] = None
         self._opened_ids = _used_ids(root)
         self._databases.note_backlog(self, root)
         return root
@@ -182,38 +179,11 @@ class Database:
         return self._own or self._databases.stored.get(self.record.number)
 
     def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
-        """Let a branch that is being opened have its index again, or share a relative's."""
-        if self._indexes is not None and (kept := self._indexes.get(info.name)) is not None:
-            return kept
-        with suppress(DamageError):  # the parent's damage need not be the branch's
-            lenders = islice(self._lenders(info), _LENDERS_MAX)
-            return next(filter(None, (borrowed_index(*lender, root) for lender in lenders)), None)
+        """Let a branch that is being opened share an index of its parent."""
+        if self.parent is not None:
+            with suppress(DamageError):  # the parent's damage need not be the branch's
+                return index_from(self.parent.head, root, info)
         return None
-
-    def _lenders(self, info: IndexInfo) -> Iterator[tuple[Index, Root]]:
-        """Yield an index of a branch's parent, then each one of its siblings, with their graphs."""
-        if self.parent is None:
-            return
-
-        def fits(index: Index) -> bool:
-            return index.info == info and index.failure is None
-
-        head = self.parent.head
-        yield from ((index, head) for index in filter(fits, head.schema.filled))
-        numbers = [
-            each.number for each in self._databases.directory.branches_of(self.parent.record)
-        ]
-        numbers.sort(key=lambda number: abs(number - self.record.number))  # of a like age first
-        offered = set[Index]()
-        for sibling in filter(None, map(self._databases.get, numbers)):
-            for index in filter(fits, sibling.held_indexes() - offered):
-                offered.add(index)
-                yield index, sibling.recent_root()
-
-    def held_indexes(self) -> set[Index]:
-        """The indexes that the database has in memory, also if it is closed. Any thread may ask."""
-        head = self.__dict__.get("head")
-        return set((self._indexes or {}).values() if head is None else head.schema.shared)
 
     @property
     def is_open(self) -> bool:
@@ -253,10 +223,7 @@ class Database:
             return False
         if not self.record.is_branch and data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
             return False
-        indexes = None if self.parent is None else self.head.schema.shared
         self.replace_graph(None)
-        if indexes is not None:  # no checkpoint has their contents
-            self._indexes = {index.info.name: index for index in indexes}
         return True
 
     def committed(self) -> Root | StoredRoot | None:
@@ -275,7 +242,7 @@ class Database:
     def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
         """Begin anew with ``root``, or else with the graph that ``Databases.stored`` has."""
         self.record, self._view, self.newest_file = record, None, inf
-        self._indexes, self.is_suspended = None, False
+        self.is_suspended = False
         self._databases.suspended.discard(record.number)
         self.set_saved()
         self.__dict__.pop("head", None)

@@ -177,7 +177,7 @@ def _why_failing(state: DatabaseState, trigger: Trigger) -> str:
 
 def _stuck_indexes(state: DatabaseState) -> Iterator[str]:
     schema = state.root.schema
-    for index in (*schema.shared, *filter(None, map(schema.indexes.get, state.root.searches))):
+    for index in filter(None, map(schema.indexes.get, state.root.searches)):
         name = index.info.name
         if index.lacks_memory:
             yield f"the index `{name}` waits for memory to be filled (raise --memory_limit)"

@@ -1,8 +1,8 @@
 """Keeps a reader's graphs free of the indexes that live in the heap.
 
-A vector index is not in a checkpoint's files, and neither is another index that has just been
-built. Each reader would build its own, and build it again after each checkpoint. So a reader has
-empty stand-ins for them, and leaves the statements that may search one to its server.
+A large search index that has just been built is not in a checkpoint's files yet, and each reader
+would build its own copy. So a reader has an empty stand-in for such an index, and leaves the
+statements that may search it to its server.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class WithoutHeapIndexes(StoredRoots):
 def drop_heap_indexes(root: Root) -> None:
     """Exchange the heap indexes that log entries have made in ``root`` for stand-ins."""
     unfilled = [index for name in root.searches if (index := root.schema.indexes[name]).expected]
-    for index in (*root.schema.shared, *unfilled):
+    for index in (*root.schema.stand_ins, *unfilled):
         if not isinstance(index, _AbsentIndex):
             root.schema = root.schema.replaced(_AbsentIndex(index.info))
             root.searches = {n: kept for n, kept in root.searches.items() if n != index.info.name}
@@ -83,7 +83,7 @@ def drop_heap_indexes(root: Root) -> None:
 
 def may_search_heap_index(prepared: Prepared, root: Root) -> bool:
     """Whether a statement's plan for ``root`` uses a heap index, or calls what could."""
-    absent = {index.info.kind for index in root.schema.shared}
+    absent = {index.info.kind for index in root.schema.stand_ins}
     harmless = ("gds.",) if FULLTEXT in absent else ("gds.", "db.index.fulltext.")
     if not all(name.startswith(harmless) for name in prepared.shape.analysed.calls - _ALGORITHMS):
         return True

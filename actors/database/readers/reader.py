@@ -294,7 +294,7 @@ class Reader(Keeper):
             return False
         if prepared.is_parallel and type(context.request) is Begin:  # all servers take its parts
             return False
-        if not view.root.schema.shared:
+        if not view.root.schema.stand_ins:
             return True
         restrictions = self.executor.context_of(transaction).limits.restrictions
         root = restricted(view.root, restrictions, writes=False)

@@ -64,7 +64,6 @@ from rayft.actors.database.state_machine.without_graph.witness import WitnessMac
 from rayft.actors.database.storage.damage import DamageError, Keeper
 from rayft.actors.database.storage.data_directory import Identity
 from rayft.actors.database.storage.disk import Disk
-from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.database.storage.wal_reader import Recovered, StoredLog
@@ -132,7 +131,6 @@ class Surroundings(Runtime):
     write_pulse: WritePulse | None = None  # None: no timer runs the loop, so it is never late
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
-    neighbours: NeighbourFiles | None = None  # saved graphs of vector indexes
     reader_launcher: ReaderLauncher | None = None  # None: this server can have no reader actors
     part_threads: PartThreads = NO_THREADS
     cores: int = 1  # that the servers of this machine may use together
@@ -262,9 +260,7 @@ class Assembly(Keeper):
         name = self.snapshots.newest()
         if self.case is None and name is not None:
             try:
-                files = self._around.neighbours
-                saved, graphs = files.saved if files else None, self.replica.loads_graphs
-                meta, roots = self.snapshots.read(name, saved, graphs=graphs)
+                meta, roots = self.snapshots.read(name, graphs=self.replica.loads_graphs)
                 self.may_lack_blocks = meta.log_format >= formats.REPAIR
                 self.replica.restore(meta, roots)
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
@@ -412,7 +408,6 @@ class Assembly(Keeper):
             thread_time=around.thread_time,
             pause=around.pause,
             server_id=settings.server_id,
-            neighbours=around.neighbours,
         )
         self.upkeep = self.machine_thread.upkeep
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
@@ -634,7 +629,6 @@ class Assembly(Keeper):
         if self.case is None:
             self.submit(self.upkeep.sweep)
         self.submit(partial(self.machine.sweep, self._around.clock()))
-        self.submit(self.machine_thread.save_neighbours)
         self.mailbox.requests.submit(self.mailbox.skip_missing)
         self._unheard_due = True
         self._tell_connected()

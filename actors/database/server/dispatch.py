@@ -16,7 +16,6 @@ answered here.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -63,7 +62,6 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.branches.sharing import own_bytes
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.store import Root
 
 __all__ = ["Dispatcher"]
@@ -388,13 +386,7 @@ class Dispatcher:
                     raise not_found(request.parent)
                 records = directory.branches_of(parent)
             seen = [record for record in records if self._executor.guard.may_see(request, record)]
-            branches = [databases.get(record.number) for record in seen]
-            holders = Counter(index for one in branches for index in _own_indexes(one))
-            sizes = [
-                _own_bytes(one)
-                + sum(i.memory_bytes // (holders[i] or 1) for i in _own_indexes(one))
-                for one in branches
-            ]
+            sizes = [_own_bytes(databases.get(record.number)) for record in seen]
             name_of = self._executor.guard.users.name_of
             shown = [structs.replace(record, owner=name_of(record.owner)) for record in seen]
             return _packed(context, {"records": encode_records(shown), "bytes": sizes}, index)
@@ -532,13 +524,6 @@ def _check_before_first_copy(request: Request) -> None:
 
 def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
     return context.reply(Status.DONE, index, _PACKER.pack(value))
-
-
-def _own_indexes(branch: Database | None) -> set[Index]:
-    """The indexes that a branch has in memory, and does not share with its parent."""
-    if branch is None or branch.parent is None:
-        return set()
-    return branch.held_indexes() - branch.parent.held_indexes()
 
 
 def _own_bytes(branch: Database | None) -> int:

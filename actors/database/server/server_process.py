@@ -65,7 +65,6 @@ from rayft.actors.database.server.warm_up import warm_up
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.storage.catalog_file import CatalogFile
 from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
-from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 from rayft.actors.platform.process_memory import RealMemory, machine_bytes
 from rayft.actors.raft.messages import PeerDown, TransferLeadership
@@ -175,7 +174,6 @@ class ServerProcess:
             removed=self._removed,
             dismiss=lambda peer: self._transport.dismiss(peer, _left_text(peer)),
             new_engine=engine_with_tasks(),
-            neighbours=NeighbourFiles(self._directory.disk.root),
             reader_launcher=launcher,
             cores=usable_cores(),
         )

@@ -10,13 +10,11 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from math import inf
 from typing import TYPE_CHECKING
 
 from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.base.logs import log, new_thread
-from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
@@ -26,7 +24,6 @@ from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.compaction import IDLE_SECONDS, Compaction
 from rayft.actors.database.storage.damage import DamageError
-from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.database.storage.roots import Roots
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 from rayft.actors.database.storage.wal import WriteAheadLog
@@ -50,7 +47,6 @@ from rayft.actors.raft.ready import (
     SoftState,
 )
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.stored.searches import has_unstored_searches
 from rayft.graph.storage.writes.index_upkeep import BUILDING
 
@@ -78,26 +74,11 @@ IMAGE_CHUNK_BYTES = 256 * 1024
 PAUSE = 3.0
 PAUSE_SECONDS_MAX = 0.5
 PIECE_SECONDS_MIN = 0.0005
-# How often to check whether HNSW indexes are worth saving, and the pause after a failure.
-NEIGHBOURS_SECONDS = 5.0
-NEIGHBOURS_RETRY_SECONDS = 600.0
 
 
 def start_thread(name: str, task: Task) -> None:
     """Run ``task`` in a thread of its own, which ends with the process."""
     new_thread(name, task).start()
-
-
-def _vector_indexes(databases: Databases, saved: set[int]) -> dict[int, list[VectorIndex]]:
-    """The vector indexes of open databases by number, and none for ``saved`` ones that are gone."""
-    found: dict[int, list[VectorIndex]] = {n: [] for n in saved if databases.get(n) is None}
-    for database in databases.open:
-        if database.record.number >= 0:  # not the base of a branch
-            indexes = database.head.schema.indexes.values()
-            vectors = [index for index in indexes if isinstance(index, VectorIndex)]
-            if vectors or database.record.number in saved:
-                found[database.record.number] = vectors
-    return found
 
 
 class LogThread:
@@ -244,12 +225,8 @@ class MachineThread:
         thread_time: Callable[[], float] = time.thread_time,
         pause: Callable[[float], None] = lambda _: None,
         server_id: int = 0,
-        neighbours: NeighbourFiles | None = None,
     ) -> None:
         self.machine = machine
-        self.saved_indexes = neighbours.saved if neighbours else None
-        self._neighbours = neighbours
-        self._neighbours_at = 0.0  # when to look whether one is worth saving; inf: one is saved
         self._snapshots = snapshots
         self._post = mailbox.post
         self.lane = mailbox.machine
@@ -476,9 +453,9 @@ class MachineThread:
     def _save(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Write a snapshot. It runs in a thread of its own."""
         try:
-            started, saved = self._clock(), self.saved_indexes
+            started = self._clock()
             self._paused_seconds = 0.0
-            written = self._snapshots.write(meta, roots, self._new_rest(), saved)
+            written = self._snapshots.write(meta, roots, self._new_rest())
             seconds = round(self._clock() - started, 3)
             self._compaction.cost_seconds = seconds - self._paused_seconds
             sizes = {} if written is None else written.sizes()
@@ -554,45 +531,6 @@ class MachineThread:
         if self._ending and not self._save_once_more():
             self._last.set()
 
-    def save_neighbours(self) -> None:
-        """Save the HNSW indexes that have grown, in a thread of their own.
-
-        The files only make the next start faster, so a failure to save them is not fatal.
-        """
-        files = self._neighbours
-        if files is None or self._clock() < self._neighbours_at:
-            return
-        self._neighbours_at = self._clock() + NEIGHBOURS_SECONDS
-        indexes = _vector_indexes(self.machine.replica.databases, files.numbers())
-        due = {n: found for n, found in indexes.items() if files.of(n).due(found)}
-        if not due or not self.machine.has_graph:
-            return
-        self._neighbours_at = inf
-
-        def save() -> None:
-            wait = NEIGHBOURS_SECONDS
-            try:
-                for number, found in due.items():
-                    files.of(number).save(found)
-            except Exception as error:
-                log.warning("graphs of neighbours cannot be saved", reason=str(error))
-                wait = NEIGHBOURS_RETRY_SECONDS
-            self._neighbours_at = self._clock() + wait
-
-        self._spawn("neighbours", save)
-
-    def remove_saved_indexes(self, numbers: set[int]) -> bool:
-        """Remove the saved HNSW graphs of these databases, and of dropped ones.
-
-        Returns False, and removes none, while some are being saved.
-        """
-        files, databases = self._neighbours, self.machine.replica.databases
-        if files is not None and self._neighbours_at < inf:
-            for number in files.numbers():
-                if number in numbers or databases.get(number) is None:
-                    files.of(number).save(())
-        return self._neighbours_at < inf
-
     def install(self, name: str, mark: SnapshotMark) -> None:
         """Load a snapshot that has arrived from the leader, and take its state."""
 
@@ -601,8 +539,7 @@ class MachineThread:
             try:
                 if not (self._snapshots.meta(name).is_checkpoint or memory.has_room_for_graph()):
                     raise Restart("its memory limit has no room for a snapshot beside its graph")
-                saved = self.saved_indexes
-                meta, roots = self._snapshots.read(name, saved, graphs=replica.loads_graphs)
+                meta, roots = self._snapshots.read(name, graphs=replica.loads_graphs)
                 membership = meta.decoded_membership()
                 replica.restore(meta, roots)
             except (DirectoryRefused, CorruptionError, CodecError) as error:

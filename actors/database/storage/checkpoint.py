@@ -16,10 +16,9 @@ So the files can be merged, cleaned and sent without opening any graph.
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TypeAlias
 
 from rayft.actors.database.storage.block_files import Files, MappedBlock, Place
 from rayft.actors.database.storage.block_table import (
@@ -35,12 +34,9 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import NAME_BYTES, Shared
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import VERSION, Lender, open_root, version_of
-from rayft.graph.storage.writes.index_upkeep import Saved
 
-__all__ = ["Checkpoint", "Manifest", "SavedOf", "StoredGraph", "StoredGraphs"]
+__all__ = ["Checkpoint", "Manifest", "StoredGraph", "StoredGraphs"]
 
-# Gives the function that finds the saved HNSW indexes of the database with a number.
-SavedOf: TypeAlias = Callable[[int], Saved]
 
 _HEAD = struct.Struct(f"<{NAME_BYTES}s{NAME_BYTES}sqqIQI")
 _FILE = struct.Struct("<qqq")
@@ -144,20 +140,15 @@ class StoredGraph:
     A later checkpoint that is given the graph takes it over, so that it keeps no old files open.
     """
 
-    __slots__ = ("_number", "_saved", "checkpoint", "top")
+    __slots__ = ("checkpoint", "top")
 
-    def __init__(
-        self, checkpoint: Checkpoint, top: bytes, number: int, saved: SavedOf | None
-    ) -> None:
+    def __init__(self, checkpoint: Checkpoint, top: bytes) -> None:
         self.checkpoint = checkpoint
         self.top = top
-        self._number = number
-        self._saved = saved
 
     def open(self, lend: Lender | None = None) -> Root:
         checkpoint = self.checkpoint
-        saved = self._saved(self._number) if self._saved else None
-        return open_root(self.top, checkpoint, saved, checkpoint.shared, lend)
+        return open_root(self.top, checkpoint, checkpoint.shared, lend)
 
     def is_outdated(self) -> bool:
         """Whether the graph is stored in an earlier version. Raises ``CorruptionError``."""
@@ -165,18 +156,17 @@ class StoredGraph:
 
 
 class StoredGraphs(StoredRoots):
-    """All graphs of a checkpoint by their numbers. ``saved`` finds their saved HNSW indexes."""
+    """All graphs of a checkpoint by their numbers."""
 
-    def __init__(self, checkpoint: Checkpoint, saved: SavedOf | None = None) -> None:
+    def __init__(self, checkpoint: Checkpoint) -> None:
         self.checkpoint = checkpoint
         self._catalog = checkpoint.catalog
-        self._saved = saved
 
     def __getitem__(self, number: int) -> StoredGraph:
         top = self._catalog.top_of(number)
         if top is None:
             raise KeyError(number)
-        return StoredGraph(self.checkpoint, top, number, self._saved)
+        return StoredGraph(self.checkpoint, top)
 
     def __iter__(self) -> Iterator[int]:
         return self._catalog.numbers()

@@ -21,7 +21,6 @@ from rayft.actors.database.storage.block_table import Row
 from rayft.actors.database.storage.checkpoint import (
     Checkpoint,
     Manifest,
-    SavedOf,
     StoredGraph,
     StoredGraphs,
 )
@@ -110,9 +109,7 @@ class CheckpointWriter(MendingSink):
         place = self._added.get(name)
         return self._base.find(name) if place is None else MappedBlock(self._file, place)
 
-    def write(
-        self, roots: Roots, databases: Sequence[Mapping[Any, Any]], saved: SavedOf | None
-    ) -> Written:
+    def write(self, roots: Roots, databases: Sequence[Mapping[Any, Any]]) -> Written:
         """Write the graphs and the directory of databases durably, but not the manifest.
 
         Raises ``NoDiskRoom`` before the disk is full.
@@ -124,7 +121,7 @@ class CheckpointWriter(MendingSink):
         changes = self._changes(roots)
         for number, top in tops.items():
             if top and number not in changes:
-                tops[number] = self._with_sound_indexes(StoredGraph(base, top, number, None)) or top
+                tops[number] = self._with_sound_indexes(StoredGraph(base, top)) or top
         for number, root in changes.items():
             try:
                 tops[number] = None if root is None else self._top_of(root)
@@ -150,7 +147,7 @@ class CheckpointWriter(MendingSink):
             table.settled = checkpoint.map_settled()  # in place of the copy in memory
         checkpoint.table, checkpoint.catalog = table, catalog
         oldest = min((file for _, file, _, _ in moved), default=inf)
-        return Written(checkpoint, StoredGraphs(checkpoint, saved), new_bytes, moved_bytes, oldest)
+        return Written(checkpoint, StoredGraphs(checkpoint), new_bytes, moved_bytes, oldest)
 
     def _changes(self, roots: Roots) -> Changes:
         """The graphs that may differ from those of the base."""

@@ -31,6 +31,7 @@ import re
 import secrets
 import threading
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -63,6 +64,8 @@ CLUSTER_DIGITS = 32
 
 _IDENTITY = "identity.json"
 _LOCK = "lock"
+_HNSW_FOLDER = "neighbours"
+_HNSW_FILE = re.compile(r"[0-9a-f]{16}-\d+\.(graph|vectors|new|tmp)")
 _PID = "server.pid"
 _RESTART = "restart"
 _BEGAN_ALONE = "began-alone"
@@ -170,6 +173,8 @@ class DataDirectory:
                 raise DirectoryRefused(
                     f"A recovery of {path} was interrupted. Finish it: rayft recover {path}"
                 )
+            if found is not None:
+                _remove_hnsw_files(root)
             if found is not None and durable:
                 _sync_found_files(root)
             before = found or Identity(FORMAT_VERSION, server_id, "", 0)
@@ -288,6 +293,23 @@ def _unusable(path: Path, error: OSError) -> DirectoryRefused:
         f"{path} cannot be used: {error.strerror}. Make it readable and writable for this user, or "
         "name another --durability_directory."
     )
+
+
+def _remove_hnsw_files(root: OpenDirectory) -> None:
+    """Remove the vector indexes that releases up to 0.6.0 saved, which no erasure would reach."""
+    if not root.is_folder(_HNSW_FOLDER):
+        return
+    try:
+        numbered = [
+            f"{_HNSW_FOLDER}/{name}" for name in root.names(_HNSW_FOLDER) if name.isdecimal()
+        ]
+        for folder in (*filter(root.is_folder, numbered), _HNSW_FOLDER):
+            for name in filter(_HNSW_FILE.fullmatch, root.names(folder)):
+                root.remove(f"{folder}/{name}")
+            with suppress(OSError):  # it holds somebody else's files, or is a link
+                root.remove_folder(folder)
+    except OSError as error:
+        raise _unusable(root.path / _HNSW_FOLDER, error) from error
 
 
 def _sync_found_files(root: OpenDirectory) -> None:

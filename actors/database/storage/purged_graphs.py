@@ -66,7 +66,7 @@ class PurgedGraphs:
             table.set(Row(*place, as_leaf=1))
         source = Checkpoint(Manifest.of(base.manifest.top, table, files), files)
         source.table = table
-        return {number: StoredGraph(source, top, number, None) for number, top in tops.items()}
+        return {number: StoredGraph(source, top) for number, top in tops.items()}
 
     def close(self) -> None:
         """Give up the files that no checkpoint has taken."""

@@ -29,7 +29,7 @@ from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRoom
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import SYNC_BYTES
-from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest, SavedOf, StoredGraphs
+from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest, StoredGraphs
 from rayft.actors.database.storage.checkpoint_transfer import Outgoing, sent_bytes
 from rayft.actors.database.storage.checkpoint_writer import CheckpointWriter, Written
 from rayft.actors.database.storage.damage import Keeper
@@ -198,7 +198,6 @@ class SnapshotStore:
         meta: SnapshotMeta,
         roots: Roots,
         rest: Callable[[], None] = lambda: None,
-        saved: SavedOf | None = None,
     ) -> Written | None:
         """Write a snapshot of ``meta.format`` durably, and remove the older ones.
 
@@ -214,7 +213,7 @@ class SnapshotStore:
         try:
             version = checkpoint_version(meta.log_format)
             writer = CheckpointWriter(draft, self.blocks, rest, version)
-            written = writer.write(roots, meta.databases, saved)
+            written = writer.write(roots, meta.databases)
             name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
         except (NoDiskRoom, CorruptionError) as error:
             self._lacking_bytes = error.size_bytes if isinstance(error, NoDiskRoom) else 0
@@ -262,10 +261,8 @@ class SnapshotStore:
 
     # ----------------------------------------------------------------- reading
 
-    def read(
-        self, name: str, saved: SavedOf | None = None, *, graphs: bool = True
-    ) -> tuple[SnapshotMeta, Roots]:
-        """The contents of a snapshot. ``saved`` finds the saved HNSW indexes.
+    def read(self, name: str, *, graphs: bool = True) -> tuple[SnapshotMeta, Roots]:
+        """The contents of a snapshot.
 
         A checkpoint's files are only mapped, and the next checkpoint builds on them. Without
         ``graphs``, an image is only verified.
@@ -279,9 +276,9 @@ class SnapshotStore:
             self.blocks.note_losses()
             if self._read_only:  # it never learns that the others are removed
                 self._checkpoints = {name: checkpoint}
-            return meta, StoredGraphs(checkpoint, saved)
+            return meta, StoredGraphs(checkpoint)
         if graphs:
-            return meta, {0: read_snapshot(stream, saved(0) if saved else None)}
+            return meta, {0: read_snapshot(stream)}
         for _ in stream:
             pass
         return meta, {}

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import fcntl
 import os
-from collections.abc import Iterable
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
@@ -17,11 +16,9 @@ from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.storage.data_directory import DataDirectory, Identity, check_in_place
-from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.database.storage.overlay_disk import OverlayDisk
-from rayft.graph.storage.index.vectors import VectorIndex
 
-__all__ = ["READING_REQUESTS", "ReadOnlyNeighbours", "has_readers", "open_read_only"]
+__all__ = ["READING_REQUESTS", "has_readers", "open_read_only"]
 
 _LOCK = "lock"
 
@@ -107,13 +104,3 @@ class _ReadOnlyDirectory(DataDirectory):
         if (self.path / _LOCK).exists():  # if it is new, a writer has come
             return super().is_in_place()
         return self.path.exists() and os.path.samestat(os.fstat(self._lock), self.path.stat())
-
-
-class ReadOnlyNeighbours(NeighbourFiles):
-    """Loads the saved graphs of vector indexes, and saves none."""
-
-    def due(self, indexes: Iterable[VectorIndex]) -> bool:
-        return False
-
-    def save(self, indexes: Iterable[VectorIndex]) -> None:
-        pass

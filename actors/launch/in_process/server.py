@@ -33,8 +33,7 @@ from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.database.storage.neighbour_files import NeighbourFiles
-from rayft.actors.launch.in_process.read_only import READING_REQUESTS, ReadOnlyNeighbours
+from rayft.actors.launch.in_process.read_only import READING_REQUESTS
 from rayft.actors.platform.process_memory import MeasuredMemory
 from rayft.bolt import status as codes
 from rayft.graph.transaction import ACCESS_MODE
@@ -107,7 +106,6 @@ class InProcessServer:
             process_memory=MeasuredMemory(),
             spill_files=SpillFiles(None if read_only else directory.path),
             log_query=query_log.append,
-            neighbours=(ReadOnlyNeighbours if read_only else NeighbourFiles)(directory.disk.root),
             core={"alone": True},
         )
         settings = _settings(directory, queries, read_only)

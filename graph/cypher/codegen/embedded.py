@@ -31,7 +31,7 @@ _OPERATOR_STEPS = 20
 # Procedures that applications call in small statements. A run that falls back calls them twice, so
 # they must have no effects, and none that reads the whole graph is among them.
 _SMALL_PROCEDURES = ("db.index.", "@search ", "apoc.util.validate", "apoc.path.")
-# These may wait for an HNSW graph. Full-text procedures call ``Budget.before_long_step`` instead.
+# These scan a whole vector index. Full-text procedures call ``Budget.before_long_step`` instead.
 _WAITING = ("db.index.vector.", "@search ")
 _KINDS = {"node": Kind.NODE, "relationship": Kind.RELATIONSHIP}
 

@@ -44,7 +44,7 @@ def length_warnings(
 ) -> list[Notification]:
     """One warning for each index that lacks a vector of ``steps``, which ``graph`` has applied."""
     found: dict[str, Notification] = {}
-    for step in steps if schema.shared else ():
+    for step in steps if schema.vectors else ():
         for index in _indexes(graph, schema, step):
             info = index.info
             if not isinstance(index, VectorIndex) or not index.dimensions or info.name in found:
@@ -87,7 +87,7 @@ def _indexes(graph: Root | Overlay, schema: Schema, step: Step) -> Iterable[Inde
         case SetNodeProperty() | SetRelationshipProperty():
             entity = NODE if isinstance(step, SetNodeProperty) else RELATIONSHIP
             if schema.is_indexed(step.key, entity):
-                return [index for index in schema.shared if index.info.entity == entity]
+                return [index for index in schema.vectors if index.info.entity == entity]
     return ()
 
 

@@ -73,8 +73,8 @@ _Read = Callable[[str, str, Any], Value]
 def _older_names(config: dict[str, Any]) -> dict[str, Any]:
     """Settings of Neo4j 2026 in terms of those before.
 
-    The numbers of a quantized graph take a byte each, for ``scalar`` and ``binary`` alike, and a
-    search compares what it finds by the exact numbers: so it needs no factor of expansion.
+    ``scalar`` and ``binary`` give the same codes. A search scores as many candidates as the errors
+    of these codes call for, so it needs no factor of expansion.
     """
     found = dict(config)
     factor = found.pop(_EXPANSION, 1)

@@ -12,7 +12,7 @@ from rayft.graph.cypher.parser.clauses.search import SEARCH_NODES, SEARCH_RELATI
 from rayft.graph.cypher.parser.clauses.vector_writes import VECTOR_WRITES
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, SchemaError
-from rayft.graph.storage.index.neighbours import Floats
+from rayft.graph.storage.index.bit_codes import Floats
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR
 from rayft.graph.storage.search.nearest import nearest
@@ -106,7 +106,10 @@ def query_vectors(name: str, entity: str, call: Call, arguments: tuple[Any, ...]
             f"Index query vector has {len(vector)} dimensions, but indexed vectors have "
             f"{index.dimensions}.",
         )
-    return hits_chunk(entity, *nearest(call.root, index.info, vector, min(count, _NEIGHBOURS_MAX)))
+    count = min(count, _NEIGHBOURS_MAX)
+    return hits_chunk(
+        entity, *nearest(call.root, index.info, vector, count, check=call.budget.check)
+    )
 
 
 def _query(entity: str) -> Procedure:

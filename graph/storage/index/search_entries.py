@@ -1,4 +1,4 @@
-"""The entries that one root has in a text, point or full-text index (a *search index*).
+"""The entries that one root has in a text, point, full-text or vector index (a *search index*).
 
 They are a log-structured merge tree of *parts*. A part is a segment (``segments.py``) with marks of
 the documents that are still *live*. Each entity with a key is live in exactly one part, so a search
@@ -37,6 +37,7 @@ from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = [
+    "Contents",
     "Filling",
     "Part",
     "Parts",
@@ -44,7 +45,6 @@ __all__ = [
     "SearchIndex",
     "Tree",
     "joined_ids",
-    "rewritten",
 ]
 
 # So many changed entities, or bytes of their keys, may wait for a refresh of some milliseconds.
@@ -61,7 +61,6 @@ _BRIEF_MERGE_BYTES_MAX: Final = 64 * 1024
 # A segment is merged with the later ones unless it is so many times as large as they are.
 _MERGE_RATIO: Final = 4
 # Keys are read in batches, and wait for a segment until they have about so many bytes.
-_READ_ROWS: Final = 1_024
 _WAITING_BYTES_MAX: Final = 3 * 2**20
 _DOCUMENT_BYTES: Final = 24
 _NO_IDS: Final[IntArray] = np.empty(0, np.int64)
@@ -140,6 +139,24 @@ class SearchIndex(Index):
     segmented = True
     # Stored segments are of use only to an index that makes the same terms.
     terms_version: ClassVar[bytes] = b"1"
+    batch_rows: ClassVar[int] = 1_024  # the entities that ``enter`` takes at one time
+    has_keys: ClassVar[bool] = True  # whether a write can measure its entries by ``key_bytes``
+
+    def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
+        """Add the entries of some ascending ids to ``filling``, and return their number."""
+        keys = root.member_keys(self, ids)
+        filling.add(self, keys, ids)
+        return len(keys) - keys.count(None)
+
+    def balanced(
+        self, root: Contents, parts: Iterable[Part], before_long_step: Callable[[], None]
+    ) -> Parts:
+        """Return the parts of ``root`` after a bounded amount of the merging that is due."""
+        return _balanced(parts, before_long_step)
+
+    def rewritten(self, root: Contents, parts: Sequence[Part]) -> Parts:
+        """Replace parts of ``root`` by ones without dead documents."""
+        return (_merged_part(parts),)
 
     def key_bytes(self, keys: Iterable[Any]) -> int:
         """About how many bytes some keys have."""
@@ -165,6 +182,12 @@ class Contents(Protocol):
     def member_keys(self, index: Index, ids: IntArray) -> list[Key | None]: ...
 
     def members_between(self, info: IndexInfo, first: int, last: int) -> IntArray: ...
+
+    def members(self, rule: IndexInfo, ids: IntArray) -> BoolArray: ...
+
+    def stored_values(self, rule: IndexInfo, key: str, ids: IntArray) -> list[Any]: ...
+
+    def live_max(self, index: Index) -> int: ...
 
 
 class Filling:
@@ -304,12 +327,12 @@ def _refreshed(
         held = joined_ids(part.ids(found) for part in sound if len(found := part.places(lost)))
         ids = joined_ids([ids, lost[~among(lost, held)]])
     fresh = Filling()
-    for start in range(0, len(ids), _READ_ROWS):
-        some = ids[start : start + _READ_ROWS]
-        fresh.add(index, root.member_keys(index, some), some)
+    for start in range(0, len(ids), index.batch_rows):
+        index.enter(root, ids[start : start + index.batch_rows], fresh)
     if filling is not None and len(ids):
         changed = (*changed, ids) if len(changed) < _PENDING_MAX else (joined_ids([*changed, ids]),)
-    return Tree(_balanced([*sound, *fresh.finish(index)], before_long_step), filling, changed)
+    parts = index.balanced(root, [*sound, *fresh.finish(index)], before_long_step)
+    return Tree(parts, filling, changed)
 
 
 def _balanced(parts: Iterable[Part], before_long_step: Callable[[], None] = lambda: None) -> Parts:
@@ -326,7 +349,7 @@ def _balanced(parts: Iterable[Part], before_long_step: Callable[[], None] = lamb
             spent += sum([part.segment.size_bytes for part in group])
             if spent > _BRIEF_MERGE_BYTES_MAX:
                 before_long_step()
-            found.append(rewritten(group))
+            found.append(_merged_part(group))
         else:
             found += reversed(group)
     return tuple(reversed(found))
@@ -345,6 +368,6 @@ def _groups(parts: Iterable[Part]) -> list[list[Part]]:
     return [group for _, group in stack]
 
 
-def rewritten(parts: Sequence[Part]) -> Part:
+def _merged_part(parts: Sequence[Part]) -> Part:
     """One part with the live documents of some, and no others. Raises ``DamagedSegmentError``."""
     return Part.of(merged([(part.segment, part.live) for part in parts]))

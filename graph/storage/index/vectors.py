@@ -1,187 +1,215 @@
-"""Vector indexes: which entities have the vectors nearest to a given one.
+"""Vector indexes: which values they take, and how they make and merge their segments.
 
-*Entries.* An entry is a vector of 32-bit numbers and the entity that had it. Roots share the index
-(``entries.py``). Nothing is taken out, so a search gives candidates, and the reading root says
-which of them exist, have the label, and how near their *present* vectors are. ``Found.reach`` tells
-the reader when it has enough: whatever was not found is farther away than that.
+A vector index is a search index (``search_entries.py``) with segments of its own kind
+(``vector_segments.py``). A small index has plain segments. In a large one, all but the smallest
+segments are coded. ``search/nearest.py`` searches them.
 
-Vectors of different lengths are in spaces of their own (``neighbours.py``), which search them: an
-index without ``vector.dimensions`` takes any length.
+Codes cannot be moved to another centre, so a merge reads the vectors from the root again. The new
+segment then has no trace of a deleted vector, not even in its centre.
+
+An index without ``vector.dimensions`` takes vectors of any length, in separate segments.
 """
 
 from __future__ import annotations
 
-import threading
+import math
 from array import array
-from collections.abc import Iterator, Sequence
-from typing import Any
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import accumulate
+from typing import Any, Final
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.base.keys import Key
-from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.neighbours import Floats, Found, SavedNeighbours, Space
+from rayft.graph.storage.index.bit_codes import Floats
+from rayft.graph.storage.index.search_entries import (
+    Contents,
+    Filling,
+    Part,
+    Parts,
+    SearchIndex,
+    joined_ids,
+)
+from rayft.graph.storage.index.segments import DamagedSegmentError
+from rayft.graph.storage.index.vector_segments import (
+    SegmentBuilder,
+    VectorSegment,
+    segment_rows_max,
+)
 from rayft.graph.storage.schema import IndexInfo
-from rayft.graph.values.cosine import similarities, unit_vectors
+from rayft.graph.values.cosine import unit_vectors
 from rayft.graph.values.number_vectors import DIMENSIONS_MAX, numbers_of
-from rayft.graph.values.vector import BoolArray, IntArray, Vector
+from rayft.graph.values.vector import IntArray
 
-__all__ = ["COSINE", "EUCLIDEAN", "VectorIndex"]
+__all__ = ["BATCH_ROWS", "COSINE", "EUCLIDEAN", "VectorIndex", "segment_of"]
 
 COSINE, EUCLIDEAN = "COSINE", "EUCLIDEAN"
 
+# Vectors are read from a root in batches of this size, which bounds the memory of that work.
+BATCH_ROWS: Final = 256
+# An index of up to this many vectors has no codes, and its answers are exact.
+_EXACT_ROWS_MAX = 8_192
+# Fewer or shorter vectors are compared as fast without codes.
+_CODED_ROWS_MIN = 256
+_CODED_DIMENSIONS_MIN: Final = 17
+# Segments are merged when together they are this many times as large as the largest of them.
+_MERGE_RATIO: Final = 3
+# Margins (``bit_codes.py``): with the default options, and one that practically never fails.
+_DEFAULT_MARGIN: Final = 2.5
+_CERTAIN_MARGIN: Final = 7.0
+# What each doubling of the HNSW options adds to the margin, and what no quantization adds.
+_MARGIN_PER_DOUBLING: Final = 0.25
+_UNQUANTIZED_MARGIN: Final = 1.0
 
-class VectorIndex(Index):
-    """A vector index on one property. Its keys are normalised vectors as bytes."""
 
-    __slots__ = ("_lock", "cosine", "dimensions", "options", "spaces")
+def segment_of(part: Part) -> VectorSegment:
+    """The segment of a part of a vector index."""
+    assert isinstance(part.segment, VectorSegment)
+    return part.segment
+
+
+class VectorIndex(SearchIndex):
+    """A vector index on one property. It has no keys, since it reads vectors as matrices."""
+
+    __slots__ = ("_margin", "cosine", "dimensions")
+
+    # Raise the number when codes or the layout of segments change.
+    terms_version = b"vectors 1"
+    batch_rows = 16_384
+    has_keys = False
 
     def __init__(self, info: IndexInfo) -> None:
         super().__init__(info)
-        self.options = dict(info.options)
-        self.dimensions = self.options.get("vector.dimensions")
-        self.cosine = self.options.get("vector.similarity_function", COSINE) == COSINE
-        self.spaces: dict[int, Space] = {}
-        self._lock = threading.Lock()
+        options = dict(info.options)
+        self.dimensions = options.get("vector.dimensions")
+        self.cosine = options.get("vector.similarity_function", COSINE) == COSINE
+        effort = max(int(options.get("vector.hnsw.m", 0)) / 16, 1)
+        effort *= max(int(options.get("vector.hnsw.ef_construction", 0)) / 100, 1)
+        self._margin = _DEFAULT_MARGIN + _MARGIN_PER_DOUBLING * math.log2(effort)
+        if not options.get("vector.quantization.enabled", True):
+            self._margin += _UNQUANTIZED_MARGIN
 
-    # keys
+    def margin(self, rows: int) -> float:
+        """The margin of a search among ``rows`` vectors."""
+        return _CERTAIN_MARGIN if rows <= _EXACT_ROWS_MAX else self._margin
 
-    def key(self, values: Sequence[Any]) -> Key | None:
-        """The normalised vector as bytes; None if the value is no vector that the index takes."""
-        numbers = numbers_of(values[0])
-        if numbers is None or (self.dimensions and len(numbers) != self.dimensions):
-            return None
-        found = self.normalised(numbers)
-        return None if found is None else found.tobytes()
-
-    def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
-        return [self.key((value,)) for value in columns[0].to_list()]
-
-    def stored_keys(self, values: Sequence[Any]) -> list[Key | None]:
-        """The index keys of values as columns store them, with lists of floats as arrays."""
-        found: list[Key | None] = [None] * len(values)
-        packed: dict[int, list[int]] = {}
-        for row, value in enumerate(values):
-            if type(value) is not array:
-                found[row] = self.key((value,))
-            elif self.dimensions in (None, len(value)) and len(value) <= DIMENSIONS_MAX:
-                packed.setdefault(len(value), []).append(row)
-        for rows in packed.values():
-            vectors = self.normalised_rows(_matrix([values[row] for row in rows]))
-            whole: BoolArray = np.atleast_1d(np.isfinite(vectors).all(axis=1))
-            for row, vector, good in zip(rows, vectors, whole, strict=True):
-                found[row] = vector.tobytes() if good else None
-        return found
-
-    def stored_vectors(self, values: Sequence[Any], length: int) -> tuple[list[int], Floats]:
-        """The rows whose values are vectors of ``length``, and these vectors normalised.
-
-        What has no direction is NaN.
-        """
-        rows, numbers = [], []
-        for row, value in enumerate(values):
-            found = value if type(value) is array else numbers_of(value)
-            if found is not None and len(found) == length:
-                rows.append(row)
-                numbers.append(found)
-        if not rows:
-            return rows, np.empty((0, length), np.float32)
-        return rows, self.normalised_rows(_matrix(numbers))
+    # values
 
     def normalised(self, numbers: npt.NDArray[Any]) -> Floats | None:
         """Convert a vector to float32, of length 1 for cosine; None if that is impossible."""
-        found = self.normalised_rows(numbers[np.newaxis])[0]
+        found = self._normalised_rows(numbers[np.newaxis])[0]
         return found if np.isfinite(found).all() else None
 
-    def normalised_rows(self, numbers: npt.NDArray[Any]) -> Floats:
+    def _normalised_rows(self, numbers: npt.NDArray[Any]) -> Floats:
         """Normalise each row of a matrix. A row without a direction becomes NaN."""
-        wide = numbers.astype(np.float64)
         with np.errstate(all="ignore"):
-            return (unit_vectors(wide) if self.cosine else wide).astype(np.float32)
+            scaled = unit_vectors(numbers.astype(np.float64)) if self.cosine else numbers
+            return scaled.astype(np.float32, copy=False)
 
-    # writes
+    def matrices(self, ids: IntArray, values: Sequence[Any]) -> Iterator[tuple[IntArray, Floats]]:
+        """Yield the normalised vectors among stored values with their ids, once for each length."""
+        vectors = [value if type(value) is array else numbers_of(value) for value in values]
+        lengths = [0 if vector is None else len(vector) for vector in vectors]
+        for length in sorted(set(lengths)):
+            if 0 < length <= DIMENSIONS_MAX and self.dimensions in (None, length):
+                rows = [row for row, each in enumerate(lengths) if each == length]
+                matrix = self._normalised_rows(_stacked([vectors[row] for row in rows]))
+                is_valid = np.isfinite(matrix).all(axis=1)
+                yield ids[rows][is_valid], matrix if is_valid.all() else matrix[is_valid]
 
-    def add(self, keys: Sequence[Key | None], owners: Sequence[int]) -> None:
-        rows: dict[int, tuple[list[bytes], list[int]]] = {}
-        for key, owner in zip(keys, owners, strict=True):
-            if key is not None:
-                assert isinstance(key, bytes), "keys of vector indexes are bytes"
-                vectors, of = rows.setdefault(len(key) // 4, ([], []))
-                vectors.append(key)
-                of.append(owner)
-        with self._lock:
-            for length, (vectors, of) in rows.items():
-                matrix = np.frombuffer(b"".join(vectors), np.float32).reshape(-1, length)
-                self.size += self._space(length).add(matrix, np.array(of, dtype=np.int64))
+    def _read(self, root: Contents, ids: IntArray) -> Iterator[tuple[IntArray, Floats]]:
+        return self.matrices(ids, root.stored_values(self.info, self.info.properties[0], ids))
 
-    def resume(self, length: int, saved: SavedNeighbours) -> None:
-        """Start from a saved HNSW graph, so that its vectors need not be inserted again."""
-        with self._lock:
-            self._space(length).resume(saved)
-            self.size += len(saved.owners)
+    # segments
 
-    def _space(self, length: int) -> Space:
-        if length not in self.spaces:
-            self.spaces[length] = Space(length, self.cosine, self.options)
-        return self.spaces[length]
+    def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
+        parts = self._new_parts(root, ids[root.members(self.info, ids)])
+        filling.parts += parts
+        if len(filling.parts) > len(parts):
+            with suppress(DamagedSegmentError):  # a refresh replaces the segment
+                filling.parts = self.balanced(root, filling.parts, lambda: None)
+        return sum([part.size for part in parts])
 
-    # marks
+    def rewritten(self, root: Contents, parts: Sequence[Part]) -> Parts:
+        return self._new_parts(root, joined_ids(part.ids() for part in parts))
 
-    @property
-    def is_large(self) -> bool:
-        """Whether the index has enough vectors for an HNSW graph."""
-        return any(space.is_large for space in list(self.spaces.values()))
+    def _uses_codes(self, root: Contents, dimensions: int) -> bool:
+        return dimensions >= _CODED_DIMENSIONS_MIN and root.live_max(self) > _EXACT_ROWS_MAX
 
-    def marks(self, rows: int) -> Iterator[IntArray]:
-        """Yield the owner and the mark of each vector, in arrays of so many rows."""
-        for space in list(self.spaces.values()):
-            owners, marks = space.marks()
-            for start in range(0, len(owners), rows):
-                yield np.column_stack((owners[start : start + rows], marks[start : start + rows]))
+    def _new_parts(self, root: Contents, ids: IntArray) -> Parts:
+        """Make parts of the vectors that some ascending ids have in ``root``."""
+        centres, builders = self._centres(root, ids), dict[int, SegmentBuilder]()
+        for start in range(0, len(ids), BATCH_ROWS):
+            for owners, vectors in self._read(root, ids[start : start + BATCH_ROWS]):
+                if (length := vectors.shape[1]) not in builders:
+                    builders[length] = SegmentBuilder(length, centres.get(length))
+                builders[length].add(owners, vectors)
+        return tuple([Part.of(each) for builder in builders.values() for each in builder.finish()])
 
-    def lacking(self, marks: IntArray) -> IntArray:
-        """The ascending owners of those rows of ``marks`` whose vectors no resumed graph has."""
-        for space in self.spaces.values():
-            marks = marks[~space.has_resumed(marks[:, 1])]
-        return distinct(marks[:, 0].copy())
+    def _centres(self, root: Contents, ids: IntArray) -> dict[int, Floats]:
+        """A centre for each length that is to be coded: the median of a sample of the vectors."""
+        if len(ids) < _CODED_ROWS_MIN or root.live_max(self) <= _EXACT_ROWS_MAX:
+            return {}
+        # A fixed stride could miss all entities that have a vector.
+        size = min(len(ids) // 4 + 1, BATCH_ROWS)
+        sample = np.sort(np.random.default_rng(0).choice(ids, size, replace=False))
+        centres = {}
+        for _, vectors in self._read(root, sample):
+            count, length = vectors.shape
+            if count * len(ids) >= _CODED_ROWS_MIN * size and self._uses_codes(root, length):
+                centres[length] = np.sort(vectors, axis=0)[count // 2]
+        return centres
 
-    # reads
-
-    def nearest(self, vector: Floats, count: int) -> Found:
-        """Candidates for the ``count`` entities whose vectors are nearest to a normalised one."""
-        space = self.spaces.get(len(vector))
-        return Found(np.empty(0, np.int64), None) if space is None else space.nearest(vector, count)
-
-    def scores(self, vector: Floats, others: Floats) -> Floats:
-        """The similarity of each of ``others`` to ``vector``, from 0 to 1, as in Neo4j."""
-        if self.cosine:
-            found = similarities(others @ vector)
-        else:
-            apart = others - vector
-            found = 1 / (1 + np.einsum("ij,ij->i", apart, apart))
-        scores: Floats = found.astype(np.float32)
-        return scores
-
-    @property
-    def memory_bytes(self) -> int:
-        return sum([space.memory_bytes for space in list(self.spaces.values())])
-
-    @property
-    def left(self) -> int:
-        return sum([space.left for space in list(self.spaces.values())])
-
-    def settle(self, seconds: float) -> None:
-        """Wait until the index is filled and its HNSW graphs have caught up, or time is up."""
-        self.filled.wait(seconds)
-        for space in list(self.spaces.values()):
-            space.settled.wait(seconds)
+    def balanced(
+        self, root: Contents, parts: Iterable[Part], before_long_step: Callable[[], None]
+    ) -> Parts:
+        by_length = defaultdict[int, list[Part]](list)
+        for part in sorted(parts, key=lambda part: part.size):
+            if part.size:
+                by_length[segment_of(part).dimensions].append(part)
+        found: list[Part] = []
+        for length, ascending in by_length.items():
+            due = _due_parts(ascending, uses_codes=self._uses_codes(root, length))
+            if sum([part.size for part in due]) > BATCH_ROWS:
+                before_long_step()
+            replaced = {part.segment for part in due}
+            found += [part for part in ascending if part.segment not in replaced]
+            found += self.rewritten(root, due) if due else ()
+        return tuple(found)
 
 
-def _matrix(vectors: Sequence[Any]) -> npt.NDArray[Any]:
+def _due_parts(ascending: list[Part], *, uses_codes: bool) -> list[Part]:
+    """Choose parts to rewrite as one segment, among those of one length, which ascend by size.
+
+    Parts that are mostly dead or that lack their codes come first, and then the smallest ones.
+    """
+    rows_max = segment_rows_max(segment_of(ascending[0]).dimensions, is_coded=uses_codes)
+    stale = [
+        part
+        for part in ascending
+        if 2 * part.size < part.segment.size
+        or (uses_codes and part.size >= _CODED_ROWS_MIN and not segment_of(part).is_coded)
+    ]
+    if stale:
+        fitting = sum(total <= rows_max for total in accumulate(part.size for part in stale))
+        return stale[: max(fitting, 1)]
+    due: list[Part] = []
+    start = total = 0
+    for stop, part in enumerate(ascending, 1):
+        total += part.size
+        while total > rows_max:
+            total -= ascending[start].size
+            start += 1
+        if total >= _MERGE_RATIO * part.size:
+            due = ascending[start:stop]
+    return due
+
+
+def _stacked(vectors: Sequence[Any]) -> npt.NDArray[Any]:
     """Stack vectors of one length, each an array of Python or NumPy, into a matrix."""
-    length = len(vectors[0])
-    if all(type(each) is array and each.typecode == "f" for each in vectors):
-        return np.frombuffer(b"".join(vectors), np.float32).reshape(-1, length)
+    typecodes = {each.typecode if type(each) is array else "" for each in vectors}
+    if len(typecodes) == 1 and (typecode := typecodes.pop()):
+        return np.frombuffer(b"".join(vectors), typecode).reshape(len(vectors), -1)
     return np.array([np.asarray(each) for each in vectors])

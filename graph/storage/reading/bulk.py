@@ -424,5 +424,4 @@ class Reads(RootState):
         total += sum([len(segment.held or b"") for segment in self.changes.segments])
         total += self.projections.size_bytes + self.triggers.size_bytes
         total += sum([entries.memory_bytes for entries in self.ranges.values()])
-        total += self.search_bytes()
-        return total + sum([index.memory_bytes for index in self.schema.indexes.values()])
+        return total + self.search_bytes()

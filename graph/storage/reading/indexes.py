@@ -1,6 +1,6 @@
 """Lookups in indexes.
 
-Every index but a vector index has exactly the entries of the root that is asked. An ``IndexInfo``
+Every index has exactly the entries of the root that is asked. An ``IndexInfo``
 is only a description; the entries are found by its name in that root.
 """
 
@@ -28,7 +28,6 @@ from rayft.graph.storage.index.segments import DamagedSegmentError
 from rayft.graph.storage.index.sort_keys import END, equality_key, sort_key
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
 from rayft.graph.storage.index.text_keys import find_strings
-from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex, FulltextReader, all_texts
 from rayft.graph.storage.reading.bulk import Reads
 from rayft.graph.storage.schema import (
@@ -156,8 +155,8 @@ class IndexReads(Reads):
         if index.ordered:
             return self.ranges[index.info.name].ids_with(key, index.unique)
         while True:
-            parts = self._search_parts(index)
-            assert isinstance(index, SearchIndex), "nobody looks up a vector"
+            parts = self.search_parts(index)
+            assert isinstance(index, SearchIndex), "every other index has parts"
             with suppress(DamagedSegmentError):
                 found: list[int] = index.holders(parts, key).tolist()
                 return found
@@ -219,9 +218,9 @@ class IndexReads(Reads):
         read = self.node_property if index.entity == NODE else self.relationship_property
         return column_at(index.properties[place], read(ids, index.top_keys[place]))
 
-    # texts and points
+    # search indexes
 
-    def _search_parts(
+    def search_parts(
         self, index: Index, before_long_step: Callable[[], None] = lambda: None
     ) -> Parts:
         """The parts of a search index, once it is filled. Damaged ones have been replaced."""
@@ -231,7 +230,7 @@ class IndexReads(Reads):
     def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
         """A reader of a full-text index. The root must not be changed while it is in use."""
         owner = self.serving_index(index)
-        parts = self._search_parts(owner, before_long_step)
+        parts = self.search_parts(owner, before_long_step)
         assert isinstance(owner, FulltextIndex), "only a full-text index knows words"
         return FulltextReader(owner, parts, partial(self.entry_keys, owner))
 
@@ -246,7 +245,7 @@ class IndexReads(Reads):
         """
         owner, yielded = self.serving_index(index), list[IntArray]()
         while True:
-            parts, earlier = self._search_parts(owner), joined_ids(yielded)
+            parts, earlier = self.search_parts(owner), joined_ids(yielded)
             with suppress(DamagedSegmentError):
                 for ids in find_strings(parts, comparison, text, sizes):
                     yielded.append(ids)
@@ -260,7 +259,7 @@ class IndexReads(Reads):
         """
         while True:
             with suppress(DamagedSegmentError):
-                return find_points(self._search_parts(self.serving_index(index)), system, box)
+                return find_points(self.search_parts(self.serving_index(index)), system, box)
 
     # members and their keys
 
@@ -325,8 +324,9 @@ class IndexReads(Reads):
         return [read(ids, name) for name in rule.top_keys]
 
     def stored_values(self, rule: IndexInfo | ConstraintInfo, key: str, ids: IntArray) -> list[Any]:
-        """The values of a known property in their stored form, in which vectors are packed."""
-        return self._columns_of(rule)[self.key_names.ids[key]].stored(ids)
+        """The values of a property in their stored form, in which vectors are packed."""
+        number = self.key_names.ids.get(key)
+        return [None] * len(ids) if number is None else self._columns_of(rule)[number].stored(ids)
 
     def _columns_of(self, rule: IndexInfo | ConstraintInfo) -> Properties:
         """The node or relationship columns, as an index or constraint needs, by key number."""
@@ -350,11 +350,6 @@ class IndexReads(Reads):
 
     def entry_keys(self, index: Index, ids: IntArray) -> list[Key | None]:
         """The key in an index that each of ``ids`` has by its properties, whatever its labels."""
-        if isinstance(index, VectorIndex):
-            number = self.key_names.ids.get(index.info.properties[0])
-            if number is None:
-                return [None] * len(ids)
-            return index.stored_keys(self._columns_of(index.info)[number].stored(ids))
         return index.keys(self.values_of(index.info, ids))
 
     def member_keys(self, index: Index, ids: IntArray) -> list[Key | None]:

@@ -21,7 +21,7 @@ __all__ = ["purge_root"]
 def purge_root(top: bytes, store: Store) -> Steps[bytes]:
     """Write a root with the contents of ``top`` and no garbage, and return the name of its top.
 
-    The marks of vector indexes are left out. Raises ``CorruptionError``.
+    Raises ``CorruptionError``.
     """
     # This root shares no object with any other, so its pieces are changed in place.
     root = open_root(top, store, lend=lambda _, info: Index(info))

@@ -35,7 +35,7 @@ from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.legacy.adjacency import adopt_sides, list_sides, open_sides, write_sides
 from rayft.graph.storage.legacy.cells import open_arrays, write_arrays
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
-from rayft.graph.storage.schema import ORDERED, VECTOR, IndexInfo, Schema
+from rayft.graph.storage.schema import ORDERED, IndexInfo, Schema
 from rayft.graph.storage.snapshot import describe, described
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells, write_cells
@@ -43,7 +43,7 @@ from rayft.graph.storage.stored.description import open_description, write_descr
 from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_groups
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
 from rayft.graph.storage.stored.searches import StoredSearches, adopt_searches, write_searches
-from rayft.graph.storage.writes.index_upkeep import Saved, build_index
+from rayft.graph.storage.writes.index_upkeep import build_index
 
 __all__ = [
     "LEGACY_VERSION",
@@ -142,7 +142,6 @@ def _write_changes(log: ChangeLog, sink: Sink, top: Listing) -> Steps[None]:
 def open_root(
     top: bytes,
     source: Source,
-    saved: Saved | None = None,
     shared: Shared | None = None,
     lend: Lender | None = None,
 ) -> Root:
@@ -151,7 +150,6 @@ def open_root(
     Indexes that are not stored are built again, by threads if they are large.
 
     Args:
-        saved: finds saved HNSW graphs for vector indexes.
         shared: roots that are opened with the same one share their equal parts in memory.
         lend: is asked for each index that would have to be filled.
 
@@ -166,7 +164,7 @@ def open_root(
             f"{SEARCH_VERSION}; use the release that wrote it"
         )
     try:
-        return _open(directory, version, saved, lend)
+        return _open(directory, version, lend)
     except (struct.error, ValueError, LookupError, OverflowError, TypeError, LimitError) as error:
         raise directory.malformed() from error
 
@@ -181,7 +179,7 @@ def searches_of(top: Directory) -> bytes | None:
     return top.directories[0] if top.directories and top.number() == SEARCH_VERSION else None
 
 
-def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None) -> Root:
+def _open(top: Directory, version: int, lend: Lender | None) -> Root:
     stored = StoredSearches(top, are_listed=version == SEARCH_VERSION)
     if version == LEGACY_VERSION:
         root, indexes, constraints = described(top.data())
@@ -194,7 +192,7 @@ def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None
         open_cells(root, top)
         for side in root.topology.sides():
             open_groups(side, top)
-    built = {info.name: _index(root, info, stored, saved, lend) for info in indexes}
+    built = {info.name: _index(root, info, stored, lend) for info in indexes}
     root.schema = Schema(built, {rule.name: rule for rule in constraints})
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)
@@ -211,15 +209,12 @@ def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None
     return root
 
 
-def _index(
-    root: Root, info: IndexInfo, stored: StoredSearches, saved: Saved | None, lend: Lender | None
-) -> Index:
+def _index(root: Root, info: IndexInfo, stored: StoredSearches, lend: Lender | None) -> Index:
     if info.kind in ORDERED or not info.properties:
         return build_index(root, info)
     if index := stored.open(root, info) or (None if lend is None else lend(root, info)):
         return index
-    marks = stored.marks(info) if info.kind == VECTOR else None
-    return build_index(root, info, saved, marks, hurried=True)
+    return build_index(root, info, hurried=True)
 
 
 def _open_changes(top: Directory) -> ChangeLog:

@@ -1,8 +1,10 @@
 """The entries of text, point, full-text and vector indexes as blocks.
 
-One directory names the indexes of a root, and lists a directory for each. That of a search index
-lists one for each segment, whose pages are its blocks, and says which documents are live. That of
-a vector index lists the owners and marks of its vectors (``index/neighbours.py``).
+One directory names the indexes of a root, and lists a directory for each. That of an index lists
+one for each segment, whose pages are its blocks, and says which documents are live.
+
+Release 0.6.0 stored hashes of the vectors as the leaves of a vector index's directory. Each release
+takes the other one's directory for an index that is not stored, and builds the index again.
 
 All of this is derived data. An index whose directories cannot be read counts as not stored.
 """
@@ -31,16 +33,14 @@ from rayft.graph.storage.index.search_entries import (
     SearchEntries,
     SearchIndex,
     Tree,
-    rewritten,
 )
 from rayft.graph.storage.index.segments import DamagedSegmentError, Dictionary, Page, Segment
 from rayft.graph.storage.index.text_keys import encoded
-from rayft.graph.storage.index.vectors import VectorIndex
-from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.storage.index.vector_segments import VectorSegment
+from rayft.graph.storage.schema import VECTOR, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.index_runs import open_marks, packed_marks
 from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX, new_index
-from rayft.graph.values.vector import IntArray
 
 __all__ = [
     "StoredSearches",
@@ -51,8 +51,6 @@ __all__ = [
     "write_searches",
 ]
 
-# The marks of so many vectors are one block. Only the last block changes when vectors are added.
-_MARK_ROWS = 8_192
 # An index that is being filled asks for a checkpoint when it has so much in the heap.
 _HELD_BYTES_MAX = 32 * 2**20
 
@@ -61,15 +59,9 @@ def _segments(root: Root) -> Iterator[Segment]:
     return (part.segment for entries in root.searches.values() for part in entries.recent_parts())
 
 
-def _marked_indexes(root: Root) -> list[VectorIndex]:
-    """The vector indexes that have all vectors of the root, and enough for an HNSW graph."""
-    indexes = [index for index in root.schema.shared if isinstance(index, VectorIndex)]
-    return [index for index in indexes if index.state == "ONLINE" and index.is_large]
-
-
 def has_unstored_searches(root: Root) -> bool:
     """Whether a large index of ``root``, or much of one, has been built and is in no blocks."""
-    indexes = [*map(root.schema.indexes.__getitem__, root.searches), *_marked_indexes(root)]
+    indexes = [root.schema.indexes[name] for name in root.searches]
     new = [index for index in indexes if not index.is_stored and index.size > FILL_ROWS_MAX]
     held = (segment.size_bytes for segment in _segments(root) if segment.head.held)
     held_max = 0 if any(index.lacks_memory for index in new) else _HELD_BYTES_MAX
@@ -92,14 +84,6 @@ def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
         index.is_stored = tree.filling is None or index.failure is not None
         listing.data(encoded(name))
         listing.directories.append(written)
-    for index in _marked_indexes(root):
-        marks = Listing()
-        for rows in index.marks(_MARK_ROWS):
-            marks.leaves.append(put(sink, rows.tobytes()))
-            yield
-        index.is_stored = True
-        listing.data(encoded(index.info.name))
-        listing.directories.append(marks.put(sink))
     return listing.put(sink) if listing.directories else None
 
 
@@ -130,6 +114,8 @@ def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
             yield
         listing.leaves.append(block.name)
     listing.numbers(segment.size, segment.first, segment.last, segment.size_bytes)
+    if isinstance(segment, VectorSegment):
+        listing.numbers(segment.dimensions, segment.is_coded)
     for term_count, fences, _ in segment.dictionaries:
         listing.numbers(term_count, len(fences))
         for fence in fences:
@@ -161,21 +147,13 @@ class StoredSearches:
             directory = self._top.directory(name)
             if directory.data() != index.terms_version:
                 return None
-            fields = len(info.properties)
+            fields = 0 if info.kind == VECTOR else len(info.properties)
             parts = [_open_part(directory, each, fields) for each in directory.directories]
         except CorruptionError:
             return None
         root.searches = {**root.searches, info.name: SearchEntries(Tree(tuple(parts)))}
         index.is_stored = True
         return index
-
-    def marks(self, info: IndexInfo) -> IntArray | None:
-        """Rows of an owner and a mark, for at least all vectors that the root has in an index."""
-        with suppress(CorruptionError, KeyError, ValueError):
-            directory = self._top.directory(self._names[encoded(info.name)])
-            blocks = [directory.block(name).read() for name in directory.leaves]
-            return np.concatenate([np.frombuffer(data, np.int64).reshape(-1, 2) for data in blocks])
-        return None
 
 
 def _open_part(index: Directory, name: bytes, fields: int) -> Part:
@@ -186,11 +164,25 @@ def _open_part(index: Directory, name: bytes, fields: int) -> Part:
 
 
 def _open_segment(index: Directory, name: bytes, fields: int) -> Segment:
+    """Open a segment with ``fields`` dictionaries. A segment of vectors has none."""
     directory = index.directory(name)
     size, first, last, size_bytes = directory.numbers(4)
     if not size:
         raise directory.malformed()
     head, dictionaries = _next_page(directory), []
+    if not fields:
+        dimensions, is_coded = directory.numbers(2)
+        return VectorSegment(
+            size,
+            first,
+            last,
+            size_bytes,
+            head,
+            [],
+            dimensions=dimensions,
+            is_coded=bool(is_coded),
+            body=_next_page(directory),
+        )
     for _ in range(fields):
         term_count, page_count = directory.numbers(2)
         fences = [directory.data() for _ in range(page_count)]
@@ -224,16 +216,19 @@ def _adopt_segment(segment: Segment, source: Source) -> None:
 def purge_searches(root: Root, store: Store) -> Steps[None]:
     """Rewrite those segments of a root, which has just been opened, that have dead documents."""
     for name in root.searches:
+        index = root.schema.indexes[name]
+        assert isinstance(index, SearchIndex)
         while True:
-            parts = root.searches[name].refreshed(root, root.schema.indexes[name]).parts
-            stale = next((part for part in parts if part.live is not None), None)
+            parts = root.searches[name].refreshed(root, index).parts
+            stale = next((place for place, part in enumerate(parts) if part.live is not None), None)
             if stale is None:
                 break
             with suppress(DamagedSegmentError):  # the next refresh replaces the segment
-                clean = rewritten([stale])
-                yield from _write_segment(clean.segment, store)
-                _adopt_segment(clean.segment, store)
-                tree = Tree(tuple([clean if part is stale else part for part in parts]))
+                clean = index.rewritten(root, [parts[stale]])
+                for part in clean:
+                    yield from _write_segment(part.segment, store)
+                    _adopt_segment(part.segment, store)
+                tree = Tree((*parts[:stale], *clean, *parts[stale + 1 :]))
                 root.searches = {**root.searches, name: SearchEntries(tree)}
 
 

@@ -47,7 +47,6 @@ from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_o
 from rayft.graph.storage.writes.index_upkeep import (
     entries_before,
     index_created,
-    sweep_indexes,
     update_entries,
 )
 from rayft.graph.storage.writes.joined import JoinedRelationships, unjoined, with_joined_creations
@@ -73,11 +72,8 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     try:
         for step in with_many_keys(root, steps):
             _APPLIERS[type(step)](root, step, counters)
-        if partial or root.schema.shared:
-            shrinks = not _CREATIONS.issuperset(map(type, steps))
-            if partial and shrinks:
-                root.dangling = dangling(root, write_set)
-            sweep_indexes(root, shrinks)
+        if partial and not _CREATIONS.issuperset(map(type, steps)):
+            root.dangling = dangling(root, write_set)
     except BaseException:
         del root.alive, root.table, root.topology, root.ranges
         del root.labels_members, root.node_columns, root.relationship_columns

@@ -72,15 +72,17 @@ _STORED_CELL_BYTES = 9  # without the log
 _HEAP_ENTRY_BYTES = 80
 # An entry of an index, with what building it takes.
 _INDEX_ENTRY_BYTES = 64
+# A vector counts with 8 bytes for each number, with the log. Its code has one or two bits.
+_VECTOR_BYTES_PER_INDEX_BYTE = 32
 _SAMPLE_ROWS = 256
 
 
 def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     """Bytes that ``root`` and the log grow by; 0 if and only if the write set adds nothing."""
     size = sum([_step_bytes(root, step) for step in write_set.steps])
-    for step in write_set.steps if root.schema.shared or root.searches else ():
+    for step in write_set.steps if root.searches else ():
         indexes = _indexes(root, step)
-        size += sum([_upkeep_bytes(root, one, step) for one in indexes if not one.ordered])
+        size += sum([_upkeep_bytes(root, one, step) for one in indexes if one.segmented])
     if size:
         size += _names_bytes(root, write_set.steps)
     for change in write_set.projections:
@@ -120,7 +122,7 @@ def graph_bytes(root: RootState) -> int:
     for column in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
         heap, in_heap = column.heap, column.counts[STRING] + column.counts[OBJECT]
         size += heap.size_bytes * min(in_heap, heap.count - 1) // max(heap.count - 1, 1)
-    return size + root.search_bytes() + sum([index.memory_bytes for index in root.schema.shared])
+    return size + root.search_bytes()
 
 
 def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:
@@ -213,7 +215,7 @@ def _names_bytes(root: RootState, steps: list[Step]) -> int:
 
 
 def _upkeep_bytes(root: IndexReads, index: Index, step: Step) -> int:
-    """What a step adds to a search or vector index. A value that is set may be indexed."""
+    """What a step adds to a search index. A value that is set may be indexed."""
     info = index.info
     values: dict[str, Any] = {}
     match step:
@@ -227,15 +229,13 @@ def _upkeep_bytes(root: IndexReads, index: Index, step: Step) -> int:
             values = {step.key: step.values}
         case LabelAdded() | AddLabel() if step.label in info.labels:
             rows = len(step.ids) if isinstance(step, AddLabel) else 1
-            if index.segmented:
-                return rows * root.searches[info.name].size_bytes // max(root.live_max(index), 1)
-            return rows * index.memory_bytes // max(index.size, 1)
+            return rows * root.searches[info.name].size_bytes // max(root.live_max(index), 1)
     size = sum(
         _column_bytes(value) if isinstance(value, Vector) else _values_bytes([value])
         for key, value in values.items()
         if info.whole or key in info.top_keys
     )
-    return size if index.segmented else size // 2
+    return size // _VECTOR_BYTES_PER_INDEX_BYTE if info.kind == VECTOR else size
 
 
 def _values_bytes(values: Iterable[Any]) -> int:
@@ -291,8 +291,9 @@ def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
         if (number := root.key_names.ids.get(key)) is not None:
             column = columns[number]
             each = _INDEX_ENTRY_BYTES
-            if spec.kind in (VECTOR, FULLTEXT):  # they hold about as much again as the values
+            if spec.kind in (VECTOR, FULLTEXT):
                 heap = (columns.arrays.get(number) or columns.sparse).heap
-                each += _heap_bytes(heap.values[heap.count - 1]) // 2
+                divisor = _VECTOR_BYTES_PER_INDEX_BYTE if spec.kind == VECTOR else 2
+                each += _heap_bytes(heap.values[heap.count - 1]) // divisor
             size += each * min(count, column.count)
     return size

@@ -2,8 +2,8 @@
 
 Created entities are entered with the values that stand in the operation. For existing ones, the
 keys are read from the root before the change (``entries_before``) and after it
-(``update_entries``). A range index loses the old entry; a vector index keeps it as garbage until it
-is swept (``entries.py``). A search index only notes the ids (``search_entries.py``).
+(``update_entries``). A range index loses the old entry. A search index only notes the ids
+(``search_entries.py``).
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from __future__ import annotations
 import operator
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import compress, count
+from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -21,8 +21,7 @@ import numpy as np
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
-from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
-from rayft.graph.storage.index.neighbours import SavedNeighbours
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import PointIndex
 from rayft.graph.storage.index.ranges import PathIndex, RangeIndex
 from rayft.graph.storage.index.search_entries import (
@@ -43,7 +42,6 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
     "BUILDING",
-    "Saved",
     "build_index",
     "enter_new",
     "entries_before",
@@ -55,20 +53,15 @@ __all__ = [
     "refresh_searches",
     "remove_entries",
     "replace_entries",
-    "sweep_indexes",
     "update_entries",
 ]
 
 # Entities read at a time while an index is filled.
 _SCAN_ROWS = 16_384
-# Entities that a thread enters between two looks at the memory, and its pause if there is none.
-_FILLED_ROWS = 1_024
+# The pause of a thread that has no memory to go on filling an index.
 _NO_MEMORY_SECONDS = 0.1
 # Texts and vectors up to which an index is filled at once: it takes some 20 us for each.
 FILL_ROWS_MAX = 8_192
-# A write looks for garbage in so many indexes, which take turns. No result depends on when it does.
-_SWEPT_MAX = 16
-_SWEEPS = count()
 
 
 @dataclass
@@ -88,61 +81,42 @@ def new_index(info: IndexInfo) -> Index:
     return _KINDS.get(info.kind, Index)(info)
 
 
-def build_index(
-    root: IndexReads,
-    info: IndexInfo,
-    saved: Saved | None = None,
-    marks: IntArray | None = None,
-    *,
-    hurried: bool = False,
-) -> Index:
+def build_index(root: IndexReads, info: IndexInfo, *, hurried: bool = False) -> Index:
     """Build an index over ``root``. If filling it takes long, a thread goes on with that.
 
     The root gets the entries of a search index. Those of a range index are made by ``entries_of``.
 
     Args:
-        saved: finds saved HNSW graphs, by the length of their vectors.
-        marks: the stored marks of a vector index (``VectorIndex.marks``).
         hurried: a thread also fills a large text or point index, which is otherwise filled here.
     """
-    index, filling, lacking = new_index(info), Filling(), None
-    if info.kind not in _KINDS:
+    index, filling = new_index(info), Filling()
+    if not isinstance(index, SearchIndex):
         return index
-    if isinstance(index, VectorIndex) and saved is not None:
-        for length, neighbours in saved(info).items():
-            index.resume(length, neighbours)
-        if marks is not None:
-            lacking, index.is_stored = index.lacking(marks), True
     rows = root.live_max(index)
     if (hurried or info.kind in SEARCHED) and rows > FILL_ROWS_MAX:
         index.expected = rows
         index.filled.clear()
-        arguments = (weakref.ref(index), root.fork(), info, lacking, filling)
+        fork = root.fork()
+        arguments = (weakref.ref(index), fork, _batches(fork, info, index.batch_rows), filling)
         threading.Thread(target=_fill, args=arguments, name="index").start()
         tree = Tree(filling=filling)
     else:
-        for ids in _batches(root, info, lacking):
+        for ids in _batches(root, info, index.batch_rows):
             _enter(root, index, ids, filling)
-        tree = Tree(filling.finish(index) if isinstance(index, SearchIndex) else ())
-    if index.segmented:
-        root.searches = {**root.searches, info.name: SearchEntries(tree)}
+        tree = Tree(filling.finish(index))
+    root.searches = {**root.searches, info.name: SearchEntries(tree)}
     return index
 
 
-def _batches(root: IndexReads, info: IndexInfo, ids: IntArray | None) -> Iterator[IntArray]:
-    """Yield the members of an index in small batches: all, or those among ``ids``."""
-    for found in members_of(root, info) if ids is None else [ids[root.members(info, ids)]]:
-        for start in range(0, len(found), _FILLED_ROWS):
-            yield found[start : start + _FILLED_ROWS]
+def _batches(root: IndexReads, info: IndexInfo, rows: int) -> Iterator[IntArray]:
+    """Yield the members of an index in batches of up to ``rows``."""
+    for found in members_of(root, info):
+        for start in range(0, len(found), rows):
+            yield found[start : start + rows]
 
 
-def _enter(root: IndexReads, index: Index, ids: IntArray, filling: Filling) -> None:
-    keys = root.entry_keys(index, ids)
-    if isinstance(index, SearchIndex):
-        filling.add(index, keys, ids)
-        index.size += len(keys) - keys.count(None)
-    else:
-        index.add(keys, ids.tolist())
+def _enter(root: IndexReads, index: SearchIndex, ids: IntArray, filling: Filling) -> None:
+    index.size += index.enter(root, ids, filling)
     BUILDING.progress += 1
 
 
@@ -168,10 +142,9 @@ def _without_missing(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntAr
 
 
 def _fill(
-    reference: weakref.ref[Index],
+    reference: weakref.ref[SearchIndex],
     root: IndexReads,
-    info: IndexInfo,
-    among: IntArray | None,
+    batches: Iterator[IntArray],
     filling: Filling,
 ) -> None:
     """Populate an index from a root, in a thread that ends if the index is dropped.
@@ -179,7 +152,7 @@ def _fill(
     It pauses while the process has no memory for more.
     """
     try:
-        for ids in _batches(root, info, among):
+        for ids in batches:
             is_entered = False
             while not is_entered:
                 index = reference()
@@ -196,7 +169,7 @@ def _fill(
                     _enter(root, index, ids, filling)
                     is_entered = True
                 del index
-        if isinstance(index := reference(), SearchIndex):
+        if (index := reference()) is not None:
             filling.finish(index)
         failure = None
     except BaseException as error:  # searches say so
@@ -208,7 +181,6 @@ def _fill(
         BUILDING.progress += 1
 
 
-Saved = Callable[[IndexInfo], Mapping[int, SavedNeighbours]]
 _KINDS: dict[str, type[Index]] = {
     VECTOR: VectorIndex,
     FULLTEXT: FulltextIndex,
@@ -289,7 +261,6 @@ def replace_entries(
             _note_changes(root, index, owner)
             continue
         if not index.ordered:
-            _replace_entry(root, index, owner, None, root.entry_key(index, owner))
             continue
         values = [new] if len(info.top_keys) == 1 else root.indexed_values(info, owner)
         new_key = index.key(values)
@@ -301,10 +272,7 @@ def replace_entries(
 
 def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: Any) -> None:
     """Change the key of an entity; None stands for no entry."""
-    if not index.ordered:
-        if new is not None:
-            index.add([new], [owner])
-    elif old != new:
+    if old != new:
         name = index.info.name
         entries = root.ranges[name]
         if old is not None:
@@ -316,13 +284,10 @@ def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelati
     """Add the entities that an operation has created to an index."""
     if index.segmented:
         _note_changes(root, index, op.ids.copy())
-        return
-    name = index.info.name
-    for keys, ids in _created_keys(index, op):
-        if index.ordered:
+    elif index.ordered:
+        name = index.info.name
+        for keys, ids in _created_keys(index, op):
             root.ranges[name] = root.ranges[name].with_many(*_without_missing(keys, ids))
-        else:
-            index.add(keys, ids.tolist())
 
 
 # For each index: the id or the ids that change, and what ``_held`` says of them.
@@ -363,18 +328,14 @@ def update_entries(root: IndexReads, before: Before) -> None:
                 _note_changes(root, index, ids[concerned])
             elif concerned:
                 _note_changes(root, index, ids)
-        elif not isinstance(ids, int):
+        elif index.ordered and not isinstance(ids, int):
             _update_many(root, index, ids, old)
-        else:
+        elif index.ordered:
             _replace_entry(root, index, ids, old, _member_key(root, index, ids))
 
 
 def _update_many(root: IndexReads, index: Index, ids: IntArray, old: list[Key | None]) -> None:
     new = root.member_keys(index, ids)
-    if not index.ordered:
-        if any(key is not None for key in new):
-            index.add(new, ids.tolist())
-        return
     changed = list(map(operator.ne, old, new))
     if any(changed):
         ids, name = ids[np.array(changed, dtype=np.bool_)], index.info.name
@@ -391,12 +352,13 @@ def _note_changes(root: IndexReads, index: Index, ids: int | IntArray) -> None:
     assert isinstance(index, SearchIndex)
     entries = root.searches[index.info.name]
     if not isinstance(ids, np.ndarray):
-        size = index.key_bytes([root.entry_key(index, ids)])
+        size = index.key_bytes([root.entry_key(index, ids)]) if index.has_keys else 0
     elif not len(ids):
         return
+    elif index.has_keys and not entries.is_due(len(ids)):
+        size = index.key_bytes(root.entry_keys(index, ids))
     else:
-        keys = () if entries.is_due(len(ids)) else root.entry_keys(index, ids)
-        size = index.key_bytes(keys)
+        size = 0
     entries = entries.with_changes(ids, size)
     root.searches = {**root.searches, index.info.name: entries}
     if entries.is_due():
@@ -407,20 +369,3 @@ def refresh_searches(root: IndexReads) -> None:
     """Refresh all search indexes."""
     for name, entries in root.searches.items():
         entries.refreshed(root, root.schema.indexes[name])
-
-
-def sweep_indexes(root: IndexReads, shrinks: bool) -> None:
-    """Rebuild shared indexes whose garbage outweighs what this root can have.
-
-    ``shrinks``: entries may have become garbage, so look even if the index has not grown.
-    """
-    shared = root.schema.shared
-    if len(shared) > _SWEPT_MAX:
-        # Steps of the golden ratio reach all places, also for a root that gets every n-th turn.
-        start = int(next(_SWEEPS) * 0.618033988749895 % 1 * len(shared))
-        shared = (shared[start : start + _SWEPT_MAX] + shared[:_SWEPT_MAX])[:_SWEPT_MAX]
-    for index in shared:
-        if index.size > (GARBAGE_SPARE if shrinks else index.sweep_size) and index.needs_sweep(
-            root.live_max(index)
-        ):
-            root.schema = root.schema.replaced(build_index(root, index.info))

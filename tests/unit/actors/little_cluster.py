@@ -29,7 +29,6 @@ from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_loop import run_here
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.data_directory import FORMAT_VERSION, Identity
-from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.actors.raft.messages import PeerDown
 from rayft.actors.raft.ready import Role
@@ -114,7 +113,6 @@ class Server:
         self.cluster = cluster
         self.id = server_id
         self.disk: Any = MemoryDisk()
-        self.neighbours: NeighbourFiles | None = None  # from the next start on
         self.memory = ProcessMemory()  # likewise
         self.identity = Identity(FORMAT_VERSION, server_id, "", 0, f"{server_id:016x}")
         self.lives = 0
@@ -143,7 +141,6 @@ class Server:
                 now=DateTime.utc_now,
                 randomness=Random(self.id * 1_000 + self.lives),
                 spawn=lambda name, task: task(),
-                neighbours=self.neighbours,
                 process_memory=self.memory,
                 **{"run_reads": lambda task: task(), **cluster.further_surroundings(self)},
             ),

@@ -133,8 +133,6 @@ class Erasure:
                 del purged  # which keeps the old files open
             remedy = "It has the blocks that its parent had. Drop it, or reset or merge it."
             holders += [["branch", name, remedy] for name in sorted(branches)]
-            while not self._thread.remove_saved_indexes(set()):
-                yield
         clean = yield from self._space.punch_files(self._runner)
         names = _names(self._disk, self._snapshots.directory)
         files = {name for name in names if not name.endswith(spares.SUFFIX)}
@@ -170,8 +168,6 @@ class Erasure:
             found = yield from self._runner.in_thread(partial(_purge, purged, side, numbers, used))
             numbers = list(found)
             taken = yield from self._rebuilder.take_over(side, numbers)
-        while not self._thread.remove_saved_indexes(taken):
-            yield
         for database in filter(None, map(self._replica.databases.get, numbers)):
             name, number = database.name, database.record.number
             if number not in taken:

@@ -323,7 +323,7 @@ class Repairer:
     def _rebuild(
         self, checkpoint: Checkpoint, index: int, needed: set[int], wanted: set[int]
     ) -> Job[set[int]]:
-        graphs = StoredGraphs(checkpoint, self._thread.saved_indexes)
+        graphs = StoredGraphs(checkpoint)
         side = SideReplica(graphs, index, self._machine.replica.format, needed)
         if taken := (yield from self._rebuilder.take_over(side, wanted)):
             log.info("damaged databases were rebuilt", databases=self._named(taken))

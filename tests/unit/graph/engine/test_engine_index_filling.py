@@ -74,7 +74,8 @@ def test_writes_go_on_and_searches_wait(gate: threading.Event, create: str) -> N
 def test_filling_pauses_while_there_is_no_memory(monkeypatch: Any, create: str) -> None:
     graph = Graph("UNWIND range(0, 9) AS id CREATE (:A {id: id, text: 'word', vector: [1.0, id]})")
     monkeypatch.setattr(upkeep, "FILL_ROWS_MAX", 5)
-    monkeypatch.setattr(upkeep, "_FILLED_ROWS", 4)
+    monkeypatch.setattr(upkeep.SearchIndex, "batch_rows", 4)
+    monkeypatch.setattr(upkeep.VectorIndex, "batch_rows", 4)
     with monkeypatch.context() as patched:
         room = [True]
         patched.setattr(SPARE_MEMORY, "may_fill_index", lambda: bool(room and room.pop()))

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import privileges, restrictions_of
-from rayft.graph.storage.index import neighbours
 from rayft.graph.storage.search import fulltext, nearest
 
 NEAR = "VECTOR INDEX places FOR [1, 0]"
@@ -180,20 +179,16 @@ def test_what_is_hidden_takes_no_place_and_no_rank(graph: Graph, denied) -> None
 
 @pytest.mark.extended
 def test_recall_and_work_for_any_share_of_the_index(monkeypatch) -> None:
-    monkeypatch.setattr(neighbours, "GRAPH_ROWS_MIN", 1_024)
-    monkeypatch.setattr(nearest, "_CANDIDATES_MIN", 256)
+    monkeypatch.setattr("rayft.graph.storage.index.vectors._EXACT_ROWS_MAX", 1_024)
     rng = np.random.default_rng(1)
     vectors = rng.standard_normal((8_192, 24))
     vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
     graph = Graph()
     graph.run("UNWIND range(0, 8191) AS i CREATE (:A {id: i, e: $v[i]})", v=vectors.tolist())
     graph.run("CREATE VECTOR INDEX places FOR (n:A) ON n.e")
-    index = graph.root.schema.indexes["places"]
-    index.settle(300)
-    assert not index.left
-    scored, score = [], nearest._scored_members
+    scored, score = [], nearest._Search._score
     monkeypatch.setattr(
-        nearest, "_scored_members", lambda *given: scored.append(len(given[2])) or score(*given)
+        nearest._Search, "_score", lambda *given: scored.append(len(given[1])) or score(*given)
     )
     text = (
         "MATCH (b:A) WHERE b.id IN $ids"
@@ -202,8 +197,8 @@ def test_recall_and_work_for_any_share_of_the_index(monkeypatch) -> None:
     for size, is_far, scored_max in (
         (8, False, 8),
         (800, False, 800),
-        (4_096, False, 1_000),
-        (4_096, True, 5_096),
+        (4_096, False, 300),
+        (4_096, True, 4_096),
     ):
         right = 0
         for query in rng.standard_normal((10, 24)):

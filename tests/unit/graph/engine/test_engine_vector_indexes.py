@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import threading
-import weakref
-from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -13,9 +10,8 @@ from engine_support import Graph
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.index import neighbours, vectors
+from rayft.graph.storage.index import vectors
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
-from rayft.graph.storage.store import Root
 from rayft.graph.values.number_vectors import NumberVector
 
 NODES = "CALL db.index.vector.queryNodes($i, $k, $q) YIELD node, score RETURN node.id, score"
@@ -283,30 +279,29 @@ def test_what_a_transaction_writes_is_entered_once() -> None:
     for text, size in (
         ("CREATE (:A {e: [1, 2], x: 'a'})", 1),
         ("UNWIND range(1, 9) AS i CREATE (:A {e: [i, 2], x: toString(i)})", 10),
-        ("MATCH (n:A {x: 'a'}) SET n.x = 'b', n.e = [9, 9]", 11),
-        ("MATCH (n:A {x: 'b'}) SET n.x = 'a', n.e = [2, 1]", 12),
+        ("MATCH (n:A {x: 'a'}) SET n.x = 'b', n.e = [9, 9]", 10),
+        ("MATCH (n:A {x: 'b'}) SET n.x = 'a', n.e = [2, 1]", 10),
     ):
         transaction = graph.transaction(explicit=True)
         transaction.base = graph.root.fork()
         transaction.run(graph.engine.prepare(text), {}).rows()
         graph.root.apply(transaction.write_set)
-        assert index.size == size, text
+        assert sum(part.size for part in graph.root.search_parts(index)) == size, text
 
 
 @pytest.mark.extended
-def test_many_vectors_are_found_by_the_graph_of_neighbours(monkeypatch: Any) -> None:
+def test_many_vectors_are_found_by_their_codes(monkeypatch: Any) -> None:
     """Against exact search: new, changed, deleted and unlabelled ones.
 
     So it is after a restart from a snapshot, and on a server that has applied the log.
     """
-    monkeypatch.setattr(neighbours, "GRAPH_ROWS_MIN", 1_000)
+    monkeypatch.setattr(vectors, "_EXACT_ROWS_MAX", 1_000)
     chance = np.random.default_rng(7)
-    centres = chance.normal(size=(20, 16))
-    data = centres[chance.integers(0, 20, 3_000)] + 0.4 * chance.normal(size=(3_000, 16))
+    centres = chance.normal(size=(20, 24))
+    data = centres[chance.integers(0, 20, 3_000)] + 0.4 * chance.normal(size=(3_000, 24))
     graph = Graph("CREATE VECTOR INDEX i FOR (n:A) ON n.e")
     write = "UNWIND range(0, size($v) - 1) AS id CREATE (:A {id: id, e: $v[id]})"
     graph.run(write, v=data.tolist())
-    _settle(graph.root)
     data[:200] = -data[200:400]
     graph.run("UNWIND range(0, 199) AS id MATCH (n:A {id: id}) SET n.e = $v[id]", v=data.tolist())
     graph.run("MATCH (n:A) WHERE n.id >= 2800 DELETE n")
@@ -325,94 +320,3 @@ def test_many_vectors_are_found_by_the_graph_of_neighbours(monkeypatch: Any) -> 
             assert len(got) == 10
             right += len({row[0] for row in got} & set(expected))
         assert right >= 0.95 * 10 * len(data[::130])
-
-
-def _settle(root: Root) -> None:
-    index = root.schema.indexes["i"]
-    assert isinstance(index, vectors.VectorIndex)
-    index.settle(60)
-
-
-def test_quantised_vectors_are_as_near_as_they_were(monkeypatch: Any) -> None:
-    """If all seemed nearer, no candidate would be surely among the best, and more be asked for."""
-    monkeypatch.setattr(neighbours.threading.Thread, "start", lambda thread: None)
-    chance = np.random.default_rng(2)
-    data = (chance.normal(size=64) + 0.8 * chance.normal(size=(1_025, 64))).astype(np.float32)
-    data /= np.linalg.norm(data, axis=1, keepdims=True)
-    space = neighbours.Space(64, True, {})
-    space.add(data[:1_024], np.arange(1_024))
-    assert space.enter_block()
-    found = space.nearest(data[1_024], 18)
-    assert found.reach is not None
-    scores = (1 + data[found.ids] @ data[1_024]) / 2
-    assert np.count_nonzero(scores >= found.reach) >= 18
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize(
-    ("cosine", "options", "noise"),
-    [
-        (True, {}, 0),
-        (True, {}, 1e-7),
-        (True, {"vector.quantization.enabled": False}, 0),
-        (False, {}, 0),
-    ],
-)
-def test_copies_of_a_vector_do_not_hide_the_others(
-    monkeypatch: Any, tmp_path: Path, cosine: bool, options: dict[str, Any], noise: float
-) -> None:
-    """Quantisation makes copies of vectors that differ in their last bits, too."""
-    monkeypatch.setattr(neighbours.threading.Thread, "start", lambda thread: None)
-    rng = np.random.default_rng(3)
-    data = rng.normal(size=(3_072, 32)) + 1
-    copies = np.sort(rng.permutation(len(data))[:1_500])
-    data[copies] = 1 + noise * rng.normal(size=(len(copies), 32))
-    data = (data / np.linalg.norm(data, axis=1, keepdims=True)).astype(np.float32)
-    others = np.delete(np.arange(len(data)), copies)
-    space, resumed = (neighbours.Space(32, cosine, options) for _ in range(2))
-    for each in (space, resumed):
-        each.add(data, np.arange(len(data)))
-        while each.enter_block():
-            pass
-        assert sum(row in each.nearest(data[row], 10).ids for row in others[:300]) >= 297
-        assert set(each.nearest(data[copies[0]], 10).ids) <= set(copies)
-        assert set(each.nearest(data[copies[0]], 1_500).ids) >= set(copies)
-        saved = each.save(str(tmp_path / "graph"))
-        assert saved.graph.num_elements == len(others) + 1
-        if each is space:
-            resumed.resume(saved)
-
-
-def test_the_graph_of_neighbours_waits_while_many_are_written(monkeypatch: Any) -> None:
-    """But not for those of a few now and then, nor when so many wait that searches would suffer."""
-    monkeypatch.setattr(neighbours, "GRAPH_ROWS_MIN", 2_048)
-    monkeypatch.setattr(neighbours.threading.Thread, "start", lambda thread: None)
-    space = neighbours.Space(2, True, {})
-    vectors = np.random.default_rng(1).normal(size=(8_192, 2)).astype(np.float32)
-
-    def grows(start: int, stop: int) -> bool:
-        space.add(vectors[start:stop], np.arange(start, stop))
-        return space.growing
-
-    assert grows(0, 2_048)
-    assert not grows(2_048, 2_100)
-    assert not grows(2_100, 4_096)
-    assert all(space.enter_block() for _ in range(3))
-    assert grows(4_096, 4_196)
-    assert not space.growing
-
-
-def test_a_thread_that_has_ended_says_nothing_of_the_next_one() -> None:
-    """Two at work at once would each take out a block that only one of them has entered."""
-
-    class Space:
-        settled = threading.Event()
-        growing = False
-
-        def enter_block(self) -> bool:
-            self.settled.clear()  # as if a write began the next thread right after this one's end
-            return False
-
-    space = Space()
-    neighbours._enter_blocks(weakref.ref(space), space.settled)  # type: ignore[arg-type]
-    assert not space.settled.is_set()

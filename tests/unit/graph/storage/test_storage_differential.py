@@ -30,7 +30,6 @@ from rayft.graph.storage.adjacency import groups, lists
 from rayft.graph.storage.base import forked_dict, names
 from rayft.graph.storage.cells import chunked
 from rayft.graph.storage.digest import digest, quick_digest
-from rayft.graph.storage.index import entries as index_entries
 from rayft.graph.storage.index import search_entries, segments, sorted_entries
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
@@ -39,7 +38,6 @@ from rayft.graph.storage.stored import chunks, heaps
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
-from rayft.graph.storage.writes import index_upkeep
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
 from tests.sparse_cells import prefer_sparse_cells
@@ -98,8 +96,6 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch.setattr(lists, "_FEW_NODES", 1)
         self.patch.setattr(chunked, "_FLAT_SPARE_CHUNKS", 2)
         self.patch.setattr("rayft.graph.storage.cells.tagged_cells._GARBAGE_SPARE", 3)
-        self.patch.setattr(index_entries, "GARBAGE_SPARE", 3)
-        self.patch.setattr(index_upkeep, "GARBAGE_SPARE", 3)
         self.patch.setattr(sorted_entries, "_RECENT_MAX", 3)
         self.patch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
         self.patch.setattr(search_entries, "_PENDING_MAX", 2)

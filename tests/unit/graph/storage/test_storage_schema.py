@@ -17,7 +17,7 @@ from rayft.graph.storage.write_set import WriteSet
 def _tables(schema: Schema) -> list[Any]:
     subjects = [(entity, label) for entity in ("node", "relationship") for label in "AB"]
     return [
-        (schema.count, schema.key, schema.has_required, schema.shared, schema.guarded),
+        (schema.count, schema.key, schema.has_required, schema.vectors, schema.guarded),
         (schema.by_label, schema.by_type, schema._by_key, schema._by_form),
         [schema.described(*subject) for subject in subjects],
         schema.rules_on(subjects),

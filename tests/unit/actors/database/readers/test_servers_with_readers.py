@@ -39,6 +39,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.codegen.policy import Generated
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from tests.life.disks import damaged_places
 from tests.make_request import Autocommit, make_request
 
@@ -250,7 +251,7 @@ def test_a_backup_is_made_by_a_reader() -> None:
 
 
 @pytest.mark.parametrize("checkpointed", [False, True])
-def test_only_searches_in_vector_indexes_stay_on_the_server(checkpointed: bool) -> None:
+def test_a_reader_searches_all_kinds_of_indexes(checkpointed: bool) -> None:
     cluster, server = filled()
     cluster.write("CREATE TEXT INDEX FOR (n:N) ON (n.text)")
     cluster.write("CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]")
@@ -266,10 +267,22 @@ def test_only_searches_in_vector_indexes_stay_on_the_server(checkpointed: bool) 
     ):
         assert in_reader(cluster, server, search) == [[2]]
     search = "CALL db.index.vector.queryNodes('near', 5, [1, 1]) YIELD node RETURN count(node)"
-    assert in_server(cluster, server, search) == [[1]]
+    assert in_reader(cluster, server, search) == [[1]]
     assert begun(cluster, server, "RETURN 7", **LINEARIZABLE).run(search) == [[1]]
-    schema = cluster.readers(server)[0].reader.follower.replica.database.head.schema
-    assert [index.size for index in schema.shared] == [0]
+
+
+def test_a_search_stays_on_the_server_until_a_checkpoint_has_its_index(monkeypatch) -> None:
+    monkeypatch.setattr("rayft.graph.storage.writes.index_upkeep.FILL_ROWS_MAX", 5)
+    cluster, server = filled()
+    cluster.write("MATCH (n:N) SET n.vector = [1, id(n)]")
+    with monkeypatch.context() as patched:
+        patched.setattr(SPARE_MEMORY, "may_fill_index", lambda: False)
+        cluster.write("CREATE VECTOR INDEX near FOR (n:N) ON n.vector")
+        cluster.pass_time(0.2)
+        assert in_reader(cluster, server, COUNT) == [[300]]
+    assert server.view().schema.indexes["near"].filled.wait(60)
+    search = "CALL db.index.vector.queryNodes('near', 5, [1, 1]) YIELD node RETURN count(node)"
+    assert in_server(cluster, server, search) == [[5]]
 
 
 def test_a_write_without_a_keyword_is_seldom_offered_and_is_done_once() -> None:
@@ -809,7 +822,8 @@ def test_readers_run_the_parts_of_a_dataset_while_they_have_its_state(size: int)
 
 # --- The same outcome as without readers ----------------------------------------------------------
 
-SEARCH = "CALL db.index.vector.queryNodes('near', 5, [1, 1]) YIELD node RETURN count(node)"
+# A reader leaves PROFILE to its server.
+SEARCH = "PROFILE CALL db.index.vector.queryNodes('near', 5, [1, 1]) YIELD node RETURN count(node)"
 LOCAL = {"read_only": True, "staleness_ms_max": requests.ANY_STALENESS}
 
 

@@ -37,12 +37,11 @@ def test_an_idle_branch_is_closed_and_keeps_its_index(
     monkeypatch.setattr(limits, "DATABASE_IDLE_SECONDS", 0.5)
     trial = trial_of(cluster)
     cluster.write("CREATE VECTOR INDEX near FOR (n:P) ON n.vector", database=TRIAL)
-    index = trial.head.schema.indexes["near"]
     checkpoint(cluster)
     assert cluster.pass_time(2.0, lambda: not trial.is_open and not trial.base.is_open)
     assert trial.parent.is_open
     cluster.write("CREATE (:P {name: 'late fox'})", database=TRIAL)
-    assert trial.head.schema.indexes["near"] is index
+    assert trial.head.schema.indexes["near"].is_stored
     found = values(cluster.write(SEARCH, database=TRIAL))
     assert sorted(found) == ["late fox", "new fox", "old fox"]
     diff = "CALL rayft.branch.diff() YIELD entity RETURN entity"

@@ -114,6 +114,7 @@ def test_a_diff_has_both_sides_and_survives_a_restart(bench: Branches) -> None:
 def test_a_branch_shares_indexes_with_its_parent_after_a_restart(bench: Branches) -> None:
     bench.do("one", "CREATE FULLTEXT INDEX words FOR (n:P) ON EACH [n.name]")
     bench.do("one", "CREATE VECTOR INDEX near FOR (n:P) ON n.vector")
+    bench.do("one", "UNWIND range(1, 300) AS i CREATE (:P {vector: [1, i]})")
     bench.do("one", "CREATE (:P {name: 'old fox'}), (:P {name: 'lost fox'}), ({name: 'late fox'})")
     bench.change(c.ResetBranch(TRIAL))
     bench.do(TRIAL, "CREATE (:P {name: 'new fox'})", "MATCH (n {name: 'late fox'}) SET n:P")
@@ -125,7 +126,8 @@ def test_a_branch_shares_indexes_with_its_parent_after_a_restart(bench: Branches
     assert sorted(values(bench.query(TRIAL, search))) == in_branch
     assert values(bench.query("one", search)) == ["our fox"]
     one, trial = (bench.leader.machine.replica.databases.named(n).head for n in ("one", TRIAL))
-    assert one.schema.indexes["near"] is trial.schema.indexes["near"]
+    (own,), (shared,) = (root.searches["near"].recent_parts() for root in (one, trial))
+    assert own.segment is shared.segment
 
 
 def test_a_diff_shows_the_writes_of_its_own_transaction(bench: Branches) -> None:

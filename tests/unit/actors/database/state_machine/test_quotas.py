@@ -139,7 +139,7 @@ def test_writes_on_overlays_end_at_the_limit(bench: Branches, text: str) -> None
     assert measured_bytes(bench.leader.machine.replica.databases.named("one").head) <= 101_000
 
 
-def test_branches_from_the_past_share_an_index_and_show_its_memory() -> None:
+def test_branches_from_the_past_search_their_indexes_and_free_them() -> None:
     bench = Branches()
     bench.do("one", WORDS, texts(2_500, "old", 1))
     bench.do("one", "CREATE VECTOR INDEX near FOR (n:P) ON n.v", "MATCH (n) SET n.v = [1, id(n)]")
@@ -151,15 +151,15 @@ def test_branches_from_the_past_share_an_index_and_show_its_memory() -> None:
         bench.do(f"one@{name}", f"CREATE (:P {{text: 'oldy7 {name}'}})")
     bench.restart()
     search = "CALL db.index.fulltext.queryNodes('words', 'oldy7') YIELD node RETURN node.text"
-    databases, indexes = bench.leader.machine.replica.databases, set()
+    near = "CALL db.index.vector.queryNodes('near', 3, [1, 0]) YIELD node RETURN count(*)"
+    databases = bench.leader.machine.replica.databases
     for name in "abc":
         assert sorted(values(bench.query(f"one@{name}", search))) == [f"oldy7 {name}", "x oldy7"]
         branch = databases.named(f"one@{name}")
-        indexes.add(branch.head.schema.indexes["near"])
+        assert values(bench.query(f"one@{name}", near)) == [3]
         assert branch.close()
-    (index,) = indexes
     shown, _ = unpack(bench.answer(bench.request(requests.ShowBranches)).body, 0, RESULTS)
-    assert shown["bytes"] == [index.memory_bytes // 3] * 3
+    assert shown["bytes"] == [0, 0, 0]
     assert values(bench.query(f"one@{moment}", search)) == ["x oldy7"]
 
 

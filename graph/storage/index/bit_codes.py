@@ -1,0 +1,134 @@
+"""Binary codes of vectors, and the bounds on angles that they give (RaBitQ; Gao and Long, 2024).
+
+A vector is padded with zeros and rotated in a fixed, pseudo-random way. Its *code* is the signs of
+the result. The rotation makes the error of an estimate independent of the data, so there is no
+training, and the standard deviation of the error is known. A *margin* is a number of such
+deviations, which turns an estimate into a bound that rarely fails.
+
+There are two estimates of the cosine between a query and a coded vector:
+
+* The coarse one counts the bits in which their codes differ. Each bit differs with a probability
+  of the angle divided by pi (Charikar, 2002).
+* The fine one multiplies the rotated query with the signs, and divides by the same product for
+  the vector itself, its *alignment*. It costs about twenty times as much.
+
+Codes are the columns of a matrix of 64-bit words, so that NumPy's loops run along many vectors.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from functools import cache, lru_cache
+from typing import Final
+
+import numpy as np
+import numpy.typing as npt
+
+__all__ = [
+    "Codes",
+    "Floats",
+    "coarse_cosines",
+    "code_words",
+    "codes_of",
+    "fine_cosines",
+    "rotated_directions",
+]
+
+Floats = npt.NDArray[np.float32]
+Codes = npt.NDArray[np.uint64]
+
+# A code has two bits for each number within these limits, and never less than one.
+_BITS_MIN: Final = 256
+_DOUBLED_BITS_MAX: Final = 768
+# One round would leave a pattern in vectors that are mostly zeros.
+_ROTATION_ROUNDS: Final = 2
+# One byte can count the differing bits of this many words.
+_WORDS_PER_BYTE: Final = 3
+# Temporary arrays of this size stay in the processor's cache.
+_BATCH_BYTES: Final = 512 * 1024
+
+
+def code_words(dimensions: int) -> int:
+    """The number of 64-bit words in the code of a vector."""
+    bits = max(dimensions, _BITS_MIN, min(2 * dimensions, _DOUBLED_BITS_MAX))
+    return -(-bits // 64)
+
+
+@cache
+def _rotation_signs(bits: int) -> Floats:
+    """Stored codes depend on these signs, so they come from a hash and not from NumPy's RNG."""
+    stream = hashlib.shake_128(b"rayft vector rotation").digest(_ROTATION_ROUNDS * bits)
+    signs = np.where(np.frombuffer(stream, np.uint8) & 1, 1, -1)
+    return signs.astype(np.float32).reshape(_ROTATION_ROUNDS, bits)
+
+
+def rotated_directions(vectors: Floats) -> tuple[Floats, Floats]:
+    """Return the rows of a matrix rotated and scaled to length 1, and the lengths that they had.
+
+    Each round flips some signs and applies a Fourier transform. Both steps preserve angles.
+    """
+    count, dimensions = vectors.shape
+    lengths = np.sqrt(np.einsum("ij,ij->i", vectors, vectors))
+    rotated = np.zeros((count, 64 * code_words(dimensions)), np.float32)
+    np.divide(vectors, np.where(lengths, lengths, 1)[:, np.newaxis], out=rotated[:, :dimensions])
+    for signs in _rotation_signs(rotated.shape[1]):
+        rotated *= signs
+        spectrum = np.fft.fft(rotated.view(np.complex64), norm="ortho")
+        rotated = spectrum.astype(np.complex64, copy=False).view(np.float32)
+    return rotated, lengths
+
+
+def codes_of(directions: Floats) -> Codes:
+    """The codes of rotated vectors: one column for each row of ``directions``."""
+    return np.packbits(directions > 0, axis=1).view(np.uint64).T
+
+
+def _count_bits_by_arithmetic(words: Codes) -> Codes:
+    """Count the set bits of each word, for NumPy 1, which has no ``bitwise_count``."""
+    ones = np.uint64(0x0101010101010101)
+    words = words - (words >> np.uint64(1) & ones * np.uint64(0x55))
+    pairs = ones * np.uint64(0x33)
+    words = (words & pairs) + (words >> np.uint64(2) & pairs)
+    words = (words + (words >> np.uint64(4))) & ones * np.uint64(0x0F)
+    return words * ones >> np.uint64(56)
+
+
+_count_bits = getattr(np, "bitwise_count", _count_bits_by_arithmetic)
+
+
+@lru_cache(maxsize=64)
+def _cosine_by_differing_bits(bits: int, margin: float) -> Floats:
+    share = np.arange(bits + 1) / bits
+    # The rotation's axes are orthogonal. That lowers the binomial variance, most at right angles.
+    variance = share * (1 - share) - (np.sin(np.pi * share) ** 2 / np.pi) ** 2
+    least_share = np.maximum(share - margin * np.sqrt(np.abs(variance) / bits), 0)
+    cosines: Floats = np.cos(np.pi * least_share).astype(np.float32)
+    return cosines
+
+
+def coarse_cosines(codes: Codes, query_code: Codes, margin: float) -> Floats:
+    """Upper bounds of the cosines between coded vectors and a query, by the query's code."""
+    words, count = codes.shape
+    differing = np.zeros(count, np.uint16)
+    for start in range(0, words, _WORDS_PER_BYTE):
+        counts = _count_bits(codes[start] ^ query_code[start])
+        for word in range(start + 1, min(start + _WORDS_PER_BYTE, words)):
+            counts += _count_bits(codes[word] ^ query_code[word])
+        differing += counts
+    return _cosine_by_differing_bits(64 * words, margin).take(differing)
+
+
+def fine_cosines(codes: Codes, alignments: Floats, direction: Floats, margin: float) -> Floats:
+    """Upper bounds of the cosines between coded vectors and a query, by its rotated direction."""
+    bits, rows = len(direction), np.ascontiguousarray(codes.T).view(np.uint8)
+    sums, step = np.empty(len(rows), np.float32), _BATCH_BYTES // (4 * bits)
+    for start in range(0, len(rows), step):
+        are_positive = np.unpackbits(rows[start : start + step], axis=1)
+        sums[start : start + step] = are_positive.astype(np.float32) @ direction
+    estimates = (2 * sums - direction.sum()) / alignments
+    # The error's deviation is proportional to the sine of the true angle. So the bound is the
+    # greater solution c of: (c - estimate) ** 2 = spread * (1 - c ** 2).
+    spread = margin**2 * (1 / alignments**2 - 1 / bits)
+    estimates = np.clip(estimates, -1, 1)
+    bounds: Floats = (estimates + np.sqrt(spread * (1 + spread - estimates**2))) / (1 + spread)
+    return bounds

@@ -1,0 +1,37 @@
+"""What vector indexes leave behind in ``rayft.open``."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+import rayft
+
+PROGRAM = """
+import sys, rayft
+db = rayft.open(sys.argv[1])
+db.query("UNWIND range(1, 10000) AS i CREATE (:A {e: [n IN range(1, 20) | sin(i * n)]})")
+db.query("CREATE VECTOR INDEX near FOR (n:A) ON n.e")
+db.query("CALL db.index.vector.queryNodes('near', 1, range(1, 20))")
+db.query("MATCH (n:A) SET n:B")
+db.query("CREATE VECTOR INDEX unfinished FOR (n:B) ON n.e")
+"""
+
+
+@pytest.mark.extended
+def test_a_program_with_many_indexed_vectors_ends_quietly_without_close(tmp_path):
+    command = [sys.executable, "-c", PROGRAM, tmp_path / "db"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+
+
+def test_a_start_removes_the_hnsw_files_of_earlier_releases(tmp_path):
+    rayft.open(tmp_path).close()
+    folder = next(tmp_path.rglob("identity.json")).parent / "neighbours"
+    (folder / "7").mkdir(parents=True)
+    for name in ("0123456789abcdef-3.graph", "7/0123456789abcdef-3.vectors", "notes.txt"):
+        (folder / name).touch()
+    rayft.open(tmp_path).close()
+    assert [path.name for path in folder.iterdir()] == ["notes.txt"]

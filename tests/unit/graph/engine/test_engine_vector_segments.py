@@ -1,0 +1,225 @@
+"""Vector indexes in segments: recall, and their way through writes, blocks, damage and erasure."""
+
+from __future__ import annotations
+
+import hashlib
+
+import numpy as np
+import pytest
+from engine_support import Graph
+
+from rayft.graph.storage.base.blocks import Directory, blocks_of
+from rayft.graph.storage.index import bit_codes, search_entries, vector_segments, vectors
+from rayft.graph.storage.search import nearest
+from rayft.graph.storage.stored.purging import purge_root
+from rayft.graph.storage.stored.roots import adopt, open_root, searches_of
+from tests.block_store import BlockStore, Held
+
+WIDTH = 48
+CREATE = "UNWIND $rows AS row CREATE (:A {e: row[1]})"
+MATCHED = "UNWIND $rows AS row MATCH (n) WHERE id(n) = row[0] "
+SET = MATCHED + "SET n.e = row[1]"
+CHANGES = ["SET n.e = row[1][..20]", "SET n.e = 'x'", "REMOVE n:A", "SET n:A", "DELETE n"]
+SEARCH = "CALL db.index.vector.queryNodes('i', $count, $query) YIELD node RETURN id(node)"
+EUCLIDEAN = {"vector.similarity_function": "euclidean"}
+
+
+@pytest.fixture(autouse=True)
+def small_segments(monkeypatch):
+    monkeypatch.setattr(vectors, "_EXACT_ROWS_MAX", 50)
+    monkeypatch.setattr(vectors, "_CODED_ROWS_MIN", 16)
+    monkeypatch.setattr(vector_segments, "_ROWS_MAX", 500)
+    monkeypatch.setattr(search_entries, "_PENDING_MAX", 10)
+
+
+def normal(rows, seed=0):
+    return np.random.default_rng(seed).standard_normal((rows, WIDTH))
+
+
+def write(graph, text, data):
+    graph.run(text, rows=[*map(list, enumerate(data.tolist()))])
+
+
+def indexed(data, options=EUCLIDEAN):
+    graph = Graph()
+    graph.run("CREATE VECTOR INDEX i FOR (n:A) ON n.e OPTIONS {indexConfig: $c}", c=options)
+    write(graph, CREATE, data)
+    return graph
+
+
+def search(graph, query, count=10):
+    return graph.column(SEARCH, query=query.tolist(), count=count)
+
+
+def segments(graph):
+    return [part.segment for part in graph.root.search_parts(graph.root.schema.indexes["i"])]
+
+
+def recall(graph, data, queries):
+    right = [np.argsort(np.linalg.norm(data - query, axis=1))[:10] for query in queries]
+    return np.mean([*map(np.isin, right, [search(graph, query) for query in queries])])
+
+
+@pytest.fixture
+def scored(monkeypatch):
+    """The ids of the vectors that searches have read from the root."""
+    ids, score = [], nearest._Search._score
+    monkeypatch.setattr(nearest._Search, "_score", lambda *a: ids.extend(a[1]) or score(*a))
+    return ids
+
+
+SHAPES = {
+    "no clusters": lambda data: data,
+    "one direction": lambda data: data + 1_000,
+    "tight clusters": lambda data: data + 50 * normal(20, 1)[np.arange(len(data)) % 20],
+    "mostly zeros": lambda data: data * (data > 1.2),
+    "one large axis": lambda data: data * np.r_[30, np.ones(WIDTH - 1)],
+    "tiny numbers": lambda data: data * 1e-9,
+    "overflowing outliers": lambda data: np.vstack([data[:-3], data[-3:] * 1e30]),
+}
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_recall_holds_and_few_vectors_are_read(shape, scored):
+    queries, data = np.split(SHAPES[shape](normal(1_020)), [20])
+    graph = indexed(data)
+    assert all(segment.is_coded for segment in segments(graph))
+    assert recall(graph, data, queries) >= 0.98
+    assert len(scored) < len(queries) * len(data) / 5
+
+
+def test_recall_holds_while_another_model_replaces_the_vectors(scored):
+    old, new = normal(1_000) + 5, normal(1_020, 1) + 5 * normal(1, 2)
+    old, new = (each / np.linalg.norm(each, axis=1, keepdims=True) for each in (old, new))
+    graph = indexed(old, {})
+    for rows in (300, 1_000):
+        write(graph, SET, new[:rows])
+        assert recall(graph, np.vstack([new[:rows], old[rows:]]), new[1_000:]) >= 0.98
+    assert len(scored) < 40 * 100
+
+
+@pytest.mark.parametrize(
+    "option",
+    [
+        {"vector.hnsw.m": 64},
+        {"vector.hnsw.ef_construction": 400},
+        {"vector.quantization.enabled": False},
+    ],
+)
+def test_options_for_recall_make_a_search_score_more_vectors(option, scored):
+    search(indexed(normal(500), {}), normal(1, 1)[0])
+    by_default = set(scored)
+    scored.clear()
+    search(indexed(normal(500), option), normal(1, 1)[0])
+    assert set(scored) > by_default
+
+
+@pytest.mark.parametrize("options", [{}, EUCLIDEAN])
+@pytest.mark.parametrize("copies", [200, 500])
+def test_copies_hide_no_other_vector_and_come_by_their_ids(options, copies):
+    data = normal(600)
+    data[-copies:] = data[-1]
+    graph = indexed(data, options)
+    assert search(graph, data[-1], 3) == [600 - copies + row for row in range(3)]
+    assert [search(graph, data[row])[0] for row in range(10)] == [*range(10)]
+
+
+def test_single_writes_are_found_at_once_and_leave_few_segments():
+    graph = indexed(normal(0))
+    for row, vector in enumerate(normal(120)):
+        graph.run("CREATE (:A {e: $e})", e=vector.tolist())
+        assert search(graph, vector, 1) == [row]
+    assert len(segments(graph)) < 8
+    assert all(segment.is_coded == (segment.size >= 16) for segment in segments(graph))
+
+
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.extended)])
+def test_each_root_finds_exactly_its_own_vectors(seed):
+    graph, rng, store, states = indexed(normal(60)), np.random.default_rng(seed), BlockStore(), []
+    for step in range(100):
+        written = graph.fork() if rng.random() < 0.1 else graph
+        data = normal(rng.choice([1, 1, 3, 40]), step + 1).tolist()
+        rows = [[int(rng.integers(graph.root.next_node_id)), vector] for vector in data]
+        text = rng.choice([CREATE, CREATE, SET, *[MATCHED + change for change in CHANGES]])
+        written.run(str(text), rows=rows)
+        if (action := rng.integers(12)) == 0:
+            graph.root = store.reopened(graph.root)
+        elif action == 1:
+            store.write(graph.root)
+            adopt(graph.root, store)
+        if step % 10 == 0:
+            states.append(written.root.fork())
+    for root in (*states, graph.replayed()):
+        graph.root = root
+        for query in (np.ones(WIDTH), np.ones(20)):
+            held = dict(
+                graph.run("MATCH (n:A) WHERE size(n.e) = $s RETURN id(n), n.e", s=len(query))
+            )
+            assert sorted(search(graph, query, 9_999)) == sorted(held)
+            for owner in list(held)[::40]:
+                assert search(graph, np.array(held[owner]), 1) == [owner]
+
+
+def index_blocks(top, store):
+    return list(blocks_of(searches_of(Directory(store, top)), store))
+
+
+def test_opening_builds_nothing_and_adoption_frees_the_heap(monkeypatch):
+    graph, store = indexed(data := normal(600)), BlockStore()
+    top, expected = store.write(graph.root), search(graph, data[7])
+    adopt(graph.root, store)
+    assert not any(page.held for segment in segments(graph) for page in segment.pages())
+    monkeypatch.delattr(vector_segments.SegmentBuilder, "add")
+    graph.root = open_root(top, store)
+    assert search(graph, data[7]) == expected
+
+
+def test_a_vector_index_does_without_any_of_its_blocks():
+    graph, store = indexed(data := normal(100)), BlockStore()
+    write(graph, SET, normal(5, 1))
+    top, expected = store.write(graph.root), search(graph, data[7], 200)
+    for name in index_blocks(top, store):
+        held = store.blocks[name]
+        store.blocks[name] = Held(name, held.data[::-1])
+        graph.root = open_root(top, store)
+        assert search(graph, data[7], 200) == expected
+        store.blocks[name] = held
+
+
+@pytest.mark.parametrize("rows", [12, 100])
+def test_an_erased_index_does_not_depend_on_the_deleted_vectors(rows):
+    before, after = [], []
+    for secret in (-9, 9):
+        data, store = normal(rows), BlockStore()
+        data[::3] = secret
+        graph = indexed(data)
+        graph.run("MATCH (n) WHERE id(n) % 3 = 0 DELETE n")
+        before.append(index_blocks(top := store.write(graph.root), store))
+        steps = purge_root(top, store)
+        with pytest.raises(StopIteration) as end:
+            while True:
+                next(steps)
+        after.append(index_blocks(end.value.value, store))
+        graph.root = open_root(end.value.value, store)
+        assert search(graph, data[7], 1) == [7]
+    assert before[0] != before[1] and after[0] == after[1]
+
+
+def test_bounds_on_cosines_rarely_fail(monkeypatch):
+    data = normal(2_000) + np.linspace(-2, 2, 2_000)[:, np.newaxis]
+    directions, _ = bit_codes.rotated_directions(data.astype(np.float32))
+    data /= np.linalg.norm(data, axis=1, keepdims=True)
+    cosines, codes = data @ data[0], bit_codes.codes_of(directions)
+    assert np.allclose(directions @ directions[0], cosines, atol=1e-5)
+    coarse = bit_codes.coarse_cosines(codes, codes[:, 0], 2.5)
+    fine = bit_codes.fine_cosines(codes, np.abs(directions).sum(axis=1), directions[0], 2.5)
+    assert np.mean(coarse < cosines) < 0.02 and np.mean(fine < cosines) < 0.02
+    assert np.mean(fine - cosines) < np.mean(coarse - cosines) < 0.2
+    monkeypatch.setattr(bit_codes, "_count_bits", bit_codes._count_bits_by_arithmetic)
+    assert np.array_equal(bit_codes.coarse_cosines(codes, codes[:, 0], 2.5), coarse)
+
+
+def test_codes_change_only_with_the_version_of_stored_segments():
+    directions, _ = bit_codes.rotated_directions(np.arange(100, dtype=np.float32)[np.newaxis])
+    digest = hashlib.sha256(bit_codes.codes_of(directions).tobytes()).hexdigest()[:12]
+    assert (vectors.VectorIndex.terms_version, digest) == (b"vectors 1", "2e7e0aa849e0")
