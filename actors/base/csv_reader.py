@@ -63,13 +63,19 @@ class Records:
 
 
 def read_records(
-    pieces: Iterable[str], delimiter: str, quote: str = '"', *, lenient: bool = False
+    pieces: Iterable[str],
+    delimiter: str,
+    quote: str = '"',
+    *,
+    lenient: bool = False,
+    trims: bool = False,
 ) -> Iterator[Records]:
     """Yield the records of a text, whose ``pieces`` consist of whole lines.
 
     Args:
         lenient: blanks around a quoted cell and lines of blanks are left out, and an empty cell
             without quotes is ``None``.
+        trims: with ``lenient``, blanks around a cell without quotes are left out, too.
 
     Raises:
         BadRecord: a quote is never closed, or is the delimiter, too.
@@ -79,7 +85,7 @@ def read_records(
     line, text, pieces = 1, "", iter(pieces)
     # A record that goes on in the next piece is read again, each time with twice as much text.
     while len(text) <= RECORD_CHARS_MAX and (more := _at_least(pieces, len(text) + 1)):
-        records, line, text = _split(text + more, line, delimiter, quote, lenient)
+        records, line, text = _split(text + more, line, delimiter, quote, lenient, trims)
         yield records
     if text:
         is_last = len(text) <= RECORD_CHARS_MAX
@@ -95,7 +101,7 @@ def _at_least(pieces: Iterator[str], chars: int) -> str:
 
 
 def _split(
-    text: str, line: int, delimiter: str, quote: str, lenient: bool
+    text: str, line: int, delimiter: str, quote: str, lenient: bool, trims: bool
 ) -> tuple[Records, int, str]:
     """Return the whole records of a text that begins on ``line``, the next line, and the rest."""
     parts = _quoted_cell(text, delimiter, quote, lenient).split(text) if quote in text else [text]
@@ -116,6 +122,8 @@ def _split(
     kept[~kept] = list(map(bool, map(str.strip, alone) if lenient else alone))
     for place in np.flatnonzero(sizes == 0).tolist() if lenient else ():
         cells[place] = None
+    if trims:
+        cells = [cell and (cell.strip() or None) for cell in cells]
     heights, faults = np.ones(len(widths), np.int64), {}
     if quoted:
         places = np.flatnonzero((sizes == 1) & (codes[stops - 1] == ord(quote)))

@@ -186,6 +186,11 @@ class _Command(click.Command):
     help="Let a refresh leave out the relationships that lack a node.",
 )
 @click.option(
+    "--keep-nodes",
+    is_flag=True,
+    help="Let a refresh remove only the label from a node whose row is missing.",
+)
+@click.option(
     "--check-only", is_flag=True, help="Read all files, and import nothing. Also --dry-run."
 )
 @click.option("--undo", is_flag=True, help="Delete what interrupted imports have created.")
@@ -241,7 +246,9 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
             _copy(stack, cluster, source, flags, nested)
         if not found.paths:
             return
-        plan = make_plan(found, saved, options, cluster, append=flags["append"])
+        plan = make_plan(
+            found, saved, options, cluster, append=flags["append"], refreshes=flags["refresh"]
+        )
         if flags["save_mapping"]:
             save_plan(plan, flags["save_mapping"])
         if cluster and flags["refresh"]:
@@ -318,8 +325,11 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
 
 def _check_refresh(flags: dict[str, Any], *, copies: bool) -> None:
     if not flags["refresh"]:
-        if flags["skip_missing_nodes"] or flags["max_removed"] != REMOVED_FRACTION_MAX:
-            raise click.UsageError("--max-removed and --skip-missing-nodes need --refresh.")
+        has_switch = flags["skip_missing_nodes"] or flags["keep_nodes"]
+        if has_switch or flags["max_removed"] != REMOVED_FRACTION_MAX:
+            raise click.UsageError(
+                "--keep-nodes, --max-removed and --skip-missing-nodes need --refresh."
+            )
     elif copies:
         raise click.UsageError("--refresh takes tables, and no running database.")
     elif flags["append"] or flags["save_mapping"] or flags["bad_tolerance"] not in (0, SKIPPED_MAX):
@@ -328,7 +338,11 @@ def _check_refresh(flags: dict[str, Any], *, copies: bool) -> None:
 
 def _refresh(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
     options = RefreshOptions(
-        flags["check_only"], flags["max_removed"], flags["skip_missing_nodes"], has_flags=True
+        flags["check_only"],
+        flags["max_removed"],
+        flags["skip_missing_nodes"],
+        flags["keep_nodes"],
+        has_flags=True,
     )
     if not (flags["yes"] or options.dry_run):
         confirm(plan)

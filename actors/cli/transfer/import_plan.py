@@ -37,11 +37,7 @@ def open_files(
             "--mapping says what the tables mean; edit it instead of adding flags."
         )
     saved = MappingFile(flags["mapping"])
-    reading = options.of_files(saved.options)
-    files = find_files(paths, [], [], reading, nested)
-    for group in [] if paths else saved.groups:
-        files.add(group, reading)
-    return files, saved
+    return saved.open_files(paths, options, nested), saved
 
 
 def make_plan(
@@ -51,13 +47,14 @@ def make_plan(
     database: Database | None,
     *,
     append: bool,
+    refreshes: bool,
 ) -> Plan:
     """Settle the mappings, and show them. Raises ``FileProblem`` if nobody can be asked."""
     if saved:
         proposal = saved_proposal(files, saved)
         options = options.of_files(saved.options)
     else:
-        proposal, options = _settled(files, options, database)
+        proposal, options = _settled(files, options, database, refreshes)
     plan = Plan.of(files, proposal, options, append=append)
     # Neo4j's headers have said everything, and an export may have hundreds of files.
     for table in plan.tables:
@@ -76,10 +73,12 @@ def confirm(plan: Plan) -> None:
         raise Failed("nothing was imported. --save-mapping FILE writes this mapping for editing")
 
 
-def _settled(files: Files, options: Options, database: Database | None) -> tuple[Proposal, Options]:
+def _settled(
+    files: Files, options: Options, database: Database | None, refreshes: bool
+) -> tuple[Proposal, Options]:
     answers: list[Choice] = []
     while True:
-        proposal = propose_for(files, options, database)
+        proposal = propose_for(files, options, database, refreshes=refreshes)
         if not (proposal.questions and has_terminal()):
             if answers:
                 click.echo(f"Next time, add: {' '.join(map(str, answers))}", err=True)

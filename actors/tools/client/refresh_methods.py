@@ -31,6 +31,7 @@ class RefreshMethods:
         key: str | Sequence[str],
         dry_run: bool = False,
         max_removed: float = REMOVED_FRACTION_MAX,
+        keep_nodes: bool = False,
     ) -> RefreshSummary:
         """Make the nodes of a label equal to the rows of a frame, by writing only the difference.
 
@@ -47,16 +48,19 @@ class RefreshMethods:
                 nodes the frame stands for: ``["Person", "Pilot"]`` deletes all other persons.
             dry_run: only report what would be done.
             max_removed: the greatest fraction of the label that may be deleted; 1 allows all.
+            keep_nodes: a node without a row only loses the first label. With ``["Pilot",
+                "Person"]``, a former pilot stays a person, and a new pilot may be one already.
 
         Raises:
-            FrameError: a row is bad or too much would be deleted, and nothing was written; or a
-                write breaks a constraint or lacks a privilege. The message says what stays.
+            FrameError: a row is bad or breaks a constraint, or too much would be deleted, and
+                nothing was written; or a write is refused. The message says what stays.
             QueryError, NotReachable: a part may have been written. The same call completes it.
         """
         from rayft.actors.tools.client.bulk.frame_import import refresh_nodes
         from rayft.actors.tools.transfer.refresh.run import RefreshOptions
 
-        return refresh_nodes(self._runner, frame, label, key, RefreshOptions(dry_run, max_removed))
+        options = RefreshOptions(dry_run, max_removed, keep_nodes=keep_nodes)
+        return refresh_nodes(self._runner, frame, label, key, options)
 
     def refresh_relationships(
         self,
@@ -91,13 +95,14 @@ class RefreshMethods:
         dry_run: bool = False,
         max_removed: float = REMOVED_FRACTION_MAX,
         skip_missing_nodes: bool = False,
+        keep_nodes: bool = False,
         **options: Any,
     ) -> RefreshSummary:
         """Make the labels and types of tables equal to them, as ``rayft import --refresh`` does.
 
         Args:
-            dry_run, max_removed: as for ``refresh_nodes``, which also says what stays and what is
-                raised.
+            dry_run, max_removed, keep_nodes: as for ``refresh_nodes``, which also says what stays
+                and what is raised.
             skip_missing_nodes: leave out the relationships that lack a node. By default they are
                 bad rows.
             options: those of ``import_files`` that say how the files are read and what they mean.
@@ -105,7 +110,7 @@ class RefreshMethods:
         from rayft.actors.tools.client.bulk.file_import import refresh_files
         from rayft.actors.tools.transfer.refresh.run import RefreshOptions
 
-        guards = RefreshOptions(dry_run, max_removed, skip_missing_nodes)
+        guards = RefreshOptions(dry_run, max_removed, skip_missing_nodes, keep_nodes)
         return refresh_files(self._runner, paths, options, guards)
 
     async def arefresh_nodes(
@@ -116,9 +121,10 @@ class RefreshMethods:
         key: str | Sequence[str],
         dry_run: bool = False,
         max_removed: float = REMOVED_FRACTION_MAX,
+        keep_nodes: bool = False,
     ) -> RefreshSummary:
         """Refresh nodes as ``refresh_nodes`` does, without blocking the event loop."""
-        work = partial(self.refresh_nodes, frame, label, key=key)
+        work = partial(self.refresh_nodes, frame, label, key=key, keep_nodes=keep_nodes)
         return await self._aside.aside(lambda: work(dry_run=dry_run, max_removed=max_removed))
 
     async def arefresh_relationships(
@@ -145,8 +151,10 @@ class RefreshMethods:
         dry_run: bool = False,
         max_removed: float = REMOVED_FRACTION_MAX,
         skip_missing_nodes: bool = False,
+        keep_nodes: bool = False,
         **options: Any,
     ) -> RefreshSummary:
         """Refresh from files as ``refresh_files`` does, without blocking the event loop."""
-        work = partial(self.refresh_files, *paths, skip_missing_nodes=skip_missing_nodes, **options)
+        options |= {"skip_missing_nodes": skip_missing_nodes, "keep_nodes": keep_nodes}
+        work = partial(self.refresh_files, *paths, **options)
         return await self._aside.aside(lambda: work(dry_run=dry_run, max_removed=max_removed))

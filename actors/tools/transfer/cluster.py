@@ -18,6 +18,7 @@ __all__ = [
     "Database",
     "ImportStopped",
     "ScriptDatabase",
+    "rows_if_allowed",
     "stores_nested",
     "warnings_of_rows",
 ]
@@ -154,6 +155,16 @@ def warnings_of_rows(summary: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """The notifications about a user's rows; the others are about an import's own statements."""
     notes = summary.get("notifications") or summary.get("statuses") or ()  # by Bolt's version
     return [n for n in notes if n.get("neo4j_code", n.get("code", "")).endswith(VECTOR_NOT_INDEXED)]
+
+
+def rows_if_allowed(database: Database, query: str) -> list[list[Any]]:
+    """The rows of a query about the schema; none if the user lacks the privilege to run it."""
+    try:
+        return database.run(query, {})
+    except Neo4jError as error:
+        if not (error.code or "").endswith("Forbidden"):
+            raise
+        return []
 
 
 def stores_nested(database: Database | None) -> bool:

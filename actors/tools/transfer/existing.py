@@ -10,6 +10,7 @@ Other answers come as one row of lists, because the driver is slow with many row
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
@@ -48,6 +49,15 @@ _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
 _PLACES_A_KEY_MAX: Final = 4
 _FIRST_NODES: Final = 5
 _ASKED_NAMES_MAX: Final = 16  # of a batch, with a query each
+# How the text of a key begins, for each type other than integers, strings and UUIDs.
+_KEY_FORMS: Final = {
+    "double": re.compile(r"-?[\dIN]"),
+    "boolean": re.compile("true|false"),
+    **dict.fromkeys(("date", "localdatetime", "datetime"), re.compile(r"\d{4}-")),
+    **dict.fromkeys(("localtime", "time"), re.compile(r"\d\d:")),
+    "duration": re.compile("P"),
+    "point": re.compile(r"\{"),
+}
 
 _FIND: Final = f"CALL {FIND_NODES}($label, $key, $values) YIELD ids RETURN ids"
 _LABELS: Final = "CALL db.labels() YIELD label RETURN collect(label)"
@@ -271,7 +281,7 @@ def _values(text: str, kind: str) -> list[Any]:
     elif kind in ("string", "long", "uuid"):
         kinds = []
     else:
-        kinds = ["double", "boolean", "date", "localdatetime", "datetime"]
+        kinds = [name for name, form in _KEY_FORMS.items() if form.match(text)]
     for one in kinds + ["uuid"] * (len(text) == 36 and text[8] == "-"):
         with suppress(ValueError):
             values.append(parse_scalar(text, one, DEFAULT_READING))

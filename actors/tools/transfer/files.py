@@ -23,6 +23,7 @@ from rayft.actors.tools.transfer.tables.arrow_tables import ParquetTable, is_par
 from rayft.actors.tools.transfer.tables.csv_tables import CsvTable
 from rayft.actors.tools.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
 from rayft.actors.tools.transfer.tables.json_tables import first_object, json_tables
+from rayft.actors.tools.transfer.tables.lake_folders import lake_format, refuse_lake_files
 from rayft.actors.tools.transfer.tables.sqlite_tables import sqlite_tables
 from rayft.actors.tools.transfer.tables.table import Table, table_name
 from rayft.actors.tools.transfer.tables.workbook_tables import workbook_tables
@@ -63,6 +64,8 @@ class Files:
     paths: list[Path] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     nested: bool = False  # whether the database stores maps and nested lists
+    # The delimiters and dialects that a mapping has saved, by the name of a file or table.
+    layouts: dict[str, Options] = field(default_factory=dict)
     _exports: dict[Path, dict[Path, Declared]] = field(default_factory=dict)
 
     def add(
@@ -81,7 +84,11 @@ class Files:
             return
         self.paths += group
         form = _format(group[-1], is_named=bool(kind))
+        if form == "Parquet":
+            refuse_lake_files(path.parent for path in group)
         if form == "CSV":
+            layout = self.layouts.get(group[0].name) or self.layouts.get(table_name(group[0]))
+            options = options.of_files(layout)
             table = CsvTable(
                 group,
                 options.delimiter,
@@ -100,9 +107,11 @@ class Files:
                 raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
             self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
 
-    def add_folder(self, folder: Path, options: Options) -> None:
-        """Open the files of a folder; of an export of Kuzu, those that its schema names."""
-        groups = [[path] for path in self._export(folder)] or _groups_in(folder, self.notes)
+    def add_path(self, path: Path, options: Options) -> None:
+        """Open a file, or the files of a folder; of an export of Kuzu, those in its schema."""
+        groups = [[path]]
+        if path.is_dir():
+            groups = [[file] for file in self._export(path)] or _groups_in(path, self.notes)
         for group in groups:
             self.add(group, options)
 
@@ -164,10 +173,7 @@ def find_files(
             labels = names.split(":") if kind == NODES else [names]
             files.add(group, options, kind, [label for label in labels if label])
     for path in paths:
-        if path.is_dir():
-            files.add_folder(path, options)
-        else:
-            files.add([path], options)
+        files.add_path(path, options)
     parts = [named.table.part.lower() for named in files.tables]
     for name in options.table:
         if name.lower() not in parts:
@@ -234,6 +240,7 @@ def _matching(pattern: Path) -> list[str]:
 
 def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
     """Group the files of a folder, with a separate header first in its group."""
+    refuse_lake_files(filter(lake_format, (path, *path.iterdir())))
     if parts := parts_in(path):
         return [parts]
     groups: list[list[Path]] = []

@@ -25,6 +25,7 @@ from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.thread_pool import ThreadPool
 from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.constraints import BatchCheck
 from rayft.actors.tools.transfer.entities import Skipped
 from rayft.actors.tools.transfer.entity_batches import (
     GRAPH_IDS,
@@ -63,6 +64,7 @@ SKIPPED_KEPT: Final = 1_000  # of which the lines are shown
 SHOWN_MAX: Final = 20  # of each kind of problem, in a report
 _NODES: Final = 1  # the phases, as the records name them
 _RELATIONSHIPS: Final = 2
+_REFUSED: Final = -3  # in place of an id, for a row that a check would leave out
 
 T = TypeVar("T")
 
@@ -338,14 +340,18 @@ class Importer:
 
 
 def check(sources: Sequence[Source], database: Database | None) -> Report:
-    """Report what an import would do, without writing or checking constraints."""
+    """Report what an import would do, without writing."""
     report = Report()
     existing = Existing(database) if database else None
+    constraints = BatchCheck(database) if database else None
 
     def counted(batch: Batch) -> tuple[IntArray, int]:
         work = _looked_up(batch, existing, report)
+        if constraints:
+            constraints.refuse(batch, work.matches.ids, work.lost)
         for row in work.skipped():
             report.skip(row)
+        work.matches.ids[list(work.lost)] = _REFUSED
         old = int(np.count_nonzero(work.matches.ids >= 0))
         report.existing += old
         return work.matches.ids, len(batch) - len(work.lost) - old
@@ -355,7 +361,8 @@ def check(sources: Sequence[Source], database: Database | None) -> Report:
             ids, new = counted(batch)
             report.nodes += new
             # New nodes get ids that no node of a graph has.
-            table.add_graph_ids(np.where(ids < 0, 2**48 + table.known + np.arange(len(ids)), ids))
+            ids = np.where(ids == NOWHERE, 2**48 + table.known + np.arange(len(ids)), ids)
+            table.add_graph_ids(np.maximum(ids, NOWHERE))
         for batch in with_ends(chain.from_iterable(s.relationships() for s in sources), table):
             if batch.matching is not Matching.REMOVE:
                 report.relationships += counted(batch)[1]

@@ -46,8 +46,12 @@ _CHECKED_STATEMENTS: Final = 500
 ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
 
 
-def propose_for(files: Files, options: Options, database: Database | None) -> Proposal:
-    return propose(files.tables, options, database, has_graph_files=bool(files.graphs))
+def propose_for(
+    files: Files, options: Options, database: Database | None, *, refreshes: bool = False
+) -> Proposal:
+    return propose(
+        files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
+    )
 
 
 def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
@@ -111,7 +115,7 @@ class Plan:
         options = self.options
         parts = (mappings, options.delimiter, options.encoding, options.dialect, self.append)
         text = msgspec.json.encode(parts, order="deterministic").decode()
-        for unused in (',"properties":[]', ',"trims_members":false'):
+        for unused in (',"properties":[]', ',"trims_members":false', ',"keeps_misfits":false'):
             text = text.replace(unused, "")  # an import of an earlier release keeps its name
         return text + " without extra columns" * options.ignore_extra_columns
 

@@ -8,18 +8,19 @@ from uuid import uuid4
 
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped, rows_if_allowed
+from rayft.actors.tools.transfer.constraints import read_constraints
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import Batch, Source
 from rayft.actors.tools.transfer.importer import Importer, Report
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import TableMapping
 from rayft.actors.tools.transfer.tables.table import Table
-from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.cypher.syntax.literals import quoted_name, shown
 
-__all__ = ["constrain_keys", "import_tables", "sources_of", "unique_keys"]
+__all__ = ["constrain_keys", "import_tables", "repeated_keys", "sources_of", "unique_keys"]
 
-_CONSTRAINTS: Final = "SHOW CONSTRAINTS YIELD type, entityType, labelsOrTypes, properties"
+_INDEXES: Final = "SHOW RANGE INDEXES YIELD labelsOrTypes, properties"
 
 Key = tuple[str, tuple[str, ...]]  # a label and properties
 
@@ -87,15 +88,11 @@ def sources_of(tables: Sequence[MappedTable], others: Sequence[Source] = ()) -> 
 
 def unique_keys(database: Database) -> list[Key]:
     """The keys of nodes that the graph has constraints for."""
-    return [
-        (labels[0], tuple(properties))
-        for kind, entity, labels, properties in database.run(_CONSTRAINTS, {})
-        if entity == "NODE" and ("UNIQUE" in kind or "KEY" in kind)
-    ]
+    constraints = read_constraints(database)
+    return [(one.owner, one.properties) for one in constraints if one.of_nodes and one.is_unique]
 
 
-def constrain_keys(database: Database, tables: Sequence[MappedTable]) -> None:
-    """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one."""
+def _unconstrained_keys(database: Database, tables: Sequence[MappedTable]) -> list[Key]:
     keys: dict[Key, None] = {}
     for mapping in (table.mapping for table in tables):
         if mapping.unique and mapping.labels and mapping.key_properties:
@@ -103,7 +100,27 @@ def constrain_keys(database: Database, tables: Sequence[MappedTable]) -> None:
         references = (*mapping.ends, *mapping.references)
         keys.update({(one.label, one.key): None for one in references if one.create})
     known = unique_keys(database) if keys else []
-    for label, key in (key for key in keys if key not in known):
+    return [key for key in keys if key not in known]
+
+
+def repeated_keys(database: Database, tables: Sequence[MappedTable]) -> Iterator[str]:
+    """For a dry run, yield a line for each key that ``constrain_keys`` would fail on."""
+    for label, key in _unconstrained_keys(database, tables):
+        if [[label], list(key)] in rows_if_allowed(database, _INDEXES):
+            continue
+        values = [f"n.{quoted_name(name)}" for name in key]
+        query = (
+            f"MATCH (n:{quoted_name(label)}) WHERE {' IS NOT NULL AND '.join(values)} IS NOT NULL "
+            f"WITH [{', '.join(values)}] AS key, count(*) AS uses WHERE uses > 1 RETURN key LIMIT 1"
+        )
+        for (found,) in database.run(query, {}):
+            repeated = ", ".join(map(shown, found))
+            yield f"{', '.join(key)} cannot be the key of :{label}: several nodes have {repeated}"
+
+
+def constrain_keys(database: Database, tables: Sequence[MappedTable]) -> None:
+    """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one."""
+    for label, key in _unconstrained_keys(database, tables):
         properties = ", ".join(f"n.{quoted_name(name)}" for name in key)
         pattern = f"(n:{quoted_name(label)})"
         try:

@@ -60,6 +60,7 @@ class TextFile:
 
     def _look_through(self) -> int:
         self.quotes = 0
+        self.has_backslashes = False
         self.unended_line = ""  # what follows the last line break
         decoder = codecs.getincrementaldecoder(self.encoding)()
         lines = 0
@@ -70,6 +71,7 @@ class TextFile:
                     text = decoder.decode(piece, final=not piece)
                     lines += text.count("\n")
                     self.quotes += text.count('"')
+                    self.has_backslashes |= "\\" in text
                     last = (self.unended_line + text).rpartition("\n")[2]
                     self.unended_line = last.rpartition("\r")[2][-_PIECE_BYTES:]
                 except UnicodeDecodeError as error:

@@ -29,6 +29,7 @@ from rayft.graph.values.number_vectors import (
     is_driver_vector,
     vector_type,
 )
+from rayft.graph.values.temporal.wide_dates import refuse_wide
 
 __all__ = [
     "DEFAULT_READING",
@@ -38,6 +39,7 @@ __all__ = [
     "PAIRS",
     "TYPES",
     "TYPE_KEY",
+    "UNKNOWN_DECIMAL",
     "VALUE_KEY",
     "Reading",
     "checked_nested",
@@ -104,6 +106,8 @@ class Reading:
 
 
 DEFAULT_READING: Final = Reading()
+# As the ``decimal`` of a column of integers: 2.000 may be 2 or 2000, and is refused.
+UNKNOWN_DECIMAL: Final = "?"
 # As an array delimiter: a semicolon without a backslash before it. Other backslashes are text.
 ESCAPABLE_SEMICOLON: Final = "\\;"
 
@@ -148,6 +152,11 @@ def _integer(text: str, reading: Reading) -> int:
 
 
 def _grouped_integer(text: str, reading: Reading) -> int:
+    if reading.decimal == UNKNOWN_DECIMAL:
+        raise ValueError(
+            f"{text!r} may be a fraction or have separators of thousands: give the column "
+            "decimal: ',' or decimal: '.' in the mapping"
+        )
     number = _float(text, reading)
     if not number.is_integer():
         raise ValueError(f"{text!r} is no whole number; --decimal says what parts fractions")
@@ -299,9 +308,11 @@ TYPES: Final = frozenset((*_PARSERS, "vector", ANY))
 def parse_scalar(text: str, name: str, reading: Reading) -> Any:
     """Parse a text as the type ``name``. Raises ``ValueError`` if it is not of that type."""
     try:
-        return _PARSERS[name](text, reading)
+        value = _PARSERS[name](text, reading)
+        refuse_wide(value, "stored")
     except GraphError as error:
         raise ValueError(f"{text!r}: {error}") from None
+    return value
 
 
 def parse_list(texts: Sequence[Any], name: str, reading: Reading) -> Any:

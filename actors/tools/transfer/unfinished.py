@@ -11,6 +11,7 @@ __all__ = [
     "DELETE_NODES",
     "DELETE_RELATIONSHIPS",
     "Undone",
+    "first_imported_id",
     "forget",
     "forget_all",
     "id_at_start",
@@ -33,6 +34,7 @@ DELETE_NODES: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i DETACH DELETE 
 DELETE_RELATIONSHIPS: Final = "UNWIND $ids AS i MATCH ()-[r]->() WHERE id(r) = i DELETE r"
 _DELETE: Final = {1: DELETE_NODES, 2: DELETE_RELATIONSHIPS}
 _START: Final = "MATCH (p:RayftImport {import: $import, phase: 0}) RETURN id(p)"
+_FIRST_IMPORTED: Final = "MATCH (p:RayftImport {phase: 1}) WHERE p.made > 0 RETURN min(p.first)"
 _FORGET: Final = "MATCH (p:RayftImport {import: $import}) DELETE p"
 _FORGET_ALL: Final = "MATCH (p:RayftImport) DELETE p"
 _FORGET_UNDONE: Final = "MATCH (p:RayftImport) WHERE p.phase <> 3 OR p.done = 0 DELETE p"
@@ -55,6 +57,15 @@ def unfinished(cluster: Database) -> dict[str, str]:
 def id_at_start(cluster: Database, name: str) -> int:
     """The id of an import's first record. All nodes that the import has made have greater ones."""
     return int(cluster.run(_START, {"import": name})[0][0])
+
+
+def first_imported_id(cluster: Database) -> int:
+    """The lowest id of a node that an interrupted import has created; without one, above all ids.
+
+    A proposal ignores such nodes, so that the next run of that import gets the same mapping.
+    """
+    ((first,),) = cluster.run(_FIRST_IMPORTED, {})
+    return 2**62 if first is None else int(first)
 
 
 def forget(cluster: Database, name: str) -> None:

@@ -103,7 +103,7 @@ def refresh_files(
         raise TypeError("refresh_files needs files or folders")
     options, files, database = _options(arguments), _existing(paths), BatchWriter(runner)
     try:
-        plan = _plan(database, files, options, arguments)
+        plan = _plan(database, files, options, arguments, refreshes=True)
         with notebook_progress(plan.row_count) as progress:
             summary = refresh_plan(database, plan, guards, progress)
     except Refusal as refusal:
@@ -170,7 +170,12 @@ def _clean(database: Database, arguments: Mapping[str, Any]) -> list[str]:
 
 
 def _plan(
-    database: Database, paths: Sequence[Path], options: Options, arguments: Mapping[str, Any]
+    database: Database,
+    paths: Sequence[Path],
+    options: Options,
+    arguments: Mapping[str, Any],
+    *,
+    refreshes: bool = False,
 ) -> Plan:
     named = arguments["nodes"], arguments["relationships"]
     nested = stores_nested(database)
@@ -178,13 +183,12 @@ def _plan(
         if options != Options() or any(named):
             raise FileProblem("a mapping says what the tables mean; edit it instead of adding more")
         saved = MappingFile(Path(arguments["mapping"]).expanduser())
-        files = find_files(paths, [], [], options := saved.options, nested)
-        for group in [] if paths else saved.groups:
-            files.add(group, options)
+        options = saved.options
+        files = saved.open_files(paths, options, nested)
         proposal = saved_proposal(files, saved)
     else:
         files = find_files(paths, *named, options, nested)
-        proposal = propose_for(files, options, database)
+        proposal = propose_for(files, options, database, refreshes=refreshes)
     return Plan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
 
 

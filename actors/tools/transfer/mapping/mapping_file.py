@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any, Literal
@@ -17,12 +17,14 @@ import msgspec
 import yaml
 
 from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.files import Files
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.tools.transfer.mapping.options import Options
-from rayft.actors.tools.transfer.tables.csv_columns import Column, is_type
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column, is_type
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.tools.transfer.tables.table import Table
-from rayft.actors.tools.transfer.typed_text import Reading
+from rayft.actors.tools.transfer.tables.type_guess import DATABASE_NULLS
+from rayft.actors.tools.transfer.typed_text import UNKNOWN_DECIMAL, Reading
 
 __all__ = ["MappingFile", "save_mapping"]
 
@@ -43,6 +45,7 @@ class _Column(_Strict):
     array_delimiter: str = ";"
     escaped: bool = False
     trim_members: bool = False
+    keep_misfits: bool = False
 
 
 class _Reference(_Strict):
@@ -61,6 +64,11 @@ class _Entry(_Strict):
 
     table: str
     files: tuple[str, ...] = ()
+    delimiter: str = ""
+    dialect: str = ""
+    # The table's conventions, for the columns that name none of their own.
+    decimal: Literal["", ",", "."] = ""
+    dates: Literal["", "dmy", "mdy"] = ""
     labels: tuple[str, ...] = ()
     type: str = ""
     key: tuple[str, ...] = ()
@@ -94,17 +102,30 @@ class MappingFile:
         except (yaml.YAMLError, msgspec.ValidationError) as error:
             raise FileProblem(f"{path} is no mapping: {error}") from None
         self._entries = document.tables
-        if document.dialect not in ("", *DIALECTS):
+        if {document.dialect, *(entry.dialect for entry in self._entries)} - {"", *DIALECTS}:
             raise FileProblem(f"{path}: the dialect is one of {', '.join(DIALECTS)}")
         self.options = Options(
             document.delimiter, document.encoding, document.dialect, document.ignore_extra_columns
         )
 
-    @property
-    def groups(self) -> list[list[Path]]:
-        """The groups of files that the mapping names, one for each table's source."""
-        distinct = dict.fromkeys(entry.files for entry in self._entries if entry.files)
-        return [[self._path.parent / name for name in files] for files in distinct]
+    def open_files(self, paths: Sequence[Path], options: Options, nested: bool) -> Files:
+        """Open the given files, or else those that the mapping names, as they were read before."""
+        options = options.of_files(self.options)
+        layouts = {
+            name: Options(entry.delimiter, dialect=entry.dialect)
+            for entry in self._entries
+            for name in (entry.table, *(Path(file).name for file in entry.files[:1]))
+        }
+        files = Files(nested=nested, layouts=layouts)
+        for path in paths:
+            files.add_path(path, options)
+        for names in () if paths else dict.fromkeys(entry.files for entry in self._entries):
+            group = [self._path.parent / name for name in names]
+            if len(group) == 1:
+                files.add_path(group[0], options)
+            elif group:
+                files.add(group, options)
+        return files
 
     def mappings(self, tables: Sequence[Table]) -> list[tuple[Table, TableMapping]]:
         """Pair each mapping with its table.
@@ -115,7 +136,7 @@ class MappingFile:
         for entry in self._entries:
             named = [table for table in tables if table.name == entry.table]
             own = [Path(name).name for name in entry.files]
-            named = [t for t in named if [path.name for path in t.paths] == own] or named
+            named = [t for t in named if [path.name for path in t.sources] == own] or named
             if len(named) != 1:
                 there = ", ".join(table.name for table in tables) or "none"
                 raise FileProblem(
@@ -150,7 +171,10 @@ class MappingFile:
                 exact=given.escaped,
                 trimmed=table.is_text and not entry.keep_blanks,
                 trims_members=given.trim_members,
+                keeps_misfits=given.keep_misfits,
             )
+        if table.is_typed_in:
+            columns |= _with_conventions(columns, entry, table)
         for name in table.primary_key if table.is_numbered else ():  # which the file itself lacks
             columns.setdefault(name, Column(""))
         mapping = TableMapping(**values)
@@ -178,9 +202,18 @@ def save_mapping(
     entries = []
     for table, mapping in tables:
         values: dict[str, Any] = msgspec.to_builtins(replace(mapping, columns={}))
-        values["files"] = [os.path.relpath(file, path.parent) for file in table.paths]
+        values["files"] = [os.path.relpath(file, path.parent) for file in table.sources]
         entry = msgspec.convert({"table": table.name, **values}, _Entry)
-        entry.columns = {name: _written(name, mapping.column(name)) for name in table.header}
+        columns = {name: mapping.column(name) for name in table.header}
+        entry.delimiter = "" if options.delimiter or table.delimiter == "," else table.delimiter
+        entry.dialect = "" if options.dialect else table.dialect
+        entry.decimal, entry.dates = _conventions(columns)  # type: ignore[assignment]
+        if any(
+            c.type == "double" and c.declared and not c.reading.decimal for c in columns.values()
+        ):
+            entry.decimal = ""  # such a column takes either separator
+        columns = _with_all_nulls(columns, table, options)
+        entry.columns = {name: _written(name, column) for name, column in columns.items()}
         entry.keep_blanks = table.is_text and not mapping.column(table.header[0]).trimmed
         entries.append(entry)
     whole = _Document(
@@ -198,6 +231,48 @@ def save_mapping(
     path.write_text(text, "utf-8")
 
 
+def _conventions(columns: Mapping[str, Column]) -> tuple[str, str]:
+    """The decimal separator and the order of dates on which all columns that have one agree."""
+    decimals = {column.reading.decimal for column in columns.values()} - {"", UNKNOWN_DECIMAL}
+    orders = {column.reading.dates for column in columns.values()} - {""}
+    return min(decimals) if len(decimals) == 1 else "", min(orders) if len(orders) == 1 else ""
+
+
+def _with_conventions(
+    columns: Mapping[str, Column], entry: _Entry, table: Table
+) -> dict[str, Column]:
+    """Give the table's conventions to the columns whose cells needed none when it was saved."""
+    decimal, dates = _conventions(columns)  # files of 0.6.0 have them only on columns
+    if not decimal and table.decimal_is_unknown and not entry.keep_blanks:
+        decimal = UNKNOWN_DECIMAL
+    found = {}
+    for name, column in columns.items():
+        reading = column.reading
+        if column.type == "long" and not reading.decimal:
+            reading = replace(reading, decimal=entry.decimal or decimal)
+        elif column.type == "double" and not reading.decimal:
+            reading = replace(reading, decimal=entry.decimal)
+        elif "date" in column.type and not reading.dates:
+            reading = replace(reading, dates=entry.dates or dates)
+        found[name] = replace(column, reading=reading)
+    return found
+
+
+def _with_all_nulls(
+    columns: Mapping[str, Column], table: Table, options: Options
+) -> dict[str, Column]:
+    """Give the table's marks of missing values also to the columns that had no gap so far."""
+    seen = frozenset().union(*(column.reading.nulls for column in columns.values()))
+    found = {}
+    for name, column in columns.items():
+        nulls = frozenset(options.null)
+        if not nulls and table.is_typed_in:
+            nulls = seen & DATABASE_NULLS if column.type in ("string", NATIVE) else seen
+        reading = replace(column.reading, nulls=column.reading.nulls | nulls)
+        found[name] = replace(column, reading=reading)
+    return found
+
+
 def _is_mapping(path: Path) -> bool:
     """Whether a file looks like a mapping, which may have been edited and have mistakes."""
     with path.open("rb") as file:
@@ -209,12 +284,13 @@ def _written(name: str, column: Column) -> str | _Column:
     written = _Column(
         column.type,
         None if column.name == name else column.name,
-        reading.decimal,  # type: ignore[arg-type]
+        reading.decimal.replace(UNKNOWN_DECIMAL, ""),  # type: ignore[arg-type]
         reading.dates,  # type: ignore[arg-type]
         tuple(sorted(reading.nulls)),
         reading.timezone,
         reading.array_delimiter,
         column.escaped,
         column.trims_members,
+        column.keeps_misfits,
     )
     return column.type if written == _Column(column.type) else written

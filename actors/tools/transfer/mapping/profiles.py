@@ -7,6 +7,7 @@ the headers of ``neo4j-admin`` has said all that, and is not read for it.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
@@ -25,6 +26,7 @@ from rayft.actors.tools.transfer.tables.gremlin_headers import (
     parse_gremlin_header,
 )
 from rayft.actors.tools.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
+from rayft.actors.tools.transfer.typed_text import type_of
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
 
@@ -34,6 +36,7 @@ __all__ = ["Profile"]
 HASHED_CELLS_MAX: Final = 20_000_000
 SAMPLE_VALUES: Final = 200
 _SAMPLE_ROWS: Final = 1_000
+_MISFITS_SHOWN: Final = 3
 _VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
 _NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # of a Series of pandas, or a year
 # Without the names that columns of such codes often have.
@@ -57,6 +60,9 @@ class Profile:
         self._pieces: dict[str, list[IntArray]] = {name: [] for name in table.header}
         self._shares: dict[tuple[str, ...], float] = {}
         self._is_read = False
+        self._guesses: dict[str, tuple[TypeGuess, Column]] = {}  # with the column of the header
+        self._settled: set[str] = set()  # the conventions for numbers and dates that columns prove
+        self._type_notes: dict[str, str] = {}
         self._options = options
         self.is_gremlin = _is_gremlin(named, options)
         header = _header(named, options)
@@ -76,9 +82,7 @@ class Profile:
                 and options.id_type not in ("", "string")
             ):
                 kind = "long"
-            trimmed = table.is_text and (
-                options.trim_strings or self.is_gremlin or not self.is_neo4j
-            )
+            trimmed = table.is_text and (options.trim_strings or not self.is_neo4j)
             stored = "" if table.is_numbered and name in table.primary_key else column.name
             members = options.trim_strings and column.is_list
             self.columns[name] = replace(
@@ -171,20 +175,63 @@ class Profile:
                 if self.is_whole:
                     self._hash(name, cells, nulls or NULL_MARKS - {"NA", "None"})
         self.table.row_count, self.table.is_counted = rows, True
-        settled = {
+        self._settled = {
             way for g in guesses.values() if len(g.conventions) == 1 for way in g.conventions
         }
         for name, guess in guesses.items():
-            guessed = guess.result(self.columns[name], settled)
-            self.columns[name] = guessed.column
+            self._guesses[name] = guess, self.columns[name]
+            self._set_type(name, guess.result(self.columns[name], self._settled))
             if guess.has_dates:
                 self.dated.add(name)
-            if guessed.open_flag:
-                self.open[name] = guessed
             if guess.unstorable:
                 self.unstorable[name] = guess.unstorable
-            if guessed.note:
-                self.notes.append(guessed.note)
+
+    def _set_type(self, name: str, guessed: Guessed) -> None:
+        self.columns[name] = guessed.column
+        self.open.pop(name, None)
+        if guessed.open_flag:
+            self.open[name] = guessed
+        if name in self._type_notes:
+            self.notes.remove(self._type_notes.pop(name))
+        if guessed.note:
+            self._type_notes[name] = guessed.note
+            self.notes.append(guessed.note)
+
+    @property
+    def guessed_columns(self) -> list[str]:
+        """The columns whose type neither a header, a flag nor a schema has declared."""
+        return [] if self.table.is_declared else list(self._guesses)
+
+    def adopt_type(self, name: str, kind: str) -> None:
+        """Replace a column's guessed type by the one that its property has in the graph, if any."""
+        if kind and name in self._guesses and not self.table.is_declared:
+            guess, column = self._guesses[name]
+            self._set_type(name, guess.result_as(kind, column, self._settled))
+
+    def note_misfits(self) -> None:
+        """Add a note for each column with cells that lack the type which it has adopted."""
+        adopted = {name: column for name, column in self.columns.items() if column.keeps_misfits}
+        counts: Counter[str] = Counter()
+        examples: dict[str, list[str]] = {name: [] for name in adopted}
+        for block in self.table.blocks() if adopted else ():
+            if self.has_footer and ends_in_footer(block):
+                block = take_records(block, [True] * (len(block.lines) - 1) + [False])
+            for name, column in adopted.items():
+                cells = column.cleaned(block.columns[self.table.header.index(name)])
+                vector, _ = column.vector(cells, self.table.allows_nested)
+                for row, value in enumerate(vector.to_list()):
+                    if value is not None and type_of(value) != column.type:
+                        counts[name] += 1
+                        if counts[name] <= _MISFITS_SHOWN:
+                            shown = str(cells[row])[:40]
+                            examples[name].append(f"{shown!r} in line {block.lines[row]}")
+        for name, count in counts.items():
+            more = f" and {count - _MISFITS_SHOWN:,} more" if count > _MISFITS_SHOWN else ""
+            self.notes.append(
+                f"{name!r} has the type {adopted[name].type} in the graph. These cells do not fit, "
+                f"and keep their own type: {', '.join(examples[name])}{more}. To change the "
+                f"column's type, use --column '{name}={adopted[name].name}:TYPE'"
+            )
 
     def _blocks(self) -> Iterator[Block]:
         """Yield the table's blocks without its footer row."""

@@ -20,6 +20,7 @@ from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.drafts import Draft
 from rayft.actors.tools.transfer.mapping.extraction import extract_nodes
+from rayft.actors.tools.transfer.mapping.graph_types import GraphTypes
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.tools.transfer.mapping.options import (
     NODES,
@@ -70,17 +71,19 @@ def propose(
     database: Database | None = None,
     *,
     has_graph_files: bool = False,
+    refreshes: bool = False,
 ) -> Proposal:
-    """Propose mappings. ``database`` is only read, for the nodes that tables may refer to.
+    """Propose mappings. ``database`` is only read, for its types, keys and nodes.
 
     ``has_graph_files``: the import has other files, whose nodes are in the id space without a name.
+    ``refreshes``: the tables stand for labels of the graph, so its constraints give their keys.
 
     Raises:
         FileProblem: a table cannot be read, or a flag does not fit the tables.
     """
     _check_flags([named.table for named in tables], options)
     kept = [named for named in tables if options.kind_of(named.table) != "skip"]
-    return _Proposer(kept, options, GraphKeys(database), has_graph_files).run()
+    return _Proposer(kept, options, database, has_graph_files, refreshes).run()
 
 
 def _check_flags(tables: Sequence[Table], options: Options) -> None:
@@ -133,10 +136,17 @@ def _subjects(tables: Sequence[Table]) -> list[names.Words]:
 
 class _Proposer:
     def __init__(
-        self, tables: Sequence[NamedTable], options: Options, graph: GraphKeys, has_graphs: bool
+        self,
+        tables: Sequence[NamedTable],
+        options: Options,
+        database: Database | None,
+        has_graphs: bool,
+        refreshes: bool,
     ) -> None:
         self._options = options
-        self._graph = graph
+        self._graph = GraphKeys(database)
+        self._types = GraphTypes(database) if database else None
+        self._refreshes = refreshes
         self._has_graph_files = has_graphs
         self._proposal = Proposal()
         subjects = _subjects([named.table for named in tables])
@@ -149,7 +159,7 @@ class _Proposer:
         proposal, drafts = self._proposal, self._drafts
         for draft in drafts:
             self._set_kind(draft)
-            self._ask_about_columns(draft)
+            self._adopt_own_types(draft)
             proposal.is_guessed |= not (draft.named.kind or draft.profile.is_neo4j)
         for draft in drafts:
             if draft.kind != RELATIONSHIPS:
@@ -171,11 +181,17 @@ class _Proposer:
             if draft.kind == NODES and not draft.key and not draft.key_is_given:
                 self._complete_key(draft)
             self._extract(draft)
+            self._adopt_referred_types(draft)
+            draft.profile.note_misfits()
             draft.profile.notes += [
                 f"{name!r} only numbers the rows, and is left out; --id makes it the key"
                 for name in draft.unused_row_numbers
             ]
             proposal.notes += [f"{draft.profile.table.origin}: {n}" for n in draft.profile.notes]
+        later, proposal.questions = proposal.questions, []
+        for draft in drafts:  # these come first, because their answers may settle the others
+            self._ask_about_columns(draft)
+        proposal.questions += later
         if not proposal.questions:
             proposal.tables = [(draft.profile.table, draft.mapping()) for draft in drafts]
         return proposal
@@ -220,6 +236,59 @@ class _Proposer:
         if draft.kind == NODES and draft.named.names:
             (draft.subject,) = names.subjects(draft.named.names[:1])
 
+    def _adopt_own_types(self, draft: Draft) -> None:
+        """Give columns the types that they have in the graph, under the table's label or type."""
+        if self._types is None:
+            return
+        profile, owner = draft.profile, "".join(draft.labels[:1])
+        of_nodes = draft.kind == NODES or (not draft.kind and owner in self._types.labels)
+        if draft.type_column:
+            known = self._types.relationship_types
+            owner = min(known.intersection(profile.samples[draft.type_column]), default="")
+        elif not (of_nodes or draft.named.names):
+            owner = names.type_of_table(profile.table.name, draft.subject)
+        for name in profile.guessed_columns:
+            stored = profile.columns[name].name
+            profile.adopt_type(name, self._types.type_of(owner, stored, of_nodes=of_nodes))
+
+    def _adopt_referred_types(self, draft: Draft) -> None:
+        """Give the columns of references the types that they have on the nodes referred to."""
+        if self._types is None or draft.profile.table.is_declared:
+            return
+        if draft.kind == RELATIONSHIPS:  # which may have been decided only now
+            self._adopt_own_types(draft)
+        profile, own = draft.profile, "".join(draft.labels[:1])
+        for one in (*draft.ends, *draft.references.values()):
+            stored = dict(zip(one.columns, one.key, strict=False))
+            stored |= {name: profile.columns[name].name for name in one.properties}
+            for name, key in stored.items():
+                if not self._types.type_of(own, profile.columns[name].name, of_nodes=True):
+                    profile.adopt_type(name, self._types.type_of(one.label, key, of_nodes=True))
+
+    def _stands_for_label(self, draft: Draft) -> bool:
+        """Whether a refresh has a table whose rows the graph has as nodes, and in no other way."""
+        if not self._refreshes or self._types is None:
+            return False
+        kind = names.type_of_table(draft.profile.table.name, draft.subject)
+        return draft.labels[0] in self._types.labels and kind not in self._types.relationship_types
+
+    def _constrained_key(self, draft: Draft) -> tuple[str, ...]:
+        """For a refresh, the columns that have a uniqueness constraint on the table's label."""
+        if not self._refreshes or self._types is None:
+            return ()
+        profile = draft.profile
+        columns = {column.name: name for name, column in profile.columns.items()}
+        keys = [
+            tuple(columns[name] for name in one.properties)
+            for one in self._types.constraints
+            if one.is_unique and one.of_nodes and (one.owner,) == draft.labels[:1]
+            if columns.keys() >= set(one.properties)
+        ]
+        ids = [(name,) for name in draft.own_ids(self._others(draft))]
+        # A unique property may be optional, as an email address is. Then it identifies no row.
+        keys = [key for key in keys if key in ids[:1] or all(map(profile.is_filled, key))]
+        return next((key for key in (*ids, *keys) if key in keys), ())
+
     def _ask_about_columns(self, draft: Draft) -> None:
         profile, table = draft.profile, draft.profile.table.name
         for name, reason in profile.unstorable.items():
@@ -242,7 +311,7 @@ class _Proposer:
             if all(key) or text.lower() == f"{table.name}.none".lower():
                 draft.key, draft.key_is_given = tuple(filter(None, key)), True
         if not draft.key_is_given:
-            draft.key = draft.key or table.primary_key
+            draft.key = draft.key or table.primary_key or self._constrained_key(draft)
             draft.key_is_given = bool(draft.key) or profile.is_neo4j
         if table.is_numbered and draft.key == table.primary_key:
             draft.space = table.origin
@@ -585,6 +654,8 @@ class _Proposer:
         is_referred_to = any(reference.label == label for reference in others)
         ends = tuple(name for reference in references for name in reference.columns)
         draft.kind = NODES
+        if self._stands_for_label(draft):
+            return
         if len(references) == 2 and not is_referred_to and all(map(profile.is_filled, ends)):
             own_key = [name for name in draft.key if name not in ends]
             is_bare = set(draft.plain_columns) == {*ends, *own_key} and len(own_key) <= 1

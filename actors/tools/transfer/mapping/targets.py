@@ -17,12 +17,12 @@ from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.model import Reference
 from rayft.actors.tools.transfer.mapping.profiles import Profile
 from rayft.actors.tools.transfer.table_import import unique_keys
+from rayft.actors.tools.transfer.unfinished import first_imported_id
 from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["Evidence", "GraphKeys", "Target", "Verdict", "judge_end", "judge_foreign_key"]
 
 LABELS_MAX: Final = 200  # of the graph, that are looked at for keys
-_FIRST_IMPORTED: Final = "MATCH (p:RayftImport {phase: 1}) WHERE p.made > 0 RETURN min(p.first)"
 _GENERIC: Final = frozenset({(), ("name",), ("title",), ("type",), ("email",), ("date",)})
 
 
@@ -66,9 +66,7 @@ class GraphKeys:
         if self._database is None:
             return {}
         found = {}
-        # What an import that was cut off has created must not change the mapping of its next run.
-        ((first,),) = self._database.run(_FIRST_IMPORTED, {})
-        before = {"first": 2**62 if first is None else first}
+        before = {"first": first_imported_id(self._database)}
         for (label,) in self._database.run("CALL db.labels()", {})[:LABELS_MAX]:
             query = f"MATCH (n:{quoted_name(label)}) WHERE id(n) < $first RETURN keys(n) LIMIT 1"
             for (keys,) in self._database.run(query, before):

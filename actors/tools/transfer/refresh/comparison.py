@@ -29,6 +29,7 @@ from rayft.actors.tools.transfer.existing import SEVERAL, Existing
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.tools.transfer.importer import distinct_nodes, not_found, with_ends
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.refresh.constraint_check import check_constraints
 from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Rows
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import Matcher
@@ -44,7 +45,11 @@ _NODES_A_QUERY: Final = 5_000
 
 
 class Comparison:
-    """One comparison. With ``skips_missing``, a relationship that lacks a node is no bad row."""
+    """One comparison of tables with the graph.
+
+    With ``skips_missing``, a relationship that lacks a node is no bad row. With ``keeps_nodes``, a
+    node without a row only loses its label.
+    """
 
     def __init__(
         self,
@@ -53,15 +58,18 @@ class Comparison:
         progress: Callable[[int], None],
         *,
         skips_missing: bool,
+        keeps_nodes: bool,
     ) -> None:
         self._database = database
         self._tables = tables
         self._progress = progress
         self._skips_missing = skips_missing
         self._existing = Existing(database)
-        self._nodes = Matcher(database, of_nodes=True)
+        self._nodes = Matcher(database, of_nodes=True, adopts_nodes=keeps_nodes)
         self._relationships = Matcher(database, of_nodes=False)
-        self._difference = Difference(self._nodes.changes, self._relationships.changes)
+        self._difference = Difference(
+            self._nodes.changes, self._relationships.changes, keeps_nodes=keeps_nodes
+        )
         self._new_keys: dict[Identity, tuple[dict[str, int], IntArray]] = {}
 
     def run(self, *, tracks_ids: bool) -> Difference:
@@ -72,7 +80,9 @@ class Comparison:
             if tracks_ids:
                 table.add_graph_ids(ids)
             self._compare_relationships(table)
-        self._count_detached()
+        self._find_detached()
+        if not self._difference.bad_rows.skipped_count:
+            check_constraints(self._database, self._difference, [t.mapping for t in self._tables])
         return self._difference
 
     def _reported(self, batches: Iterable[Batch]) -> Iterator[Batch]:
@@ -108,6 +118,10 @@ class Comparison:
             changes.removed = without(stored.ids[~stored.claimed], ids)
         if len(set(chain(*numbers))) > 1:
             self._compare_labels({key: ids[joined_ids(rows)] for key, rows in numbers.items()})
+        if self._difference.keeps_nodes:
+            lost = self._difference.lost_labels
+            for label, changes in nodes.changes.items():
+                lost[label] = joined_ids([lost.get(label, ids[:0]), changes.removed])
         return ids
 
     def _compare_labels(self, nodes: dict[tuple[str, ...], IntArray]) -> None:
@@ -213,7 +227,9 @@ class Comparison:
     def _keys_to_write(self, identity: Identity) -> tuple[dict[str, int], IntArray]:
         """The added and changed nodes by their key, and the nodes whose stored key is void."""
         written: dict[str, int] = {}
-        outdated = [self._difference.removed_nodes]
+        outdated = [self._difference.deleted(of_nodes=True)]
+        if changes := self._nodes.changes.get(identity.label):
+            outdated.append(changes.removed)
         for rows in chain.from_iterable(one.rows for one in self._nodes.changes.values()):
             if identity.label in rows.names and rows.properties.keys() >= {*identity.properties}:
                 outdated.append(rows.ids)
@@ -224,11 +240,11 @@ class Comparison:
                         written[text] = node if written.get(text, node) == node else SEVERAL
         return written, distinct(joined_ids(outdated))
 
-    def _count_detached(self) -> None:
+    def _find_detached(self) -> None:
         difference, attached = self._difference, []
-        nodes = difference.removed_nodes
+        nodes = difference.deleted(of_nodes=True)
         for start in range(0, len(nodes), _NODES_A_QUERY):
             some = nodes[start : start + _NODES_A_QUERY].tolist()
             attached.append(np.array(self._database.run(_ATTACHED, {"ids": some})[0][0], np.int64))
         others = without(distinct(joined_ids(attached)), difference.removed_relationships)
-        difference.detached = len(others)
+        difference.detached = others

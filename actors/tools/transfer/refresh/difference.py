@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -14,7 +15,7 @@ from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["NEW", "Changes", "Difference", "Rows"]
+__all__ = ["NEW", "Changes", "Difference", "Handovers", "Rows"]
 
 # Until it is created, what is new has this id plus the number of its row. No graph has such ids.
 NEW: Final = 2**62
@@ -58,6 +59,16 @@ class Changes:
 
 
 @dataclass(slots=True)
+class Handovers:
+    """The writes that must come first, because other entities take over unique values."""
+
+    deleted: set[int] = field(default_factory=set)
+    unlabelled: dict[str, set[int]] = field(default_factory=lambda: defaultdict(set))  # by label
+    # Pairs of entities that stay, and must be updated in one write, as when they swap values.
+    exchanges: list[tuple[int, int]] = field(default_factory=list)
+
+
+@dataclass(slots=True)
 class Difference:
     """All that a refresh has to write, and the rows that it cannot use."""
 
@@ -66,10 +77,29 @@ class Difference:
     gained_labels: dict[str, IntArray] = field(default_factory=dict)  # with the nodes that stay
     lost_labels: dict[str, IntArray] = field(default_factory=dict)
     foreign_keys: list[Rows] = field(default_factory=list)  # that nodes keep as properties
-    detached: int = 0
+    keeps_nodes: bool = False  # whether a node without a row only loses its label
+    # Relationships that the input does not stand for, and that are deleted with their nodes.
+    detached: IntArray = field(default_factory=lambda: np.arange(0))
     skipped: int = 0
     bad_rows: Report = field(default_factory=Report)
     lacks_nodes: bool = False  # whether some of the bad rows refer to a node that is missing
+    violations: list[str] = field(default_factory=list)  # of constraints
+    node_handovers: Handovers = field(default_factory=Handovers)
+    relationship_handovers: Handovers = field(default_factory=Handovers)
+
+    def handovers(self, *, of_nodes: bool) -> Handovers:
+        return self.node_handovers if of_nodes else self.relationship_handovers
+
+    def rows(self, *, of_nodes: bool) -> list[Rows]:
+        """All rows that add or change nodes, or relationships."""
+        named = self.labels if of_nodes else self.types
+        return [rows for changes in named.values() for rows in changes.rows]
+
+    def deleted(self, *, of_nodes: bool) -> IntArray:
+        """The ids of all nodes, or relationships, that the graph will no longer have."""
+        if of_nodes:
+            return np.arange(0) if self.keeps_nodes else self.removed_nodes
+        return joined_ids([self.removed_relationships, self.detached])
 
     @property
     def removed_nodes(self) -> IntArray:
@@ -88,7 +118,7 @@ class Difference:
             changed=sum(part.changed for part in parts),
             removed=len(self.removed_nodes) + len(self.removed_relationships),
             unchanged=sum(part.unchanged for part in parts),
-            detached=self.detached,
+            detached=len(self.detached),
             skipped=self.skipped,
             labels=labels,
             types=types,

@@ -39,9 +39,13 @@ class _Shape(NamedTuple):
 
 
 class Matcher:
-    """Sees each batch once, and fills ``changes`` with the rows that add or change something."""
+    """Sees each batch once, and fills ``changes`` with the rows that add or change something.
 
-    def __init__(self, database: Database, *, of_nodes: bool) -> None:
+    With ``adopts_nodes``, a new row takes the node that has its key and one of its further labels.
+    """
+
+    def __init__(self, database: Database, *, of_nodes: bool, adopts_nodes: bool = False) -> None:
+        self._adopts_nodes = adopts_nodes
         self._database = database
         self._of_nodes = of_nodes
         self._stored: dict[str, Stored] = {}
@@ -105,7 +109,7 @@ class Matcher:
         for shape, rows, numbers in settled:
             changes = self.changes[shape.names[0]]
             for label in shape.names[1:]:
-                if shape.key and label in self.changes and len(rows.added):
+                if shape.key and (label in self.changes or self._adopts_nodes) and len(rows.added):
                     check_readable(self._database, label, shape.key, of_nodes=True)
                     stored = self.stored(label)
                     places = self._pair(rows, shape, stored, np.isin(stored.ids, ids))

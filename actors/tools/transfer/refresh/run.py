@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from itertools import islice
 from typing import Final
 
 from neo4j.exceptions import Neo4jError
@@ -21,7 +23,7 @@ from rayft.actors.tools.transfer.refresh.difference import Difference
 from rayft.actors.tools.transfer.refresh.stored import check_readable
 from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 from rayft.actors.tools.transfer.refresh.writer import DifferenceWriter
-from rayft.actors.tools.transfer.table_import import constrain_keys
+from rayft.actors.tools.transfer.table_import import constrain_keys, repeated_keys
 from rayft.graph.cypher.runtime.procedure import NOT_FOUND
 from rayft.graph.errors import GraphError
 
@@ -38,6 +40,7 @@ class RefreshOptions:
     dry_run: bool = False  # compare and report, but do not write
     max_removed: float = REMOVED_FRACTION_MAX  # the fraction of a label or type that may go
     skip_missing_nodes: bool = False  # a relationship that lacks a node is no bad row
+    keep_nodes: bool = False  # a node without a row only loses its label
     has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
 
     def validate(self) -> None:
@@ -77,13 +80,16 @@ def refresh_tables(
     """Make the labels and types of tables equal to them. ``Importer.run`` explains ``tracks_ids``.
 
     Raises:
-        FileProblem: a row is bad, or too much would be removed. Nothing was written.
+        FileProblem: a row is bad or breaks a constraint, or too much would be removed. Nothing was
+            written.
         ImportStopped, Neo4jError: a write has failed, and those before it stay.
     """
 
     def compare() -> Difference:
         skips = options.skip_missing_nodes
-        comparison = Comparison(database, tables, progress, skips_missing=skips)
+        comparison = Comparison(
+            database, tables, progress, skips_missing=skips, keeps_nodes=options.keep_nodes
+        )
         return comparison.run(tracks_ids=tracks_ids)
 
     options.validate()
@@ -91,11 +97,15 @@ def refresh_tables(
         difference = compare()
     summary, problems = difference.summary(), tuple(_problems(difference, options))
     if options.dry_run:
+        problems += tuple(repeated_keys(database, tables))
         return replace(summary, problems=problems, dry_run=True)
     if problems:
         raise FileProblem("\n".join([*problems, _NOT_DONE]))
     constrain_keys(database, tables)
-    with _writing("no node or relationship was deleted"):
+    state = "no node or relationship was deleted"
+    if difference.node_handovers.deleted or difference.relationship_handovers.deleted:
+        state += ", except for removed ones whose unique values other rows take over"
+    with _writing(state):
         writer = DifferenceWriter(database, difference)
         if not writer.write_nodes() and difference.types:
             difference = compare()  # which finds the new nodes in the graph
@@ -125,6 +135,11 @@ def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
             flag = "--skip-missing-nodes" if options.has_flags else "skip_missing_nodes=True"
             yield f"{flag} leaves out the relationships that lack a node."
         return
+    if violations := Counter(difference.violations):
+        yield "The input breaks constraints:"
+        for text, count in islice(violations.items(), SHOWN_MAX):
+            yield f"  {text}" + (f", in {count:,} rows" if count > 1 else "")
+        yield from ["  ..."] * (len(violations) > SHOWN_MAX)
     flag = "--max-removed " if options.has_flags else "max_removed="
     for what, named in (("nodes", difference.labels), ("relationships", difference.types)):
         for name, changes in named.items():

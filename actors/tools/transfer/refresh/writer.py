@@ -1,4 +1,6 @@
-"""Writes a ``Difference`` to the graph, in batches, with all deletions last.
+"""Writes a ``Difference`` to the graph, in batches, with deletions last.
+
+Only an entity whose unique value another one takes over is deleted earlier, just before that.
 
 Each batch has an idempotency key. No progress is recorded in the graph, where triggers and the
 change stream would see it: a refresh that was cut off finds a smaller difference the next time.
@@ -17,7 +19,7 @@ import numpy as np
 from rayft.actors.tools.transfer.cluster import Database
 from rayft.actors.tools.transfer.entity_batches import Batch
 from rayft.actors.tools.transfer.importer import BATCH_BYTES
-from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Rows
+from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Handovers, Rows
 from rayft.actors.tools.transfer.tables.table import BLOCK_ROWS
 from rayft.actors.tools.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 from rayft.graph.cypher.syntax.literals import quoted_name
@@ -45,9 +47,8 @@ class DifferenceWriter:
     def write_nodes(self) -> bool:
         """Change and add nodes. Return False if an answer with the ids of new ones was lost."""
         knows_ids = True
-        groups = [rows for changes in self._difference.labels.values() for rows in changes.rows]
-        for rows in groups:  # first, because a new node may take over a unique value
-            self._update(rows)
+        groups = self._difference.rows(of_nodes=True)
+        self._update_all(groups, self._difference.node_handovers, DELETE_NODES)
         for rows in groups:
             for some, data in _batches(rows.added, partial(self._creations, rows)):
                 if answer := self._write(_MERGE, rows=data):
@@ -60,21 +61,43 @@ class DifferenceWriter:
 
     def write_relationships(self) -> None:
         for rows in self._difference.foreign_keys:
-            self._update(replace(rows, ids=self._in_graph(rows.ids)))
-        for changes in self._difference.types.values():
-            for rows in changes.rows:
-                self._update(rows)
-                for _, data in _batches(rows.added, partial(self._creations, rows)):
-                    self._write(_MERGE, rows=data)
+            self._update(replace(rows, ids=self._in_graph(rows.ids)), rows.changed)
+        groups = self._difference.rows(of_nodes=False)
+        self._update_all(groups, self._difference.relationship_handovers, DELETE_RELATIONSHIPS)
+        for rows in groups:
+            for _, data in _batches(rows.added, partial(self._creations, rows)):
+                self._write(_MERGE, rows=data)
 
     def remove(self) -> None:
         self._for_each(DELETE_RELATIONSHIPS, self._difference.removed_relationships)
-        self._for_each(DELETE_NODES, self._difference.removed_nodes)
+        self._for_each(DELETE_NODES, self._difference.deleted(of_nodes=True))
         for label, ids in self._difference.lost_labels.items():
-            self._for_each(f"{_EACH_NODE} REMOVE n:{quoted_name(label)}", ids)
+            self._remove_label(label, ids)
 
-    def _update(self, rows: Rows) -> None:
-        for _, data in _batches(rows.changed, partial(_updates, rows)):
+    def _remove_label(self, label: str, ids: IntArray) -> None:
+        self._for_each(f"{_EACH_NODE} REMOVE n:{quoted_name(label)}", ids)
+
+    def _update_all(self, groups: list[Rows], handovers: Handovers, delete: str) -> None:
+        """Update stored entities, and so free all unique values that new ones take over."""
+        self._for_each(delete, np.array(sorted(handovers.deleted), np.int64))
+        for label, nodes in handovers.unlabelled.items():
+            self._remove_label(label, np.array(sorted(nodes), np.int64))
+        ids, components = _components(handovers.exchanges)
+
+        def exchanges(numbers: IntArray) -> WriteSet:
+            changes, together = WriteSet(allows_nested=True), ids[np.isin(components, numbers)]
+            for rows in groups:
+                changes.extend(_updates(rows, np.flatnonzero(np.isin(rows.ids, together))))
+            return changes
+
+        for _, data in _batches(np.unique(components), exchanges):
+            self._write(_MERGE, rows=data)
+        for rows in groups:
+            changed = rows.changed
+            self._update(rows, changed[~np.isin(rows.ids[changed], ids)])
+
+    def _update(self, rows: Rows, changed: IntArray) -> None:
+        for _, data in _batches(changed, partial(_updates, rows)):
             self._write(_MERGE, rows=data)
 
     def _creations(self, rows: Rows, some: IntArray) -> WriteSet:
@@ -94,6 +117,18 @@ class DifferenceWriter:
 
     def _write(self, statement: str, **parameters: Any) -> list[list[Any]]:
         return self._database.run(statement, parameters, uuid4().hex)
+
+
+def _components(pairs: list[tuple[int, int]]) -> tuple[IntArray, IntArray]:
+    """The ids in some pairs, and the number of each one's connected component."""
+    if not pairs:
+        return np.arange(0), np.arange(0)
+    from scipy.sparse import coo_array, csgraph
+
+    ids, places = np.unique(np.ravel(pairs), return_inverse=True)
+    ends = places.astype(np.int32).reshape(-1, 2).T
+    links = coo_array((np.ones(len(pairs)), tuple(ends)), shape=(len(ids), len(ids)))
+    return ids, csgraph.connected_components(links, directed=False)[1]
 
 
 def _updates(rows: Rows, some: IntArray) -> WriteSet:

@@ -20,8 +20,13 @@ from rayft.actors.tools.data_frames.typed_cells import TypedCells, arrow_vector
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.tables.csv_blocks import Block
 from rayft.actors.tools.transfer.tables.parquet_files import import_arrow
-from rayft.actors.tools.transfer.tables.parquet_values import INT96, column_cells, leaf_types
-from rayft.actors.tools.transfer.tables.table import Table, block_rows, table_name
+from rayft.actors.tools.transfer.tables.parquet_values import (
+    INT96,
+    column_cells,
+    is_of_ray,
+    leaf_types,
+)
+from rayft.actors.tools.transfer.tables.table import RAY_PART, Table, block_rows, table_name
 from rayft.graph.errors import GraphError
 
 __all__ = ["ParquetTable", "is_part", "parts_in"]
@@ -29,8 +34,10 @@ __all__ = ["ParquetTable", "is_part", "parts_in"]
 # Where pandas keeps an index without a name: row numbers, not data.
 _PANDAS_INDEX: Final = re.compile(r"__index_level_\d+__")
 _PANDAS_PERIOD: Final = re.compile(r"period\[(.+)\]")
-# How Spark, Arrow, Dask, DuckDB and polars name the files of a data set.
-_PART: Final = re.compile(r"(part[-.]\d.*|data_\d+|0+\d{0,4}|[\da-f]{32}-\d+)\.parquet")
+# How Spark, Arrow, Dask, DuckDB, polars and Ray Data name the files of a data set.
+_PART: Final = re.compile(
+    rf"(part[-.]\d.*|data_\d+|0+\d{{0,4}}|[\da-f]{{32}}-\d+|{RAY_PART})\.parquet"
+)
 _UNREADABLE: Final = (GraphError, MissingPackageError, ValueError, OverflowError)
 # In Thrift's compact protocol: a schema element of INT64 up to the length of its name, and the
 # converted type that follows the name.
@@ -66,6 +73,8 @@ class ParquetTable(Table):
         self._names = [name for name in names if name not in numbers]
         whole = _data_set(paths[0]) if is_part(paths[0]) else paths[0]
         super().__init__(table_name(whole.absolute()), str(whole), self._names, count, paths)
+        if whole.is_dir() and parts_in(whole) == self.paths:
+            self.sources = [whole]  # the next delivery has other parts
         if len(schemas) > 1:
             self.notes.append("its parts have different columns, and are read as one table")
         if numbers:
@@ -93,6 +102,11 @@ class ParquetTable(Table):
     def _columns(self, batches: list[Any], schema: Any = None) -> Any:
         """Give each field of a struct a column, unless structs are stored as maps."""
         table = self._arrow.Table.from_batches(batches, schema)
+        for number, one in enumerate(table.schema):
+            if is_of_ray(one.type):
+                chunks = [chunk.storage for chunk in table[number].chunks]
+                stored = self._arrow.chunked_array(chunks, one.type.storage_type)
+                table = table.set_column(number, one.name, stored)
         is_struct = self._arrow.types.is_struct
         while not self.allows_nested and any(map(is_struct, table.schema.types)):
             table = table.flatten()

@@ -32,16 +32,19 @@ class Block:
     file: str = ""  # if the table has several
 
 
-def read_blocks(file: IO[str], delimiter: str, width: int, cuts: bool = False) -> Iterator[Block]:
+def read_blocks(
+    file: IO[str], delimiter: str, width: int, cuts: bool = False, trims: bool = False
+) -> Iterator[Block]:
     """Read the non-empty records of a CSV file with ``width`` columns, in blocks.
 
-    A record with more cells is broken, unless the reader ``cuts`` them off.
+    A record with more cells is broken, unless the reader ``cuts`` them off. ``trims`` drops the
+    blanks around cells without quotes.
 
     Raises:
         BadRecord: a quote is never closed.
     """
     pieces = iter(lambda: file.read(BLOCK_CHARS) + file.readline(), "")
-    for records in read_records(pieces, delimiter, lenient=True):
+    for records in read_records(pieces, delimiter, lenient=True, trims=trims):
         if records.faults or (records.widths != width).any():
             yield _without_empty(_irregular_block(records, width, cuts))
         else:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from types import NoneType
@@ -19,6 +20,7 @@ from neo4j.time import Date, DateTime, Time
 
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, types_of_text
 from rayft.actors.tools.transfer.tables.csv_blocks import joined
 from rayft.actors.tools.transfer.tables.native_values import native_value
 from rayft.actors.tools.transfer.tables.spreadsheets import unguarded
@@ -35,6 +37,7 @@ from rayft.actors.tools.transfer.typed_text import (
 )
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_parse import parsed_cells
+from rayft.graph.values.temporal.wide_dates import WideDate
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["ESCAPED", "NATIVE", "Column", "is_type", "parse_header"]
@@ -64,6 +67,7 @@ class Column:
     trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
     declared: bool = False  # whether the header has named the type
     trims_members: bool = False  # blanks around the members of a list are dropped
+    keeps_misfits: bool = False  # a cell that is not of the type keeps its own, and is no error
 
     @property
     def is_list(self) -> bool:
@@ -98,16 +102,13 @@ class Column:
         text = joined(cells)
         kinds = {str} if text is not None else set(map(type, cells)) - {NoneType}
         values: Sequence[Any]
-        if len(kinds) == 1 and self.type in _AS_THEY_ARE.get(next(iter(kinds)), ()):
+        is_typed = len(kinds) == 1 and self.type in _AS_THEY_ARE.get(next(iter(kinds)), ())
+        if is_typed and not (DateTime in kinds and any(map(_has_wide_year, cells))):
             values = cells
         elif kinds <= {str}:
             if self.type in ("string", NATIVE) and not self.escaped:
                 return Vector(Kind.STRING, np.array(cells, dtype=object)), {}
-            found = _plain_numbers(cells, text, self.type, self.reading)
-            if self.type in _DATED:
-                texts, in_utc = [cell or None for cell in cells], self.reading.timezone == "Z"
-                found = parsed_cells(texts, _DATED[self.type], "T ", in_utc=in_utc)
-            if found is not None:
+            if (found := self._parsed_at_once(cells, text)) is not None:
                 return found, {}
             # Columns repeat their values, and most types take long to read.
             known = {cell: self._attempt(cell, nested) for cell in set(cells)}
@@ -128,6 +129,17 @@ class Column:
                 [None if n in wrong else v for n, v in enumerate(values)]
             ), wrong
 
+    def _parsed_at_once(self, cells: Sequence[Any], text: str | None) -> Vector | None:
+        """Parse a column of plain numbers or dates; None if each cell needs the full parser."""
+        if self.keeps_misfits:
+            form = PATTERNS.get((self.type, ""))
+            if form is None or not all(map(form.fullmatch, filter(None, cells))):
+                return None
+        if self.type in _DATED:
+            texts, in_utc = [cell or None for cell in cells], self.reading.timezone == "Z"
+            return parsed_cells(texts, _DATED[self.type], "T ", in_utc=in_utc)
+        return _plain_numbers(cells, text, self.type, self.reading)
+
     def _attempt(self, cell: Any, nested: bool) -> Any:
         """Parse a cell, and return the error instead of raising it."""
         try:
@@ -137,6 +149,8 @@ class Column:
 
     def value(self, cell: Any, nested: bool = False) -> Any:
         """Parse a cell. Raises ``ValueError`` if it is not of the column's type."""
+        if self.keeps_misfits:
+            return self._value_or_misfit(cell, nested)
         if not isinstance(cell, str):
             return self._native(cell, nested)
         if self.is_list:
@@ -151,6 +165,29 @@ class Column:
             return None
         is_day = self.type == "date" and len(cell) < 30
         return (_parse_recurring if is_day else parse_scalar)(cell, self.type, self.reading)
+
+    def _value_or_misfit(self, cell: Any, nested: bool) -> Any:
+        """Give a cell the column's type if that loses nothing, and else the cell's own type."""
+        value = self._text_value(cell) if isinstance(cell, str) else native_value(cell, nested)
+        is_exact = type(value) in (int, float) and abs(value) <= _EXACT_FLOAT_MAX
+        if is_exact and self.type == "double":
+            return float(value)
+        if is_exact and self.type == "long" and value == int(value):
+            return int(value)
+        if type(value) is Date and self.type == "localdatetime":  # a workbook's midnight
+            return DateTime(value.year, value.month, value.day)
+        return value
+
+    def _text_value(self, cell: str) -> Any:
+        kinds = types_of_text(cell, self.reading)
+        # The parsers of numbers and dates also take what is not meant as one, such as 007 or 2024.
+        is_date = self.type in kinds or (not kinds and _ISO_DAY.match(cell))
+        if self.type not in _NUMBERS and (is_date or self.type not in _DATED):
+            kinds.insert(0, self.type)
+        for kind in kinds:
+            with suppress(ValueError):
+                return parse_scalar(cell, kind, self.reading)
+        return cell
 
     def _native(self, cell: Any, nested: bool) -> Any:
         """Convert a cell that has a type already, as those of Parquet files do."""
@@ -183,12 +220,18 @@ _DATED: Final = {
     "localdatetime": TemporalType.LOCAL_DATETIME,
     "datetime": TemporalType.ZONED_DATETIME,
 }
+_ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
+_EXACT_FLOAT_MAX: Final = 2**53
 # The same days recur in every block of a table.
 _parse_recurring: Final = lru_cache(maxsize=50_000)(parse_scalar)
 _NUMBERS: Final[dict[str, tuple[type, Kind]]] = {
     **dict.fromkeys(("int", "long", "short", "byte", "integer"), (int, Kind.INT)),
     **dict.fromkeys(("float", "double"), (float, Kind.FLOAT)),
 }
+
+
+def _has_wide_year(moment: DateTime | None) -> bool:
+    return moment is not None and type(moment.date()) is WideDate
 
 
 def _plain_numbers(
@@ -198,7 +241,7 @@ def _plain_numbers(
 
     ``text`` is what ``joined`` makes of the cells.
     """
-    if name not in _NUMBERS or reading.decimal == ",":
+    if name not in _NUMBERS or (reading.decimal == "," and _NUMBERS[name][0] is float):
         return None
     valid = None
     if text is None or not all(cells):
@@ -255,8 +298,8 @@ def _column(text: str, file: str, reading: Reading) -> Column:
         id_type = _option(options, "id-type").lower()
         return Column(name, role, id_type or "string", space or "", reading, declared=bool(id_type))
     base = kind.removesuffix("[]")
-    known = next((one for one in TYPES if one.lower() == base.lower()), None)
-    if known is None:
+    known = "boolean" if base.lower() == "bool" else base.lower()  # Neptune writes Bool
+    if known not in TYPES:
         if " " in text or not name:  # "Time: start" is a name
             return Column(text, "", "string", reading=reading)
         raise FileProblem(

@@ -55,11 +55,11 @@ class Dialect:
         return text.translate(_SWAPPED) if self.swaps_quotes else text
 
     def blocks(
-        self, file: TextFile, delimiter: str, width: int, cuts: bool = False
+        self, file: TextFile, delimiter: str, width: int, cuts: bool = False, trims: bool = False
     ) -> Iterator[Block]:
         """Yield a file's records in blocks. Raises ``BadRecord`` if a quote is never closed."""
         with self.open(file, delimiter) as text:
-            for block in read_blocks(text, delimiter, width, cuts):
+            for block in read_blocks(text, delimiter, width, cuts, trims):
                 if isinstance(text, _Masked):
                     block.columns = [text.restored(cells) for cells in block.columns]
                 yield block

@@ -22,6 +22,7 @@ from rayft.actors.tools.transfer.tables.csv_dialects import (
     find_dialect,
 )
 from rayft.actors.tools.transfer.tables.csv_layouts import find_layout
+from rayft.actors.tools.transfer.tables.gremlin_headers import is_gremlin_header
 from rayft.actors.tools.transfer.tables.table import Table, table_name
 from rayft.actors.tools.transfer.tables.type_guess import ZERO_DATES
 from rayft.actors.tools.transfer.text_files import TextFile
@@ -84,6 +85,11 @@ class CsvTable(Table):
             self.null_marks = frozenset() if dialect else ZERO_DATES | {NULL_CELL}
         # Spreadsheets write semicolons where the comma is the decimal separator.
         self.decimal_is_unknown = self._layout.delimiter == ";"
+        self.delimiter = layout.delimiter
+        # Without a backslash, "csv" is only the default: the next file may show another dialect.
+        names = {found.name for found in self._dialects}
+        is_decided = names != {"csv"} or any(file.has_backslashes for file in self._files)
+        self.dialect = names.pop() if is_decided and len(names) == 1 else ""
 
     def _is_short(self, line: str) -> bool:
         """Whether a line is a record with fewer cells than the header."""
@@ -103,7 +109,9 @@ class CsvTable(Table):
         """Yield the records of one file below its header, in blocks."""
         header_line = self._layout.header_line if file is self._files[0] else 0
         header = self.raw_header
-        for block in dialect.blocks(file, self._layout.delimiter, len(header), self._cuts):
+        if trims := is_gremlin_header(header):  # in Neptune's files, only quotes keep blanks
+            header = [cell and cell.strip() for cell in header]
+        for block in dialect.blocks(file, self._layout.delimiter, len(header), self._cuts, trims):
             # Files that belong together may each have the header.
             if header[0] in block.columns[0] or (block.lines[:1] <= header_line).any():
                 rows = zip(block.lines.tolist(), *block.columns, strict=True)

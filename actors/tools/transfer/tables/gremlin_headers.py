@@ -19,7 +19,7 @@ __all__ = ["is_gremlin_header", "parse_gremlin_header"]
 _OF_VERTICES: Final = {"~id": "~id:ID", "~label": ":LABEL"}
 _OF_EDGES: Final = {"~from": ":START_ID", "~to": ":END_ID", "~label": ":TYPE"}
 # A Date of Gremlin has a time, and a Byte[] is a list of numbers.
-_TYPES: Final = {"bool": "boolean", "date": "datetime", "byte": "long"}
+_TYPES: Final = {"date": "datetime", "byte": "long"}
 _TYPED: Final = re.compile(r"(.+?)(?<!\\):(\w+)(?:\((?:single|set)\))?(\[\])?", re.IGNORECASE)
 
 

@@ -18,7 +18,7 @@ from neo4j.time import Duration
 
 from rayft.actors.tools.data_frames.arrow_values import array_cells, array_values, moments
 
-__all__ = ["INT96", "column_cells", "leaf_types"]
+__all__ = ["INT96", "column_cells", "is_of_ray", "leaf_types"]
 
 INT96: Final = "INT96"
 
@@ -36,13 +36,22 @@ def leaf_types(file: Any) -> list[str]:
     return [INT96 if one.physical_type == INT96 else str(one.logical_type) for one in file.schema]
 
 
+def is_of_ray(kind: Any) -> bool:
+    """Whether a type is an extension of Ray Data, such as a tensor.
+
+    Arrow knows these only after ``import ray.data``. A file must give the same values before and
+    after that, so they are read as they are stored.
+    """
+    return str(getattr(kind, "extension_name", "")).startswith("ray.data.")
+
+
 def column_cells(array: Any, in_nanos: Any, types: Iterator[str]) -> Sequence[Any]:
     """The cells of a column, which takes its own leaves' types from ``types``.
 
     INT96 was read as microseconds for ``array``, and as nanoseconds for ``in_nanos``.
     """
     own = [next(types) for _ in range(_leaf_count(array.type))]
-    if INT96 not in own and _FROM_BYTES.keys().isdisjoint(own):
+    if INT96 not in own and _FROM_BYTES.keys().isdisjoint(own) and not _holds_ray_type(array.type):
         return array_cells(array)
     if own == [INT96] and _is_timestamp(array) and not _further_nanos(array, in_nanos).any():
         return array_cells(array)
@@ -53,6 +62,11 @@ def column_cells(array: Any, in_nanos: Any, types: Iterator[str]) -> Sequence[An
         return _leaf_values(leaf, next(finer), kind)
 
     return array_values(array, values)
+
+
+def _holds_ray_type(kind: Any) -> bool:
+    members = (kind.field(number).type for number in range(kind.num_fields))
+    return is_of_ray(kind) or any(map(_holds_ray_type, members))
 
 
 def _leaf_count(kind: Any) -> int:
@@ -76,7 +90,7 @@ def _leaf_values(leaf: Any, in_nanos: Any, kind: str) -> list[Any]:
         micros, nanos = leaf.view("int64").to_pylist(), _further_nanos(leaf, in_nanos).tolist()
         counts = [m if m is None else 1000 * m + n for m, n in zip(micros, nanos, strict=True)]
         return moments(counts, "ns", leaf.type.tz or "")
-    values = array_values(leaf)
+    values = array_values(leaf.storage if is_of_ray(leaf.type) else leaf)
     if convert := _FROM_BYTES.get(kind):
         return [convert(one) if type(one) is bytes else one for one in values]
     return values

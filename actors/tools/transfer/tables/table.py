@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -14,13 +15,15 @@ import numpy as np
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.tables.csv_blocks import Block
 
-__all__ = ["BLOCK_ROWS", "ForeignKey", "Table", "block_rows", "blocks_of", "table_name"]
+__all__ = ["BLOCK_ROWS", "RAY_PART", "ForeignKey", "Table", "block_rows", "blocks_of", "table_name"]
 
 BLOCK_ROWS: Final = 10_000
 # A batch of relationships costs something for each part of the graph that it touches, however few
 # its rows. So a list of edges by numbers, whose rows are small, is read in larger blocks.
 _NARROW_BLOCKS = 10
 _NARROW_COLUMNS_MAX: Final = 4
+# How Ray Data names the files of a data set: ids of the Dataset and the write, and a task's number.
+RAY_PART: Final = r"(?:(?:.*_)?[\da-f]{32}|\d+_0\d{5})(?:_\d{6})+(?:-\d+)?"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +43,7 @@ class Table:
     decimal_is_unknown = False  # whether 1.234 may as well be a whole number
     is_declared = False  # whether a schema says what each column is, so that nothing is guessed
     is_counted = True
+    delimiter = dialect = ""  # of CSV files, as a mapping file saves them
     allows_nested = False  # whether the database that it goes to stores maps and nested lists
     null_marks: frozenset[str] = frozenset()  # if the format has its own, so that no others count
     part = ""  # the name of the sheet or table, in a file that can have several
@@ -63,6 +67,7 @@ class Table:
         self.header = _distinct(header)
         self.row_count = row_count  # an estimate, unless ``is_counted``
         self.paths = list(paths)
+        self.sources = self.paths  # what a mapping file names in order to open the table again
         self.notes: list[str] = []
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 
@@ -89,8 +94,9 @@ def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> It
 
 
 def table_name(path: Path) -> str:
-    """The name of a file without its endings."""
-    return Path(path.name.removesuffix(".gz")).stem.removesuffix(".header")
+    """The name of a file without its endings; that of its folder if Ray Data has named the file."""
+    name = Path(path.name.removesuffix(".gz")).stem.removesuffix(".header")
+    return path.absolute().parent.name if re.fullmatch(RAY_PART, name) else name
 
 
 def _distinct(header: Sequence[str | None]) -> list[str]:

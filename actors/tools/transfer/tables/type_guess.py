@@ -3,6 +3,8 @@
 A column has a type if all its cells have the form of that type, apart from marks for a missing
 value. What can be read in two ways, such as 01/02/2024 or 52.000, is read as the table's other
 columns are. If these say nothing, the guess is *open*, and the user has to decide.
+
+If the graph has the column's property already, its type there takes precedence (``result_as``).
 """
 
 from __future__ import annotations
@@ -16,18 +18,18 @@ from typing import Any, Final
 
 from neo4j.time import Date, DateTime
 
+from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, Form
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
 from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.actors.tools.transfer.tables.table import Table
-from rayft.actors.tools.transfer.typed_text import MONTH_NAMES
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["NULL_MARKS", "ZERO_DATES", "Guessed", "TypeGuess"]
+__all__ = ["DATABASE_NULLS", "NULL_MARKS", "ZERO_DATES", "Guessed", "TypeGuess"]
 
 ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # of MySQL
 # What databases write for a missing value. These are null in a column of text, too.
-_DATABASE_NULLS: Final = ZERO_DATES | {"NULL", "\\N", "#N/A"}
-NULL_MARKS: Final = _DATABASE_NULLS | {
+DATABASE_NULLS: Final = ZERO_DATES | {"NULL", "\\N", "#N/A"}
+NULL_MARKS: Final = DATABASE_NULLS | {
     "",
     "null",
     "Null",
@@ -49,12 +51,6 @@ NULL_MARKS: Final = _DATABASE_NULLS | {
     "#NULL!",
 }
 
-_DAY: Final = r"(?:0?[1-9]|[12]\d|3[01])"
-_MONTH: Final = r"(?:0?[1-9]|1[0-2])"
-_CLOCK: Final = r"[T ]\d\d?:\d\d(?::\d\d(?:\.\d+)?)?"
-_MONTH_NAME: Final = f"(?i:{'|'.join(MONTH_NAMES)})"
-_BLANKS: Final = " \u00a0\u202f'\u2019"  # between thousands
-_UNBROKEN: Final = rf"[1-9]\d{{0,2}}(?:[{_BLANKS[1:]}]\d{{3}}){{1,4}}"
 _AMOUNT: Final = re.compile(r"[$€£¥] ?-?[\d.,]+|-?[\d.,]+ ?(?:[$€£¥%]|[A-Z]{3}|[kcm]?[gml])")
 # Columns of text that can look like numbers or truth values: version 1.10, code 1E5, sex f.
 _TEXT_NAMES: Final = {
@@ -62,38 +58,14 @@ _TEXT_NAMES: Final = {
     "boolean": re.compile(r"(sex|gender)$", re.IGNORECASE),
 }
 _DATE_NAME: Final = re.compile(r"date|born|birth|datum", re.IGNORECASE)
-
-
-def _decimal(point: str, comma: str) -> str:
-    # Groups with plain blanks need a fraction: without one, they may be a telephone number.
-    spaced = rf"[1-9]\d{{0,2}}(?:[{_BLANKS}]\d{{3}})+(?={point})|{_UNBROKEN}"
-    whole = rf"(?:0|[1-9]\d{{0,17}}|[1-9]\d{{0,2}}(?:{comma}\d{{3}})+|{spaced}|(?={point}\d))"
-    return rf"[-\u2212]?(?:{whole}(?:{point}\d+)?(?:[eE][+-]?\d+)?|inf|Infinity|NaN)"
-
-
-# (type, how it is written): what all cells look like. The first form that fits is taken.
-Form = tuple[str, str]
-_FORMS: Final[dict[Form, str]] = {
-    ("long", ""): rf"[-\u2212]?(?:0|[1-9]\d{{0,17}}|[1-8]\d{{18}}|{_UNBROKEN})",
-    ("long", "."): r"-?(?:0|[1-9]\d{0,17}|[1-9]\d{0,2}(?:,\d{3}){1,4})",
-    ("long", ","): r"-?(?:0|[1-9]\d{0,17}|[1-9]\d{0,2}(?:\.\d{3}){1,4})",
-    ("double", "."): _decimal(r"\.", ","),
-    ("double", ","): _decimal(",", r"\."),
-    ("boolean", ""): r"(?i:true|false)|t|f",  # the letters are PostgreSQL's
-    ("date", ""): rf"\d{{4}}([-/.])\d\d\1\d\d|{_DAY}[ -]{_MONTH_NAME}[ -]\d{{4}}",
-    ("localdatetime", ""): rf"\d{{4}}([-/])\d\d\1\d\d(?:{_CLOCK})?",
-    ("datetime", ""): rf"\d{{4}}-\d\d-\d\d{_CLOCK}(?:Z| UTC| ?[+-]\d\d(?::?\d\d)?)",
-    ("date", "dmy"): rf"{_DAY}([./-]){_MONTH}\1\d{{4}}",
-    ("date", "mdy"): rf"{_MONTH}([/-]){_DAY}\1\d{{4}}",
-    ("localdatetime", "dmy"): rf"{_DAY}([./-]){_MONTH}\1\d{{4}}(?:{_CLOCK}(?: [AP]M)?)?",
-    ("localdatetime", "mdy"): rf"{_MONTH}([/-]){_DAY}\1\d{{4}}(?:{_CLOCK}(?: [AP]M)?)?",
-}
-_PATTERNS: Final = {form: re.compile(text, re.ASCII) for form, text in _FORMS.items()}
 _NUMBERS: Final = frozenset({int, float, Decimal})
 _SEPARATED: Final = re.compile(r"\d[.,/-]\d")
 _SAMPLE: Final = 1_000
 _DECIMALS: Final = frozenset(".,")
-_ORDERS: Final = frozenset({"dmy", "mdy"})
+_FAMILIES: Final = (
+    ("long", "double"),
+    ("date", "localdatetime"),
+)  # types with the same conventions
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +88,7 @@ class TypeGuess:
         self._table = table
         self._given_nulls = nulls
         # JSON and databases have numbers of their own, but no dates.
-        self._forms = [form for form in _FORMS if table.is_typed_in or "date" in form[0]]
+        self._forms = [form for form in PATTERNS if table.is_typed_in or "date" in form[0]]
         self._marks: set[str] = set()
         self._natives: set[type] = set()
         self._seen = 0  # cells of text
@@ -146,14 +118,16 @@ class TypeGuess:
             del texts[mark]
         for cell in list(texts)[: max(_SAMPLE - self._seen, 0)]:
             for form in self._fitting:
-                self._fitting[form] += bool(_PATTERNS[form].fullmatch(cell))
+                self._fitting[form] += bool(PATTERNS[form].fullmatch(cell))
+            if not self._separated and _SEPARATED.search(cell):
+                self._separated = cell
             self._has_only_whole_numbers &= cell.removesuffix(".0").isdigit()
         self._seen += len(texts)
         are_digits = False
         for form in list(self._forms):
             if are_digits and form[0] in ("long", "double"):
                 continue
-            fits = _PATTERNS[form].fullmatch
+            fits = PATTERNS[form].fullmatch
             if all(map(fits, texts)):
                 are_digits = form == ("long", "") and max(map(len, texts), default=0) <= 18
             else:
@@ -188,34 +162,70 @@ class TypeGuess:
 
     def result(self, column: Column, settled: set[str]) -> Guessed:
         """Decide the column's type. ``settled`` has the conventions that other columns prove."""
-        ways, reading = self.conventions, column.reading
-        flag = "decimal" if ways & _DECIMALS else "dates"
-        way = getattr(reading, flag) if ways else ""
-        if len(ways) == 1:
-            (way,) = ways
-        elif ways and not way:
-            if len(settled & ways) == 1:
-                (way,) = settled & ways
-            elif not self._separated or (
-                "." in self._separated and not self._table.decimal_is_unknown
-            ):
-                way = "."
-            else:
-                text = replace(column, type=self._text_type)
-                return Guessed(text, open_flag=flag, example=self._separated)
+        way = self._way(self.conventions, column, settled)
+        if way is None:
+            return self._open(column, self.conventions)
         kind = self._type(next((kind for kind, how in self._forms if how == way), ""))
         if not self._natives and kind in _TEXT_NAMES and _TEXT_NAMES[kind].search(column.name):
             kind = kind if self._has_only_whole_numbers else ""
+        found = self._typed(column, kind, way)
+        return Guessed(found, self._note(found, bool(kind)))
+
+    def result_as(self, kind: str, column: Column, settled: set[str]) -> Guessed:
+        """Give the column the type ``kind``, which its property has in the graph."""
+        guessed = self.result(column, settled)
+        if guessed.column.type == kind and not guessed.open_flag:
+            return guessed
+        is_declared = self._natives and not self._seen and guessed.column.type == NATIVE
+        if is_declared and (kind, self._natives) != ("localdatetime", {datetime.date}):
+            return guessed
+        if kind == "string":
+            if self._natives and self._seen:
+                return guessed  # the format tells text from other values
+            return Guessed(replace(self._typed(column, "", ""), type=kind))
+        ways = self._likely_ways(kind)
+        way = self._way(ways, column, settled)
+        if way is None:
+            return self._open(column, ways)
+        return Guessed(replace(self._typed(column, kind, way), keeps_misfits=True))
+
+    def _likely_ways(self, kind: str) -> set[str]:
+        """The ways of writing a type that fit most cells; none if the way does not matter."""
+        family = next((one for one in _FAMILIES if kind in one), ())
+        counts = {form: count for form, count in self._fitting.items() if form[0] in family}
+        most = max(counts.values(), default=0)
+        best = [form for form in counts if form in self._forms]
+        best = best or [form for form, count in counts.items() if count == most]
+        ways = {how for _, how in best}
+        return set() if "" in ways else ways
+
+    def _way(self, ways: set[str], column: Column, settled: set[str]) -> str | None:
+        """Choose among the ways of writing numbers or dates; None if the user has to."""
+        if len(ways) <= 1:
+            return "".join(ways)
+        if given := column.reading.decimal if ways & _DECIMALS else column.reading.dates:
+            return given
+        if len(settled & ways) == 1:
+            return min(settled & ways)
+        has_point = "." in self._separated and not self._table.decimal_is_unknown
+        return "." if has_point or not self._separated else None
+
+    def _open(self, column: Column, ways: set[str]) -> Guessed:
+        flag = "decimal" if ways & _DECIMALS else "dates"
+        text = replace(column, type=self._text_type)
+        return Guessed(text, open_flag=flag, example=self._separated)
+
+    def _typed(self, column: Column, kind: str, way: str) -> Column:
+        """The column with a type, or as text without one, and with its marks of missing values."""
         nulls = self._marks
         if self._given_nulls is None and not (kind or (self._natives and not self._seen)):
-            nulls = nulls & _DATABASE_NULLS if self._table.is_typed_in else set()
-        reading = replace(reading, nulls=frozenset(nulls))
-        if way:
-            reading = (
-                replace(reading, decimal=way) if way in _DECIMALS else replace(reading, dates=way)
-            )
-        found = replace(column, type=kind or self._text_type, reading=reading)
-        return Guessed(found, self._note(found, bool(kind)))
+            nulls = nulls & DATABASE_NULLS if self._table.is_typed_in else set()
+        reading = replace(column.reading, nulls=frozenset(nulls))
+        if way in _DECIMALS:
+            reading = replace(reading, decimal=way)
+        elif way:
+            reading = replace(reading, dates=way)
+        return replace(column, type=kind or self._text_type, reading=reading)
 
     @property
     def _text_type(self) -> str:

@@ -177,7 +177,7 @@ def test_all_is_removed_only_on_request(db: rayft.Database) -> None:
 def test_a_broken_constraint_deletes_nothing(db: rayft.Database) -> None:
     db.import_nodes(numbered(3), "A", key="id")
     db.query("CREATE CONSTRAINT FOR (n:A) REQUIRE n.v IS UNIQUE")
-    with pytest.raises(rayft.FrameError, match="no node or relationship was deleted"):
+    with pytest.raises(rayft.FrameError, match=r"(?s)share v = 1.*Nothing was written"):
         db.refresh_nodes([{"id": 0, "v": 1}, {"id": 1, "v": 1}], "A", key="id")
     assert len(content(db)) == 3
 
@@ -234,7 +234,12 @@ DAYS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, Any], tuple[int,
         {"reference": "players.team=Team.name"},
         (2, 1, 1, 7),
     ),
-    "keys that become text": (TEAMS, {"teams": "id,name 1,Red 2,Blue x,Tan"}, {}, (1, 2, 1, 0)),
+    "keys that become text": (
+        TEAMS,
+        {"teams": "id:string,name 1,Red 2,Blue x,Tan"},
+        {"id": "id"},
+        (1, 2, 1, 0),
+    ),
     "no key": (TEAMS, {"teams": "id,name 1,Red 1,Red 2,Blue"}, {"id": "teams.none"}, (1, 0, 1, 2)),
     "labels": (
         {"all": "id:ID,:LABEL 1,A;B 2,A 3,B 4,A"},

@@ -1,0 +1,164 @@
+"""The graph's constraints as a client sees them, so that rows are checked before they are written.
+
+The servers check every write all the same: they also see hidden nodes and concurrent writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+import numpy as np
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.tools.transfer.cluster import Database, rows_if_allowed
+from rayft.actors.tools.transfer.entity_batches import Batch
+from rayft.graph.cypher.syntax.literals import quoted_name, shown
+from rayft.graph.storage.base.keys import key_of
+from rayft.graph.storage.base.property_types import first_of_other_type
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["BatchCheck", "Constraint", "checkable_constraints", "read_constraints", "unique_key"]
+
+_CONSTRAINTS: Final = """
+SHOW CONSTRAINTS YIELD id, name, type, entityType, labelsOrTypes, properties, propertyType
+"""
+_KEYS_A_QUERY: Final = 10_000
+_SHOWN_CHARS: Final = 80
+
+
+@dataclass(frozen=True, slots=True)
+class Constraint:
+    """A constraint on properties of a label's nodes or a type's relationships."""
+
+    name: str
+    of_nodes: bool
+    owner: str  # the label or type
+    properties: tuple[str, ...]
+    is_unique: bool
+    is_required: bool
+    types: str  # that a type constraint allows, such as "INTEGER | STRING"
+
+    def violation(self, values: Sequence[Any]) -> str:
+        """Why an entity with these values of the properties breaks the constraint by itself."""
+        if self.is_required and any(value is None for value in values):
+            return self._message(f"must have {', '.join(self.properties)}")
+        if self.types and first_of_other_type(self.types, Vector.objects([*values])) is not None:
+            return self._message(f"needs the type {self.types}, but has {self._shown(values)}")
+        return ""
+
+    def duplicate(self, values: Sequence[Any]) -> str:
+        """The message for values that two entities would have."""
+        return self._message(f"would share {self._shown(values)} with another one")
+
+    def _message(self, text: str) -> str:
+        entity = "node" if self.of_nodes else "relationship"
+        return f"a {entity} :{self.owner} {text} (constraint {self.name})"
+
+    def _shown(self, values: Sequence[Any]) -> str:
+        pairs = zip(self.properties, values, strict=True)
+        return ", ".join(f"{name} = {shown(value)[:_SHOWN_CHARS]}" for name, value in pairs)
+
+    def holders(
+        self, database: Database, rows: Sequence[Sequence[Any]]
+    ) -> Iterator[tuple[int, int]]:
+        """Yield the index of each row whose values a stored entity has, and that entity's id."""
+        owner = quoted_name(self.owner)
+        pattern = f"(x:{owner})" if self.of_nodes else f"()-[x:{owner}]->()"
+        if not rows or not database.run(f"MATCH {pattern} RETURN 1 LIMIT 1", {}):
+            return
+        equal = " AND ".join(
+            f"x.{quoted_name(name)} = row[{place}]" for place, name in enumerate(self.properties, 1)
+        )
+        query = f"UNWIND $rows AS row MATCH {pattern} WHERE {equal}"
+        query += " RETURN collect(row[0]), collect(id(x))"
+        for start in range(0, len(rows), _KEYS_A_QUERY):
+            some = [[n, *row] for n, row in enumerate(rows[start : start + _KEYS_A_QUERY], start)]
+            yield from zip(*database.run(query, {"rows": some})[0], strict=True)
+
+
+def unique_key(values: Sequence[Any]) -> Hashable | None:
+    """What a uniqueness constraint compares; None if a value is missing, so that none applies."""
+    return key_of(list(values))
+
+
+def read_constraints(database: Database) -> list[Constraint]:
+    """The constraints on properties that the user may see, the oldest first."""
+    rows = sorted(rows_if_allowed(database, _CONSTRAINTS), key=lambda row: row[0])
+    return [
+        Constraint(
+            name,
+            entity == "NODE",
+            owners[0],
+            tuple(properties),
+            is_unique="UNIQUE" in kind or "KEY" in kind,
+            is_required="EXISTENCE" in kind or "KEY" in kind,
+            types=types or "",
+        )
+        for _, name, kind, entity, owners, properties, types in rows
+        if properties
+    ]
+
+
+def checkable_constraints(database: Database) -> list[Constraint]:
+    """The constraints that rows alone decide. A trigger may still set or convert a property."""
+    found = read_constraints(database)
+    if any(one.is_required or one.types for one in found) and _may_have_triggers(database):
+        return [replace(one, is_required=False, types="") for one in found if one.is_unique]
+    return found
+
+
+def _may_have_triggers(database: Database) -> bool:
+    try:
+        phases = database.run("SHOW TRIGGERS YIELD phase", {})
+    except Neo4jError as error:
+        return (error.code or "").endswith("Forbidden")
+    return any("before" in phase.lower() for (phase,) in phases)
+
+
+class BatchCheck:
+    """Finds the rows that constraints would keep out of an import. It sees each batch once."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+        self._constraints = checkable_constraints(database)
+        # For each constraint: the values of earlier rows, and the entities that those rows update.
+        self._claimed: dict[Constraint, set[Hashable]] = {c: set() for c in self._constraints}
+        self._updated: dict[Constraint, set[int]] = {c: set() for c in self._constraints}
+
+    def refuse(self, batch: Batch, ids: IntArray, refused: dict[int, str]) -> None:
+        """Add rows to ``refused``. ``ids`` has what each row updates, or a negative number."""
+        for one in self._constraints:
+            kinds = [kind for kind, names in enumerate(batch.names) if one.owner in names]
+            is_key = one.of_nodes and one.is_unique and batch.match_by == one.properties
+            is_matched = is_key and all(batch.names[kind][0] == one.owner for kind in kinds)
+            if not kinds or one.of_nodes == bool(batch.ends) or is_matched:
+                continue
+            is_meant = np.isin(batch.kinds, kinds)
+            is_meant[list(refused)] = False
+            if not batch.properties.keys() >= set(one.properties):
+                is_meant &= ids < 0  # the others keep their stored values
+            rows = np.flatnonzero(is_meant)
+            values = [list(map(row.get, one.properties)) for row in batch.take(rows).rows()]
+            for place, reason in self._violations(one, values, ids[rows]):
+                refused[rows.item(place)] = reason
+
+    def _violations(
+        self, constraint: Constraint, rows: list[list[Any]], ids: IntArray
+    ) -> Iterator[tuple[int, str]]:
+        claimed, updated = self._claimed[constraint], self._updated[constraint]
+        holders: dict[int, int] = {}
+        if constraint.is_unique:
+            holders = dict(constraint.holders(self._database, rows))
+            updated.update(ids[ids >= 0].tolist())
+        unchanged = {holder for place, holder in holders.items() if holder == ids[place]}
+        updated -= unchanged
+        for place, values in enumerate(rows):
+            key = unique_key(values) if constraint.is_unique else None
+            if reason := constraint.violation(values):
+                yield place, reason
+            elif key is not None and ids.item(place) not in unchanged:
+                if key in claimed or (place in holders and holders[place] not in updated):
+                    yield place, constraint.duplicate(values)
+                claimed.add(key)

@@ -1,0 +1,101 @@
+"""The types that properties have in the graph, so that a later delivery of a table keeps them.
+
+A type constraint decides. Without one, the oldest values of a property do. They may be mixed,
+because a cell that did not fit has kept its own type: such a value says nothing about the column.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from functools import cached_property
+from typing import Any, Final
+
+from rayft.actors.tools.transfer.cluster import Database, rows_if_allowed
+from rayft.actors.tools.transfer.constraints import Constraint, read_constraints
+from rayft.actors.tools.transfer.tables.cell_forms import types_of_text
+from rayft.actors.tools.transfer.typed_text import DEFAULT_READING
+from rayft.actors.tools.transfer.unfinished import first_imported_id
+from rayft.graph.cypher.syntax.literals import quoted_name
+
+__all__ = ["GraphTypes"]
+
+_COLUMN_TYPES: Final = {
+    "BOOLEAN": "boolean",
+    "DATE": "date",
+    "DURATION": "duration",
+    "FLOAT": "double",
+    "INTEGER": "long",
+    "LOCAL DATETIME": "localdatetime",
+    "LOCAL TIME": "localtime",
+    "POINT": "point",
+    "STRING": "string",
+    "UUID": "uuid",
+    "ZONED DATETIME": "datetime",
+    "ZONED TIME": "time",
+}
+# SKIP 0 keeps an index, which is ordered by type, from choosing the sample.
+_SAMPLE: Final = """
+MATCH {pattern} WHERE id(x) < $first WITH x.{name} AS v SKIP 0
+WITH v WHERE v IS NOT NULL WITH v LIMIT 1000
+RETURN valueType(v), count(*),
+    collect(CASE WHEN v IS :: STRING THEN left(v, 40) WHEN v IS :: FLOAT THEN v END)
+"""
+
+
+class GraphTypes:
+    """Looks up the column type for a property of a label or relationship type, on demand."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+        self._known: dict[tuple[str, str, bool], str] = {}
+
+    @cached_property
+    def constraints(self) -> list[Constraint]:
+        return read_constraints(self._database)
+
+    @cached_property
+    def labels(self) -> set[str]:
+        """The labels that have nodes or constraints."""
+        rows = rows_if_allowed(self._database, "CALL db.labels()")
+        return {name for (name,) in rows} | {c.owner for c in self.constraints if c.of_nodes}
+
+    @cached_property
+    def relationship_types(self) -> set[str]:
+        rows = rows_if_allowed(self._database, "CALL db.relationshipTypes()")
+        return {name for (name,) in rows} | {c.owner for c in self.constraints if not c.of_nodes}
+
+    @cached_property
+    def _first_imported_id(self) -> int:
+        return first_imported_id(self._database)
+
+    def type_of(self, owner: str, name: str, *, of_nodes: bool) -> str:
+        """The type of the property ``name`` of a label or type; empty if the graph has none."""
+        if not name or owner not in (self.labels if of_nodes else self.relationship_types):
+            return ""
+        if (owner, name, of_nodes) not in self._known:
+            self._known[owner, name, of_nodes] = self._look_up(owner, name, of_nodes)
+        return self._known[owner, name, of_nodes]
+
+    def _look_up(self, owner: str, name: str, of_nodes: bool) -> str:
+        for one in self.constraints:
+            is_meant = (one.owner, one.properties, one.of_nodes) == (owner, (name,), of_nodes)
+            if is_meant and one.types in _COLUMN_TYPES:
+                return _COLUMN_TYPES[one.types]
+        pattern = f"(x:{quoted_name(owner)})" if of_nodes else f"()-[x:{quoted_name(owner)}]->()"
+        query = _SAMPLE.format(pattern=pattern, name=quoted_name(name))
+        first = self._first_imported_id if of_nodes else 2**62
+        return _prevailing_type(self._database.run(query, {"first": first}))
+
+
+def _prevailing_type(sample: Iterable[list[Any]]) -> str:
+    """The column type that explains most values, from each type's name, count and values."""
+    votes: Counter[str] = Counter()
+    for name, count, values in sorted(sample, key=lambda row: row[0]):
+        kind = _COLUMN_TYPES.get(name.removesuffix(" NOT NULL"), "")
+        if kind == "string":  # "x5" is text in any column, but "5" only in a column of text
+            count = sum(bool(types_of_text(text, DEFAULT_READING)) for text in values)
+        elif kind == "double":  # likewise 2.5 and 2.0
+            count = sum(number.is_integer() for number in values)
+        votes[kind] += count
+    return max(votes, key=lambda kind: (votes[kind], kind != "string"), default="")
