@@ -363,7 +363,8 @@ class _Analysis(SubqueryAnalysis):
             self.fail(
                 "VariableAlreadyBound",
                 f"`{searched}` has a value already, so SEARCH has nothing to choose from. Put"
-                f" SEARCH behind the MATCH that introduces `{searched}`",
+                f" SEARCH behind the MATCH that introduces `{searched}`, or directly behind"
+                f" WITH DISTINCT {searched}",
                 clause.position,
             )
         asked = free_variables(arguments[:2])

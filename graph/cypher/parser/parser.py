@@ -35,7 +35,11 @@ from rayft.graph.cypher.parser.clauses.grouping import GroupBy, grouped
 from rayft.graph.cypher.parser.clauses.hints import read_hints
 from rayft.graph.cypher.parser.clauses.load import PLACE_FUNCTIONS, read_load_csv, with_place
 from rayft.graph.cypher.parser.clauses.merge import read_merge, with_own_values
-from rayft.graph.cypher.parser.clauses.search import read_search
+from rayft.graph.cypher.parser.clauses.search import (
+    among_distinct_rows,
+    read_search,
+    read_search_after,
+)
 from rayft.graph.cypher.parser.clauses.sequences import as_clauses, before_next, chosen, part_of
 from rayft.graph.cypher.parser.clauses.use import read_use
 from rayft.graph.cypher.parser.clauses.vector_writes import read_vector_write
@@ -285,12 +289,12 @@ class Parser(ExpressionParser):
     def _single_query(self) -> SingleQuery:
         around = self.place
         clauses: list[Clause] = []
-        while (clause := self.clause()) is not None:
+        while (clause := self.clause() or self._search_after(clauses)) is not None:
             wrote = bool(clauses) and isinstance(clauses[-1], UPDATING)
             if wrote and isinstance(clause, _READING) and self.asked != "5":
                 clauses.append(With(_EVERYTHING, None, position=clause.position))
             if self._before is not None:
-                clauses.append(self._before)
+                clauses += among_distinct_rows(clauses, self._before)
                 self._before = None
             clauses.append(clause)
             if isinstance(clause, (Return, Finish)):
@@ -300,6 +304,10 @@ class Parser(ExpressionParser):
             self.fail("a clause such as MATCH, CREATE, MERGE, UNWIND, WITH, CALL or RETURN")
         self.place = around
         return SingleQuery(tuple(clauses))
+
+    def _search_after(self, clauses: list[Clause]) -> Clause | None:
+        self._before, clause = read_search_after(self, clauses)
+        return clause
 
     def clause(self) -> Clause | None:
         at = self.at

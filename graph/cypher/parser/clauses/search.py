@@ -20,6 +20,8 @@ those. Ids take far less memory than rows, so the pattern is matched again from 
         COLLECT { MATCH (p)-->(m) RETURN DISTINCT id(m) }) YIELD node AS m, score AS s
     MATCH (p)-->(m)
 
+After ``WITH DISTINCT m``, the values of ``m`` are collected, and that subquery begins with them.
+
 The same procedure answers for PLAIN TEXT and for several indexes. Its arguments are the sources
 (index, form, query, analyzer), the values of SKIP and LIMIT, and the ids.
 """
@@ -44,6 +46,8 @@ from rayft.graph.cypher.syntax import (
     Literal,
     MapLiteral,
     Match,
+    NodePattern,
+    PathPattern,
     Projection,
     ProjectionItem,
     Property,
@@ -51,7 +55,9 @@ from rayft.graph.cypher.syntax import (
     Return,
     SingleQuery,
     Unary,
+    Unwind,
     Variable,
+    With,
 )
 from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
 from rayft.graph.cypher.syntax.trees import conjuncts
@@ -60,7 +66,13 @@ from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variab
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
 
-__all__ = ["SEARCH_NODES", "SEARCH_RELATIONSHIPS", "read_search"]
+__all__ = [
+    "SEARCH_NODES",
+    "SEARCH_RELATIONSHIPS",
+    "among_distinct_rows",
+    "read_search",
+    "read_search_after",
+]
 
 # Nobody can write such a name.
 SEARCH_NODES: Final = "@search nodes"
@@ -68,6 +80,8 @@ SEARCH_RELATIONSHIPS: Final = "@search relationships"
 
 _TEXT_NODES: Final = "db.index.fulltext.queryNodes"
 _TEXT_RELATIONSHIPS: Final = "db.index.fulltext.queryRelationships"
+
+_CANDIDATES: Final = " candidates"
 
 _FLIPPED: Final = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
@@ -110,6 +124,61 @@ def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
     # Only the analysis knows which other variables are new, so OPTIONAL MATCH binds them.
     found = _optional(call, match, distinct=is_among)
     return (found, match) if is_among else (None, found)
+
+
+def read_search_after(parser: Parser, clauses: list[Clause]) -> tuple[Clause | None, Clause | None]:
+    """Read a SEARCH that has no MATCH of its own, if one comes. It means ``MATCH (m) SEARCH m``."""
+    at = parser.at
+    if not clauses or not isinstance(clauses[-1], With) or not parser.accept_word("SEARCH"):
+        return None, None
+    variable = parser.name("a variable of the WITH")
+    if variable not in _distinct_columns(clauses) or not parser.accept_word("AMONG"):
+        parser.error(
+            f"SEARCH ends a MATCH. To search the nodes of earlier rows, write WITH DISTINCT"
+            f" {variable} SEARCH {variable} AMONG MATCHES (...)",
+            at=at,
+        )
+    parser.at = at
+    pattern = PathPattern(None, (NodePattern(variable, (), None),), ())
+    return read_search(parser, Match((pattern,), None, False, position=parser.starts[at]))
+
+
+def among_distinct_rows(clauses: list[Clause], call: Clause) -> list[Clause]:
+    """The clauses for ``call``, if it searches a variable of the WITH DISTINCT before it.
+
+    The search runs once for each combination of that clause's other columns. Any other clause is
+    returned as it is.
+    """
+    columns = _distinct_columns(clauses)
+    match call:
+        case CallProcedure(name, (*asked, CollectSubquery(query) as ids), ((_, variable), *score)):
+            if name not in RANKED_SEARCHES.values() or variable not in columns:
+                return [call]
+        case _:
+            return [call]
+    others = tuple(ProjectionItem(Variable(n), n, False) for n in columns if n != variable)
+    collected = ProjectionItem(FunctionCall("collect", (Variable(variable),)), _CANDIDATES, True)
+    body = SingleQuery((Unwind(Variable(_CANDIDATES), variable), *query.parts[0].clauses))
+    found = [ProjectionItem(Variable(n), n, False) for n in (variable, *dict(score).values())]
+    before, after = (
+        With(
+            Projection((*others, *more), False, False, (), None, None), None, position=call.position
+        )
+        for more in ([collected], found)
+    )
+    return [
+        before,
+        replace(call, arguments=(*asked, replace(ids, query=Query((body,), ())))),
+        after,
+    ]
+
+
+def _distinct_columns(clauses: list[Clause]) -> list[str]:
+    """The columns of the last clause, if that is a WITH DISTINCT which names them all."""
+    match clauses:
+        case [*_, With(projection)] if projection.distinct and not projection.star:
+            return [item.name for item in projection.items]
+    return []
 
 
 def _entity(parser: Parser, match: Match, variable: str, is_among: bool, at: int) -> str:
