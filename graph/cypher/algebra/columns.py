@@ -72,6 +72,7 @@ _COLUMNS: dict[type, Callable[[Any], _Use]] = {
     p.Aggregation: lambda s: ((*dict(s.keys), *[item.name for item in s.aggregates]), ()),
     p.Apply: lambda s: (dict(s.names), s.imports),
     p.AsEntity: lambda s: ((s.variable,), (s.variable,)),
+    p.BestPaths: lambda s: (bound_by(s.listing), ()),
     p.BoundRelationship: lambda s: _between(s, (s.source_bound, s.target_bound)),
     p.BuildPath: lambda s: ((s.variable,), s.nodes + s.relationships),
     p.CountMatches: _counted,
@@ -82,7 +83,9 @@ _COLUMNS: dict[type, Callable[[Any], _Use]] = {
     p.InPart: lambda s: ((), (s.variable,)),
     p.KeepOrder: lambda s: (columns_of(s.inner), ()),
     p.Memoize: lambda s: (s.names, s.keys),
+    p.OnCycle: lambda s: ((), (s.source, s.target)),
     p.Optional: lambda s: (dict(s.nulls), ()),
+    p.PathSummary: lambda s: ((*bound_by(s.listing), *s.added), s.kept),
     p.RelationshipScan: lambda s: ((s.variable, s.source, s.target), ()),
     p.Repeat: lambda s: _between(s, (True, s.into), s.relationships, *s.lists),
     p.SelectPaths: lambda s: (s.names, s.ends),
@@ -169,6 +172,8 @@ def wanted_inside(step: Any, needed: Names) -> Names:
             return needed | free_variables(step.right_keys)
         case p.CountMatches():
             return bound_by(step).union(step.kept)
+        case p.PathSummary():
+            return needed & bound_by(step.listing)
         case p.Merge():
             return needed | bound_by(step) | free_variables((step.on_create, step.on_match))
     return bound_by(step)
@@ -196,6 +201,8 @@ def read_for(step: Any, asked: Iterable[str]) -> Names:
     read |= free_variables(own_parts(step)).difference(p.STEP_COLUMNS)
     if isinstance(step, (p.Create, p.Merge)):
         read = (read - bound).union(getattr(step, "bound", ()))
+    if isinstance(step, p.PathMethod):
+        read -= bound
     return read if isinstance(step, PROJECTIONS) else (needed - bound) | read
 
 

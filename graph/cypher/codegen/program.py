@@ -11,6 +11,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen import (
     aggregation,
     ordering,
+    path_methods,
     patterns,
     rows,
     scans,
@@ -30,6 +31,7 @@ __all__ = ["Program", "generate", "new_generator"]
 _PRODUCERS: dict[Any, Any] = {
     **scans.PRODUCERS,
     **patterns.PRODUCERS,
+    **path_methods.PRODUCERS,
     **rows.PRODUCERS,
     **aggregation.PRODUCERS,
     **ordering.PRODUCERS,
@@ -49,6 +51,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.BoundRelationship: (
         "variable source target source_bound target_bound types direction many minimum maximum"
     ),
+    **{kind: " ".join([field.name for field in fields(kind)]) for kind in path_methods.PRODUCERS},
     p.BuildPath: "variable nodes relationships acyclic",
     p.Cartesian: "right",
     p.CountMatches: " ".join([field.name for field in fields(p.CountMatches)]),  # only ``inner``
@@ -81,7 +84,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.SemiApply: "inner row negated",
     p.ShortestPath: (
         "source target relationship path types direction minimum maximum bound "
-        "every test weight total distinct_from count"
+        "every test weight total distinct_from count longest heaviest"
     ),
     p.Sort: "items",
     p.Top: "items limit skip presorted",
@@ -90,7 +93,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.Update: "items",
     p.VariableExpand: (
         "source relationship target types direction minimum maximum into "
-        "reverse test distinct_from reach mode length pooled longest"
+        "reverse test distinct_from reach mode length pooled longest end_test cost_limit"
     ),
 }
 

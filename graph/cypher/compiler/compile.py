@@ -5,6 +5,7 @@ from __future__ import annotations
 from rayft.graph.cypher.compiler import (
     counting,
     joins,
+    path_methods,
     paths,
     patterns,
     rows,
@@ -25,6 +26,7 @@ _METHODS: Methods = {
     **patterns.METHODS,
     **counting.METHODS,
     **paths.METHODS,
+    **path_methods.METHODS,
     **rows.METHODS,
     **joins.METHODS,
     **subqueries.METHODS,

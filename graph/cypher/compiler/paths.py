@@ -35,6 +35,7 @@ def _repeat(compiler: Compiler, plan: p.Repeat, outer: Columns) -> tuple[Operato
         plan.minimum,
         plan.maximum,
         plan.distinct_from,
+        plan.reach,
     )
     operator = RepeatOperator(
         source,

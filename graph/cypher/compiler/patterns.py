@@ -6,16 +6,18 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators import expand, rows
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.paths import variable
 from rayft.graph.cypher.operators.paths.ends import EndsOperator
+from rayft.graph.cypher.operators.paths.methods.corridor import Goal
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
 from rayft.graph.cypher.operators.paths.step_traits import step_traits
 from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
-from rayft.graph.cypher.syntax import Expression
+from rayft.graph.cypher.syntax import Case, Expression, Literal
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
 
@@ -90,6 +92,8 @@ def _steps(compiler: Compiler, plan: Any, columns: Columns) -> Steps:
         step_value(compiler, plan.test, columns),
         plan.distinct_from,
         step_value(compiler, getattr(plan, "weight", None), columns),
+        longest=plan.longest and (compiler.expression(plan.longest[0], {}), plan.longest[1]),
+        heaviest=compiler.optional(getattr(plan, "heaviest", None), {}),
     )
 
 
@@ -112,8 +116,6 @@ def _variable_expand(
     source, columns = compiler.compile(plan.input, outer)
     pair_test = step_value(compiler, plan.pair_test, columns)
     steps = replace(_steps(compiler, plan, columns), pair_test=pair_test)
-    if plan.longest is not None:
-        steps = replace(steps, longest=(compiler.expression(plan.longest[0], {}), plan.longest[1]))
     operator: Operator
     if plan.reach:
         operator = ReachOperator(
@@ -136,6 +138,7 @@ def _variable_expand(
             reverse=plan.reverse,
             mode=plan.mode,
             length=plan.length,
+            goal=_goal(compiler, plan),
         )
     columns = {**columns, plan.target: Kind.NODE}
     if plan.length is not None:
@@ -143,6 +146,18 @@ def _variable_expand(
     if plan.relationship is not None:
         columns[plan.relationship] = Kind.OBJECT
     return operator, columns
+
+
+def _goal(compiler: Compiler, plan: p.VariableExpand) -> Goal | None:
+    if not (plan.into or plan.end_test or plan.cost_limit) or plan.is_short or is_random(plan.test):
+        return None
+    passes = plan.end_test and Case(None, ((plan.end_test, Literal(1)),), Literal(0))
+    limit = None
+    if plan.cost_limit is not None and (term := step_value(compiler, plan.cost_limit[0], {})):
+        initial, bound = (compiler.expression(value, {}) for value in plan.cost_limit[1:])
+        limit = term, initial, bound
+    target = plan.target if plan.into else None
+    return Goal(plan.source, target, plan.reverse, step_value(compiler, passes, {}), limit)
 
 
 def _shortest_path(

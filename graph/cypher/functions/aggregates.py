@@ -28,6 +28,7 @@ from rayft.graph.cypher.functions.aggregates_numeric import (
     AverageOfSumsAggregate,
     DeviationAggregate,
     PartialSumAggregate,
+    PathCountAggregate,
     SumAggregate,
 )
 from rayft.graph.cypher.functions.aggregates_state import (
@@ -365,6 +366,7 @@ _DEFINITIONS = {
         partial(ExtremeAggregate, greatest=False), ("min",), "min", ignores_duplicates=True
     ),
     "partial_sum": Definition(PartialSumAggregate, ignores_order=False),
+    "path_count": Definition(PathCountAggregate),
     "percentilecont": Definition(partial(PercentileAggregate, continuous=True)),
     "percentiledisc": Definition(partial(PercentileAggregate, continuous=False)),
     "stdev": Definition(partial(DeviationAggregate, population=False), ignores_order=False),

@@ -45,7 +45,9 @@ __all__ = [
     "AverageOfSumsAggregate",
     "DeviationAggregate",
     "PartialSumAggregate",
+    "PathCountAggregate",
     "SumAggregate",
+    "too_many_paths",
 ]
 
 FloatArray = npt.NDArray[np.float64]
@@ -279,6 +281,25 @@ class PartialSumAggregate(SumAggregate):
         has_values = grown(state.counts, group_count)[:group_count] > 0
         sums = super().finish(state, group_count)
         return sums if has_values.all() else with_nulls(sums, has_values)
+
+
+class PathCountAggregate(SumAggregate):
+    """``count`` over rows that each have a number of paths. Unlike a sum, it is never a Float."""
+
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
+        counts = super().finish(state, group_count)
+        if counts.kind is not Kind.INT:
+            raise too_many_paths()
+        return counts
+
+
+def too_many_paths() -> CypherArgumentError:
+    """The error for a count of paths that overflows."""
+    return CypherArgumentError(
+        "The pattern has more paths than an Integer can count. To count or add up each end node"
+        " once, write WITH DISTINCT before the aggregate.",
+        code="Neo.ClientError.Statement.ArithmeticError",
+    )
 
 
 class AverageAggregate(SumAggregate):

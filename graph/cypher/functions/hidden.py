@@ -3,8 +3,10 @@ mean, and the wider ``toString`` of Cypher 25, which ``CYPHER 25`` before a quer
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
+from rayft.graph.cypher.functions.aggregates_numeric import too_many_paths
 from rayft.graph.cypher.functions.definition import Family, expect_list, wrong_type
 from rayft.graph.cypher.functions.entities import labels, relationship_type, start_node
 from rayft.graph.cypher.functions.scalar import to_string
@@ -20,6 +22,7 @@ from rayft.graph.values.semantics import (
     instant,
     rank_of,
 )
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
 
@@ -39,6 +42,23 @@ def interpolate(*parts: Any) -> str:
 def names_among(values: list[Any]) -> list[str]:
     """The possible names of types among values and lists. The planner writes this call."""
     return [name for value in values for name in as_list(value) if type(name) is str and name]
+
+
+def _path_counts(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    (counts,) = arguments
+    is_plain = counts.kind is Kind.INT and counts.valid is None and len(counts) == length
+    return counts if is_plain and (counts.data > 0).all() else None
+
+
+@FAMILY.add("@path_count", 1, nulls=True, vector=_path_counts)
+def path_count(count: int | None) -> int:
+    """The number of rows that a row of a ``PathSummary`` stands for. The planner writes this call.
+
+    The count is null where an OPTIONAL MATCH has found nothing, and negative if it has overflowed.
+    """
+    if count is not None and count < 0:
+        raise too_many_paths()
+    return count or 1
 
 
 @FAMILY.add("@entries", 1)

@@ -27,6 +27,7 @@ from rayft.graph.cypher.operators.parts import (
     in_range,
     pages_of,
 )
+from rayft.graph.cypher.operators.paths.methods.advice import LISTING_ADVICE, lists_long_paths
 from rayft.graph.cypher.plan import Gather
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.part_codec import pack_tree, pack_value
@@ -112,9 +113,13 @@ class GatherOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         gathering = _Gathering(self, execution.limited(0))
+        advice = execution.budget.advice
+        if lists_long_paths(self.plan.input):  # this thread waits, and does not see the listing
+            execution.budget.advice = LISTING_ADVICE
         try:
             yield from gathering.rows()
         finally:
+            execution.budget.advice = advice
             gathering.stop_workers()
 
 

@@ -319,6 +319,8 @@ def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> 
 
 
 def _path_objects(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> Vector:
+    if any(vector.null_mask().all() for vector in steps):  # as after a ``PathSummary``
+        return Vector.nulls(Kind.OBJECT, len(nodes[0]))
     ids, relationships = [vector.to_list() for vector in nodes], list(map(boxed, steps))
     ends = _ends(root, relationships)
     return Vector.objects(

@@ -39,6 +39,16 @@ from rayft.graph.cypher.plan.joins import (
     Union,
 )
 from rayft.graph.cypher.plan.parts import Gather, InPart
+from rayft.graph.cypher.plan.path_methods import (
+    PATH_LENGTH,
+    BestPaths,
+    OnCycle,
+    PathFold,
+    PathMeasure,
+    PathMethod,
+    PathSummary,
+    Wanted,
+)
 from rayft.graph.cypher.plan.paths import Repeat, SelectPaths, StepNodes, Transition
 from rayft.graph.cypher.plan.patterns import (
     AsEntity,
@@ -111,6 +121,7 @@ __all__ = [
     "HIDDEN",
     "LOOKUPS",
     "OUTPUTS_MAX",
+    "PATH_LENGTH",
     "PREVIOUS",
     "STEP",
     "STEP_COLUMNS",
@@ -123,6 +134,7 @@ __all__ = [
     "Apply",
     "Argument",
     "AsEntity",
+    "BestPaths",
     "BoundRelationship",
     "BuildPath",
     "Cartesian",
@@ -161,7 +173,12 @@ __all__ = [
     "Merge",
     "NodeLabelScan",
     "NodePlan",
+    "OnCycle",
     "Optional",
+    "PathFold",
+    "PathMeasure",
+    "PathMethod",
+    "PathSummary",
     "Plan",
     "PreviousStage",
     "ProcedureCall",
@@ -186,6 +203,7 @@ __all__ = [
     "Update",
     "UpdateItem",
     "VariableExpand",
+    "Wanted",
     "WritingCall",
     "children",
 ]

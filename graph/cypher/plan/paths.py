@@ -15,7 +15,7 @@ class Repeat(Plan):
     ``inner`` plans one repetition: it finds ``begin`` bound, and binds ``end`` and the
     relationships ``steps``. ``lists``: variables of the inner plan that become lists outside.
     ``relationships``: a column for all relationships walked. ``reverse``: the pattern is walked
-    from its right end, where ``begin`` is then.
+    from its right end, where ``begin`` is then. ``reach``: one path to each node is enough.
     """
 
     input: Plan
@@ -34,6 +34,7 @@ class Repeat(Plan):
     reverse: bool = False
     distinct_from: tuple[str, ...] = ()
     mode: PathMode | None = None
+    reach: bool = False
 
 
 @dataclass(frozen=True, slots=True)

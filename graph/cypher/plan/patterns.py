@@ -95,6 +95,10 @@ class VariableExpand(Plan):
     relationships, of which only the least for a row and a node matters. ``longest``: a value
     that a filter above wants the length to be less than (if true: or equal to). ``pair_test``:
     what each ``EDGE`` and the ``PREVIOUS`` one must satisfy.
+
+    Two fields repeat what filters above require, so that a listing can leave out other paths.
+    ``end_test`` reads the target as ``STEP``. ``cost_limit`` has the term of a sum over ``EDGE``,
+    its initial value, and its upper bound.
     """
 
     input: Plan
@@ -115,6 +119,13 @@ class VariableExpand(Plan):
     pooled: bool = False
     longest: tuple[Expression, bool] | None = None
     pair_test: Expression | None = None
+    end_test: Expression | None = None
+    cost_limit: tuple[Expression, Expression, Expression] | None = None
+
+    @property
+    def is_short(self) -> bool:
+        """Whether its paths are listed or counted faster than their subgraph is read."""
+        return self.maximum is not None and self.maximum <= 3
 
     @property
     def ends_like_walks(self) -> bool:

@@ -28,6 +28,7 @@ class ShortestPath(Plan):
     not only one of them. ``test`` and ``weight`` are about a step and may use ``STEP_COLUMNS``.
     ``total``: the variable that takes the weight of the path. ``count``: the number of paths, or of
     their lengths if ``every``, that a selector asks for; a way round is then a path too.
+    ``longest`` is as in ``VariableExpand``, and ``heaviest`` is such a bound on ``total``.
     """
 
     input: Plan
@@ -46,3 +47,5 @@ class ShortestPath(Plan):
     total: str | None = None
     distinct_from: tuple[str, ...] = ()
     count: Expression | None = None
+    longest: tuple[Expression, bool] | None = None
+    heaviest: Expression | None = None

@@ -225,6 +225,8 @@ def _name(node: p.Plan) -> str:
         return "PartialTop"
     if isinstance(node, p.VariableExpand) and node.reach:
         return "VarLengthExpand(Pruning)"
+    if isinstance(node, p.Repeat) and node.reach:
+        return "Repeat(Pruning)"
     if isinstance(node, INDEXED):
         unique = "Unique" if isinstance(node, p.IndexSeek) and node.unique else ""
         return f"{node.entity.capitalize()}{unique}{type(node).__name__}"

@@ -137,6 +137,19 @@ def _search(node: p.VariableExpand | p.ShortestPath) -> str:
     return _words(_step(node, node.relationship, _hops(node)), _clause("WHERE", test))
 
 
+def _fold(fold: p.PathFold) -> str:
+    if fold == p.PATH_LENGTH:
+        return "length"
+    word = {"+": "sum", "*": "product"}.get(fold.operator, fold.operator)
+    return f"{word} of {text(fold.term)}"
+
+
+def _summary(node: p.PathSummary) -> str:
+    found = [f"{measure.wanted.value}({_fold(measure.fold)})" for measure in node.measures]
+    found += ["count(*)"] if node.count else []
+    return ", ".join(found) or ("distinct steps" if node.step_lists else "distinct ends")
+
+
 def _counted(node: p.CountMatches) -> str:
     """The pattern with its conditions, and the nodes by which its matches are counted."""
     pattern = node.pattern
@@ -285,6 +298,9 @@ _DETAILS: dict[type, Callable[[Any], str]] = {
     p.ExpandEnds: _ends,
     p.VariableExpand: _search,
     p.ShortestPath: _search,
+    p.BestPaths: lambda n: f"{_fold(n.fold)} {'DESC' if n.descending else 'ASC'}",
+    p.OnCycle: lambda n: _step(n, None, "*"),
+    p.PathSummary: _summary,
     p.BuildPath: _path,
     p.Repeat: _repeat,
     p.SelectPaths: _selector,

@@ -200,7 +200,7 @@ class _Rewriter:
         """The step on top of ``below``, with its inner plan rewritten."""
         inside = place.inside(step)._replace(is_inner=True)
         mode = step.mode if isinstance(step, p.RollUp) else "exists"
-        if mode != "collect":
+        if isinstance(step, p.SemiApply) or step.value is None:
             counts = mode == "count"
             summed = self._by_length(step.inner, frozenset(), inside) if counts else None
             inner, weight = summed or self._weighted(step.inner, frozenset(), counts, inside)

@@ -17,8 +17,6 @@ instead, and its operator says why that is exact.
 A chain of ``Expand`` qualifies if nobody asks for what lies on the way: its inner nodes and its
 relationships but for the rule that no relationship is used twice. Walks are better where they are
 few, and below a LIMIT, since the first of them may be enough.
-
-If nobody asks for the beginning of a variable-length pattern either, one search serves all rows.
 """
 
 from __future__ import annotations
@@ -31,8 +29,8 @@ from rayft.graph.cypher.algebra.columns import read_for
 from rayft.graph.cypher.algebra.effects import is_row_wise
 from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import with_children
-from rayft.graph.cypher.rules.reach import ignores_duplicates
-from rayft.graph.cypher.syntax.variables import Names, free_variables
+from rayft.graph.cypher.rules.paths.readers import ignores_duplicates
+from rayft.graph.cypher.syntax.variables import Names
 
 __all__ = ["ends"]
 
@@ -54,16 +52,10 @@ def ends(plan: p.Plan, limited: bool = False) -> p.Plan:
 
 
 def _below(plan: p.Plan, needed: Names) -> p.Plan:
-    is_recheck = isinstance(plan, p.Filter) and plan.timing is p.Timing.RECHECK
-    if is_recheck and isinstance(below_run(plan, p.Filter)[0], p.VariableExpand):
-        # A search stops pooling once a recheck has work to do, so these columns do not count.
-        return with_children(plan, lambda below: _below(below, needed))
     if isinstance(plan, _ROW_WISE) and is_row_wise(plan):
         return replace(
             plan, input=_below(plan.input, needed | read_for(plan, getattr(plan, "names", ())))
         )
-    if isinstance(plan, p.VariableExpand) and _may_pool(plan, needed):
-        return replace(plan, pooled=True)
     return (_chain(plan, needed) or _sources_once(plan)) if isinstance(plan, p.Expand) else plan
 
 
@@ -76,15 +68,6 @@ def _sources_once(step: p.Expand) -> p.Plan:
     if not isinstance(found, (p.Expand, p.RelationshipScan)) or step.rows < _WALKS_MIN:
         return step
     return replace(step, input=p.Distinct(rows, rows.names, rows=rows.rows))
-
-
-def _may_pool(step: p.VariableExpand, needed: Names) -> bool:
-    """Whether one search from the nodes of all input rows gives all that is asked for."""
-    if not step.reach or not step.ends_like_walks or step.into or step.distinct_from:
-        return False
-    if not free_variables(step.test) <= set(p.STEP_COLUMNS) or step.input.rows <= 1:
-        return False
-    return isinstance(step.input, p.Prune) and needed.isdisjoint(step.input.names)
 
 
 def _chain(top: Any, needed: Names) -> p.Plan | None:

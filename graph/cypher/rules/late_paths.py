@@ -29,7 +29,7 @@ from rayft.graph.cypher.syntax import Binary, Expression, Index, ListLiteral, Li
 from rayft.graph.cypher.syntax.trees import bound_variables, substitute
 from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
 
-__all__ = ["late_paths", "lengths_of"]
+__all__ = ["late_paths"]
 
 _Step = p.Filter | p.Extend | p.Project | p.Aggregation | p.SemiApply
 
@@ -102,7 +102,7 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
         return step
     sizes = [call("size", Variable(name)) for name in path.relationships if name in lists]
     sizes += [Literal(1)] * (len(path.relationships) - len(sizes))
-    lengths = dict.fromkeys(lengths_of(path), length := reduce(partial(Binary, "+"), sizes))
+    lengths = dict.fromkeys(_lengths_of(path), length := reduce(partial(Binary, "+"), sizes))
     lengths[call("size", nodes)] = Binary("+", length, Literal(1))
     for end, at in (("head", 0), ("last", -1)):
         lengths[call(end, nodes)] = lengths[Index(nodes, Literal(at))] = Variable(path.nodes[at])
@@ -120,7 +120,7 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
     return changed
 
 
-def lengths_of(path: p.BuildPath) -> list[Expression]:
+def _lengths_of(path: p.BuildPath) -> list[Expression]:
     """The ways to write the length of a path."""
     whole = Variable(path.variable)
     return [call("length", whole), call("size", call("relationships", whole))]

@@ -18,14 +18,14 @@ from rayft.graph.cypher.rules.index_order import index_order
 from rayft.graph.cypher.rules.kept_order import kept_order
 from rayft.graph.cypher.rules.known_distinct import known_distinct
 from rayft.graph.cypher.rules.late_paths import late_paths
-from rayft.graph.cypher.rules.least_lengths import least_lengths
 from rayft.graph.cypher.rules.memoize import memoize
-from rayft.graph.cypher.rules.reach import reach
+from rayft.graph.cypher.rules.paths.methods import path_methods
 from rayft.graph.cypher.rules.row_order import row_order
 from rayft.graph.cypher.rules.semi_apply import semi_apply
 from rayft.graph.cypher.rules.separate_aggregates import separate_aggregates
 from rayft.graph.cypher.rules.stages import in_stages
 from rayft.graph.cypher.rules.top import limit_early, top, top_below_joins
+from rayft.graph.cypher.rules.unread_optionals import unread_optionals
 from rayft.graph.cypher.rules.values import by_value
 
 __all__ = ["RULES", "rewrite_plan"]
@@ -66,7 +66,6 @@ RULES: dict[str, _Rule] = {
     "count_store": _at_each_node(count_store, p.Aggregation, p.RollUp),
     "row_order": _at_each_node(row_order, p.Apply),
     "by_value": _at_each_node(by_value, p.AllNodesScan, p.NodeLabelScan),
-    "least_lengths": _at_each_node(least_lengths, p.VariableExpand),
     "index_order": _with_any(
         lambda plan, given: index_order(plan, given.statistics, given.one_row),
         p.Aggregation,
@@ -76,8 +75,11 @@ RULES: dict[str, _Rule] = {
     "limit_early": _at_each_node(limit_early, p.Limit, p.Aggregation),
     "top_below_joins": _after_one_row(top_below_joins, p.Limit),
     "separate_aggregates": _at_each_node(separate_aggregates, p.Aggregation),
+    "path_methods": _with_any(
+        lambda plan, _: path_methods(plan), p.Repeat, p.ShortestPath, p.VariableExpand
+    ),
     "prune_columns": lambda plan, given: prune_columns(plan, given.names),
-    "reach": _with_any(lambda plan, _: reach(plan), p.Optional, p.VariableExpand),
+    "unread_optionals": _with_any(lambda plan, _: unread_optionals(plan), p.Optional),
     "known_distinct": _after_one_row(known_distinct, p.Aggregation),
     "count_matches": _with_any(
         lambda plan, given: count_matches(plan, given.statistics),

@@ -53,7 +53,7 @@ from rayft.graph.cypher.algebra.properties import drops_no_rows, key_of
 from rayft.graph.cypher.plan.walk import chain_of, stacked
 from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Parameter, Variable
 
-__all__ = ["limit_early", "top", "top_below_joins"]
+__all__ = ["limit_early", "rows_wanted", "top", "top_below_joins"]
 # Fewer rows are sooner extended than sorted twice.
 _ROWS_MIN = 32
 
@@ -120,7 +120,7 @@ def _computes(step: p.Plan, values: list[Expression]) -> bool:
 
 def top_below_joins(plan: p.Plan) -> p.Plan:
     """A ``Top`` or ``Limit`` with a second one below the lowest join that it may pass."""
-    if not isinstance(plan, (p.Limit, p.Top)) or (count := _count(plan)) is None:
+    if not isinstance(plan, (p.Limit, p.Top)) or (count := rows_wanted(plan)) is None:
         return plan
     groupings: list[list[Any]] = []  # the keys of each aggregation that was passed
     found, passed = None, list[Any]()
@@ -144,7 +144,7 @@ def _keeps_groups(step: p.Plan) -> bool:
     return bool(step.keys) if isinstance(step, p.Aggregation) else drops_no_rows(step)
 
 
-def _count(plan: p.Limit | p.Top) -> Expression | None:
+def rows_wanted(plan: p.Limit | p.Top) -> Expression | None:
     """The number of rows up to the last one that is wanted, if that is a constant."""
     limit, skip = plan.limit, plan.skip
     if limit is None or getattr(plan, "presorted", False):

@@ -26,7 +26,7 @@ from msgspec import Struct
 
 from rayft.graph.cypher.runtime.temporary_files import StatementFiles, TemporaryFile, TemporaryFiles
 from rayft.graph.cypher.runtime.workers import Workers
-from rayft.graph.errors import ErrorText, LimitError
+from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import Authorize, Right
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
@@ -159,6 +159,7 @@ class Budget:
         "_reported",
         "_time",
         "_written",
+        "advice",
         "holdings",
         "lent_bytes",
         "loan",
@@ -185,6 +186,7 @@ class Budget:
         self.may_spill = self._disk is not None and self._disk_bytes_max > 0
         self.loan: Loan | None = None
         self.used_bytes = self._reported = self._written = self._checks = 0
+        self.advice = ""  # for the error at a limit, while an operator knows the likely cause
         self.holdings = 0  # how often something was charged
         self.lent_bytes = 0  # of all values that expressions have made
         self.progress = 0.0  # the fraction of its work that the running algorithm has done
@@ -245,7 +247,7 @@ class Budget:
             raise LimitError(
                 ErrorText.of_it(
                     "The transaction ran longer than its timeout and was stopped.",
-                    "Raise the timeout, or make the query do less.",
+                    self.advice or "Raise the timeout, or make the query do less.",
                 ),
                 code=TIMED_OUT,
             )
@@ -271,7 +273,15 @@ class Budget:
         self._reported = self.used_bytes
         if self._memory is not None:
             self.loan = self.loan or self._memory.borrow(self._owner)
-            self.loan.resize(self.used_bytes + self._written)
+            try:
+                self.loan.resize(self.used_bytes + self._written)
+            except GraphError as error:
+                if self.advice in error.message:
+                    raise
+                advised = error.parts and error.parts._replace(remedy=self.advice)
+                raise LimitError(
+                    advised or f"{error.message} {self.advice}", code=error.code
+                ) from None
 
     @contextmanager
     def reserving(self, size_bytes: int) -> Iterator[None]:
@@ -380,10 +390,9 @@ class Budget:
         if self.used_bytes > self._max:
             is_off = self._disk is not None and not self.may_spill
             raise LimitError(
-                f"The query needs more than its memory budget of {self._max} bytes. Return or"
-                " collect less, or split it into batches."
-                + is_off
-                * " With --query_disk_limit, sorts, groups and joins use temporary files."
+                f"The query needs more than its memory budget of {self._max} bytes. "
+                + (self.advice or "Return or collect less, or split it into batches.")
+                + is_off * " With --query_disk_limit, sorts, groups and joins use temporary files."
             )
         if self.used_bytes - self._reported > _REPORT_BYTES:
             self._report()

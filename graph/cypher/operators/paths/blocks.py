@@ -14,9 +14,10 @@ reads them. So the work follows the answer.
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 
 import numpy as np
 
@@ -30,6 +31,8 @@ from rayft.graph.cypher.operators.base import (
     pick,
 )
 from rayft.graph.cypher.operators.paths.histories import Histories
+from rayft.graph.cypher.operators.paths.methods.advice import LISTING_ADVICE
+from rayft.graph.cypher.operators.paths.methods.values import TooManyPathsError
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.reading.interface import GraphReads
@@ -44,6 +47,8 @@ _BLOCK_WORK = 256
 _LAZY_WORK_MAX, _LAZY_DEPTH_MAX = 1 << 18, 16
 # Trails wait for others to leave with them for no more work than was done before, up to so much.
 _WAITED_WORK_MAX = 1 << 16
+# After this many trails, and as many again for this many rows, a listing is taken to be exploding.
+_MANY_TRAILS, _MANY_ROWS = 1 << 13, 512
 # A trail counts as one more row of a chunk for so many relationships.
 _STEPS_PER_ROW = 128
 
@@ -141,18 +146,37 @@ class TrailsOperator(Operator):
                 fresh &= ~(nodes.reshape(before.shape) == there[:, None]).any(axis=1)
         return fresh
 
+    def first_visits(
+        self, execution: Execution, chunk: Chunk
+    ) -> Callable[[Block], BoolArray] | None:
+        """A test of which trails are the first at their node, if the others are not needed."""
+        return None
+
+    def pruning(self, execution: Execution, chunk: Chunk) -> Callable[[Block], BoolArray] | None:
+        """A test of which trails are worth following. A listing asks for it once they are many."""
+        return None
+
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in self.input.stream(execution):
-            execution.budget.check()
-            ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
-            rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
-            rows = rows[execution.context.root.nodes_alive(ids[rows])]
-            yield from self._chunks(
-                execution, chunk, self._trails(execution, chunk, rows, ids[rows])
-            )
+            yield from self.rows_for(execution, chunk)
+
+    def rows_for(
+        self, execution: Execution, chunk: Chunk, work_max: float = inf
+    ) -> Iterator[Chunk]:
+        """The output for one chunk. Raises ``TooManyPathsError`` beyond ``work_max``."""
+        execution.budget.check()
+        ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
+        rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
+        rows = rows[execution.context.root.nodes_alive(ids[rows])]
+        blocks = self._trails(execution, chunk, rows, ids[rows], work_max)
+        advice = execution.budget.advice
+        try:
+            yield from self._chunks(execution, chunk, blocks)
+        finally:
+            execution.budget.advice = advice
 
     def _trails(
-        self, execution: Execution, chunk: Chunk, rows: IntArray, nodes: IntArray
+        self, execution: Execution, chunk: Chunk, rows: IntArray, nodes: IntArray, work_max: float
     ) -> Iterator[Block]:
         """All blocks, also those whose trails are too short."""
         allowed = self.repetitions_max(execution)
@@ -160,7 +184,10 @@ class TrailsOperator(Operator):
         nothing = Histories.empty(len(rows))
         first = Block(rows, nodes, nothing, (nothing,) * len(self.lists))
         stack: list[Block | Iterator[Block]] = [iter((first,))]
-        work = 0
+        work = trails = 0
+        many = _MANY_TRAILS * (1 + len(rows) / _MANY_ROWS)
+        if (is_useful := self.first_visits(execution, chunk)) is not None:
+            many = inf
         while stack:
             budget.check()
             block: Block | None
@@ -169,11 +196,19 @@ class TrailsOperator(Operator):
                 block = top
             elif (block := next(top, None)) is not None:
                 stack.append(top)
+            if trails >= many:
+                many, budget.advice = inf, LISTING_ADVICE
+                is_useful = self.pruning(execution, chunk) if work_max == inf else None
+            if block is not None and is_useful is not None:
+                block = block.take(is_useful(block).nonzero()[0])
             if block is None or not len((block := self._within(execution, chunk, block)).rows):
                 continue
             yield block
             depth = block.trail.length // self.width
             work += _BLOCK_WORK + len(block.rows)
+            trails += len(block.rows)
+            if work > work_max:
+                raise TooManyPathsError
             if maximum is not None and depth >= maximum:
                 execution.cut_off(allowed, depth, chunk, block.rows)
             elif execution.soon and work < _LAZY_WORK_MAX and depth < _LAZY_DEPTH_MAX:

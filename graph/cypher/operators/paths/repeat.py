@@ -9,7 +9,7 @@ A trail uses no relationship twice, within a repetition (the inner plan sees to 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import numpy as np
@@ -18,12 +18,14 @@ from rayft.graph.cypher.operators.base import Execution, Operator, pick
 from rayft.graph.cypher.operators.expand import differs
 from rayft.graph.cypher.operators.paths.blocks import Block, TrailsOperator
 from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.values.references import NodeRef, boxed
-from rayft.graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = ["RepeatOperator", "RepeatPlan", "StepNodesOperator"]
 
 _BLOCK_ROWS = 4096
+_PAIR_BYTES = 80
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +41,7 @@ class RepeatPlan:
     minimum: int
     maximum: int | None
     distinct_from: tuple[str, ...]
+    reach: bool
 
 
 class RepeatOperator(TrailsOperator):
@@ -69,6 +72,24 @@ class RepeatOperator(TrailsOperator):
             mode=mode,
         )
         self.plan = plan
+
+    def first_visits(
+        self, execution: Execution, chunk: Chunk
+    ) -> Callable[[Block], BoolArray] | None:
+        seen: set[int] = set()
+        held = HeldMemory(execution.budget)
+
+        def is_first(block: Block) -> BoolArray:
+            mask = np.full(len(block.rows), not block.trail.length)
+            if block.trail.length:
+                pairs = (block.nodes * chunk.length + block.rows).tolist()
+                new = {pair: at for at, pair in enumerate(pairs) if pair not in seen}
+                held.add(_PAIR_BYTES * len(new))
+                seen.update(new)
+                mask[[*new.values()]] = True
+            return mask
+
+        return is_first if self.plan.reach else None
 
     def following(self, execution: Execution, chunk: Chunk, block: Block) -> Iterator[Block]:
         plan = self.plan

@@ -6,7 +6,7 @@ enumeration. Where only the ends of the trails matter, ``reach.py`` finds them i
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import numpy as np
 
@@ -20,11 +20,13 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
 from rayft.graph.cypher.operators.paths.blocks import Block, TrailsOperator
+from rayft.graph.cypher.operators.paths.methods.corridor import Corridor, Goal
+from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.operators.paths.walks import path_vector
 from rayft.graph.cypher.plan import EDGE, PREVIOUS, WALKED
 from rayft.graph.cypher.syntax import PathMode
-from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["VariableExpandOperator"]
 
@@ -34,7 +36,7 @@ _BLOCK_ROWS = 8192
 class VariableExpandOperator(TrailsOperator):
     """All trails of the allowed lengths."""
 
-    __slots__ = ("steps",)
+    __slots__ = ("goal", "steps")
 
     def __init__(
         self,
@@ -47,12 +49,22 @@ class VariableExpandOperator(TrailsOperator):
         reverse: bool,
         mode: PathMode | None = None,
         length: str | None = None,
+        goal: Goal | None = None,
     ) -> None:
         hops = (steps.minimum, steps.maximum)
         super().__init__(
             input, ends, hops, relationship, into=into, reverse=reverse, mode=mode, length=length
         )
         self.steps = steps
+        self.goal = goal
+
+    def pruning(self, execution: Execution, chunk: Chunk) -> Callable[[Block], BoolArray] | None:
+        # A selector runs the listing again for each length, and has its own ways to prune it.
+        if self.goal is not None and execution.hops_max is None and execution.within is None:
+            with Attempt(execution.budget):
+                corridor = Corridor(execution, chunk, self.steps.bounded(execution), self.goal)
+                return lambda block: corridor.allows(block.rows, block.nodes, block.trail)
+        return None
 
     def repetitions_max(self, execution: Execution) -> int | None:
         return self.steps.bounded(execution).maximum

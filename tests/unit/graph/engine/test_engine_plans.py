@@ -258,7 +258,7 @@ def test_deadline() -> None:
     [
         "UNWIND range(1, 900) AS x UNWIND range(1, 900) AS y WITH x, y UNWIND [1, 2] AS z RETURN z",
         "MATCH (a:N), (b:N), (c:N), (d:N) RETURN count(*)",
-        "MATCH (:N)-[*]->(:N) RETURN count(*)",
+        "MATCH (:N)-[*]->(n:N) RETURN size(collect(n)[1..])",
         "MATCH (a:N) WHERE NOT EXISTS { (a)-[r*2..]->(b) WHERE size(r) > b.i } RETURN a",
         "MATCH (a:N) WHERE NOT (a)-[*16..]-(:M) RETURN a",
         "UNWIND range(1, 100) AS i MATCH (a:N), (b:N), (c:N) SET a.x = b.x + i",

@@ -21,7 +21,12 @@ from rayft.graph.cypher.rules import ends, rewrite, separate_aggregates, stages
 from rayft.graph.engine import Engine
 
 _LIMITS = ("top", "limit_early", "top_below_joins")  # in the order of their examples in one file
-_MODULES = {"by_value": "values", "prune_columns": "columns", **dict.fromkeys(_LIMITS, "top")}
+_MODULES = {
+    "path_methods": "paths.methods",
+    "by_value": "values",
+    "prune_columns": "columns",
+    **dict.fromkeys(_LIMITS, "top"),
+}
 _EXAMPLE = re.compile(r"^``((?s:[^`])+)``::\n\n((?:    .*(?:\n|$))+)", re.MULTILINE)
 
 

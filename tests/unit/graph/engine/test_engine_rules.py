@@ -60,8 +60,8 @@ STATEMENTS = {
         "SET t.n = size(keys(was)) } RETURN t.n",
     ],
     "by_value": ["MATCH (m {i: 2}) WITH m, @ AS u RETURN m.i, count(DISTINCT u)"],
-    "least_lengths": [f"{PATHS} WITH t, @ AS u, min(length(p)) AS least RETURN least"],
     "late_paths": [
+        f"{PATHS} WHERE @ IS NOT NULL RETURN length(p)",
         f"{PATHS} WHERE t.i IS NULL AND @ IS NOT NULL RETURN length(p), size(nodes(p)), count(*)",
         f"{PATHS} WHERE NOT (t)-->() AND @ IS NOT NULL RETURN sum(size(relationships(p)))",
         "MATCH p = (:S)-->()-[r*0..]->()-[*0..1]-() WHERE length(p) > 1 "
@@ -79,7 +79,9 @@ STATEMENTS = {
         "MATCH (m:M) RETURN [(m)-->() | counter('c', 0)] SKIP 2",
     ],
     "prune_columns": ["MATCH (m:M) WITH m, @ AS u MATCH (m)--(x) RETURN count(DISTINCT u)"],
-    "reach": [
+    "path_methods": [
+        f"{PATHS} WITH t, @ AS u, min(length(p)) AS least RETURN least",
+        f"{PATHS} WITH t, @ AS u, count(*) AS paths RETURN paths",
         f"{PATHS} WITH t, @ AS u RETURN count(DISTINCT u)",
         f"{PATHS} WITH DISTINCT t, @ AS u RETURN count(*)",
         f"{PATHS} WITH @ AS u, count(DISTINCT t) AS c RETURN c",
@@ -89,6 +91,8 @@ STATEMENTS = {
         f"{PATHS} RETURN count(DISTINCT ticket())",
         f"{PATHS} WITH t WHERE counter('c', 0) = 3 RETURN count(DISTINCT t)",
         f"{PATHS} CREATE (n) RETURN count(DISTINCT n)",
+    ],
+    "unread_optionals": [
         "MATCH (s:S) OPTIONAL MATCH (s)-->() WITH @ AS u RETURN count(DISTINCT u)",
     ],
     "separate_aggregates": [
@@ -202,7 +206,7 @@ def test_each_path_gets_its_own_random_value(value: str) -> None:
 
 def test_the_table_of_effects_has_every_plan_node() -> None:
     nodes = {v for v in vars(p).values() if isinstance(v, type) and issubclass(v, p.Plan)}
-    assert set(effects.NODES) == nodes - {p.Plan}
+    assert set(effects.NODES) == nodes - {p.PathMethod, p.Plan}
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,31 @@
+"""A generated function has few paths, so it lists them where the operators use another method."""
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import extended
+from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row
+from rayft.graph.cypher.plan.walk import stacked
+from rayft.graph.cypher.syntax import Expression, Literal, Variable
+
+__all__ = ["PRODUCERS"]
+
+
+def _listed(g: Generator, plan: p.PathMethod, enclosing: Enclosing) -> AbstractContextManager[Row]:
+    rows = stacked([plan.listing], plan.input)
+    if isinstance(plan, p.PathSummary):
+        items: dict[str, Expression] = dict.fromkeys(plan.added, Literal(None))
+        length = Variable(str(plan.expansion.length))
+        items |= {each.name: length for each in plan.measures if each.fold == p.PATH_LENGTH}
+        items |= {plan.count: Literal(1)} if plan.count else {}
+        rows = extended(p.SemiApply(rows, plan.ends, plan.row) if plan.ends else rows, items)
+    return g.rows(rows, enclosing)
+
+
+def _on_cycle(g: Generator, plan: p.OnCycle, enclosing: Enclosing) -> AbstractContextManager[Row]:
+    return g.rows(stacked([plan.search] if plan.search else [], plan.input), enclosing)
+
+
+PRODUCERS = {p.BestPaths: _listed, p.OnCycle: _on_cycle, p.PathSummary: _listed}

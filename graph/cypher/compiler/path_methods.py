@@ -1,0 +1,96 @@
+"""Compiles the plan nodes that answer for many paths without listing them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial, reduce
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import argument_names
+from rayft.graph.cypher.algebra.properties import streams_in_order
+from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.compiler.patterns import step_value
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.paths.methods.base import CompiledFold, MethodParts, RowTest
+from rayft.graph.cypher.operators.paths.methods.best import BestPathsOperator
+from rayft.graph.cypher.operators.paths.methods.cycles import OnCycleOperator
+from rayft.graph.cypher.operators.paths.methods.summary import PathSummaryOperator
+from rayft.graph.cypher.operators.paths.reach import ReachOperator
+from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.cypher.operators.paths.variable import VariableExpandOperator
+from rayft.graph.cypher.syntax.trees import substitute
+from rayft.graph.values.vector import Kind
+
+__all__ = ["METHODS"]
+
+
+def _summary(compiler: Compiler, plan: p.PathSummary, outer: Columns) -> tuple[Operator, Columns]:
+    parts, columns = _parts(compiler, plan, [measure.fold for measure in plan.measures], outer)
+    counts: Columns = {} if plan.count is None else {plan.count: Kind.INT}
+    return PathSummaryOperator(parts, plan), columns | dict.fromkeys(plan.added) | counts
+
+
+def _best(compiler: Compiler, plan: p.BestPaths, outer: Columns) -> tuple[Operator, Columns]:
+    parts, columns = _parts(compiler, plan, [plan.fold], outer)
+    accepts = _test(compiler, plan.accepts, columns, plan.row)
+    return BestPathsOperator(parts, plan, compiler.expression(plan.count, {}), accepts), columns
+
+
+def _on_cycle(compiler: Compiler, plan: p.OnCycle, outer: Columns) -> tuple[Operator, Columns]:
+    source, columns = compiler.compile(plan.input, outer)
+    test = step_value(compiler, plan.test, columns)
+    steps = Steps(plan.types or None, plan.direction, 1, None, test)
+    search = None if plan.search is None else compiler.compile(plan.search, columns)[0]
+    return OnCycleOperator(source, plan, steps, search), columns
+
+
+def _parts(
+    compiler: Compiler, plan: p.PathMethod, folds: Sequence[p.PathFold], outer: Columns
+) -> tuple[MethodParts, Columns]:
+    source, given = compiler.compile(plan.input, outer)
+    listing, columns = compiler.compile(plan.listing, given)
+    assert isinstance(listing, (ReachOperator, VariableExpandOperator))
+    step = plan.expansion
+    ends = _test(compiler, plan.ends, given | {step.target: Kind.NODE}, plan.row)
+    compiled = tuple(_fold(compiler, fold, step, given) for fold in folds)
+    values = [value for fold in compiled for value in (fold.first, fold.term, fold.last)]
+    context = {name for value in (listing.steps.test, *values) if value for name in value.columns}
+    context |= {*step.distinct_from}
+    if plan.ends is not None:
+        context |= argument_names(plan.ends, ()) - {step.target}
+    return MethodParts(source, step, listing, ends, compiled, tuple(sorted(context))), columns
+
+
+def _test(compiler: Compiler, plan: p.Plan | None, columns: Columns, row: str) -> RowTest | None:
+    if plan is None:
+        return None
+    operator, _ = compiler.inner(plan, columns, row)
+    return RowTest(operator, row, streams_in_order(plan, renumbered=True))
+
+
+def _fold(
+    compiler: Compiler, fold: p.PathFold, step: p.VariableExpand, columns: Columns
+) -> CompiledFold:
+    def at_node(operands: tuple[s.Expression, ...], node: str) -> s.Expression | None:
+        if not operands:
+            return None
+        value = reduce(partial(_combined, fold.operator), operands)
+        return substitute(value, {s.Variable(node): s.Variable(p.STEP)})
+
+    values = at_node(fold.at_source, step.source), fold.term, at_node(fold.at_target, step.target)
+    first, term, last = (step_value(compiler, value, columns) for value in values)
+    assert first is not None and term is not None
+    return CompiledFold(fold.operator, first, term, last)
+
+
+def _combined(operator: str, left: s.Expression, right: s.Expression) -> s.Expression:
+    if operator in ("+", "*"):
+        return s.Binary(operator, left, right)
+    less, more = (left, right) if operator == "min" else (right, left)
+    return s.Case(
+        None, ((s.Binary("<=", left, right), less), (s.Binary(">", left, right), more)), None
+    )
+
+
+METHODS: Methods = {p.BestPaths: _best, p.OnCycle: _on_cycle, p.PathSummary: _summary}

@@ -1,0 +1,1 @@
+"""The operators that answer for many paths without listing them."""

@@ -1,0 +1,23 @@
+"""What a statement is told if it reaches its timeout or its memory limit while it lists paths."""
+
+from __future__ import annotations
+
+from rayft.graph.cypher import plan as p
+
+__all__ = ["LISTING_ADVICE", "lists_long_paths"]
+
+LISTING_ADVICE = (
+    "The statement was listing every path of a variable-length pattern, and the number of paths can"
+    " grow exponentially. If you need only their end nodes, write WITH DISTINCT directly after the"
+    " MATCH, before any SET, DELETE, SEARCH or aggregate. For the best paths, use ORDER BY"
+    " length(p) LIMIT 1 or SHORTEST 1. Otherwise, give the pattern a direction and a lower maximum"
+    " length."
+)
+
+
+def lists_long_paths(plan: p.Plan) -> bool:
+    """Whether a plan has a pattern for which it knows no other method than listing."""
+    if isinstance(plan, (p.Repeat, p.VariableExpand)) and not plan.reach:
+        return isinstance(plan, p.Repeat) or not plan.is_short or lists_long_paths(plan.input)
+    below = (plan.input,) if isinstance(plan, p.PathMethod) else p.children(plan)
+    return any(map(lists_long_paths, below))

@@ -1,0 +1,229 @@
+"""What the operators of ``plan.PathMethod`` share: groups of rows, path sets, and the listing.
+
+The input rows are divided into *groups*, each of which takes one pass over the part of the graph
+that it reaches. A group's paths are listed instead if they turn out to be few, if the method does
+not apply, or if it meets an error. So an error comes from the listing, and only for a match.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, replace
+
+import numpy as np
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.operators.apply import exists
+from rayft.graph.cypher.operators.base import Execution, Operator, pick, slices
+from rayft.graph.cypher.operators.deferred_errors import has_deferred_error
+from rayft.graph.cypher.operators.paths.methods.inputs import gathered, rows_with_nodes
+from rayft.graph.cypher.operators.paths.methods.values import (
+    ENTRY_BYTES,
+    Attempt,
+    RowContext,
+)
+from rayft.graph.cypher.operators.paths.reach import ReachOperator
+from rayft.graph.cypher.operators.paths.steps import StepValue
+from rayft.graph.cypher.operators.paths.variable import VariableExpandOperator
+from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.cypher.syntax import Direction, PathMode
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.traversal.breadth import reached_subgraph
+from rayft.graph.traversal.path_sets import (
+    EXACT_FLOAT_MAX,
+    Fold,
+    MustListError,
+    PathSet,
+    Unique,
+)
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+
+__all__ = ["MANY_PATHS", "CompiledFold", "MethodParts", "PathMethodOperator", "RowTest"]
+
+# This many paths are listed in the time that the method takes for a small group.
+_FEW_PATHS = 1 << 13
+# The most paths that are listed on trial, and the memory that each may take meanwhile.
+MANY_PATHS, _TRIAL_PATH_BYTES = 1 << 19, 512
+# Paths of up to this many relationships are seldom far more than the relationships that they reach.
+_SHALLOW_HOPS = 6
+_UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WALK: "nothing"}
+
+# Gives the output for a group. It does all that may fail before it returns.
+Method = Callable[[Execution, Chunk], Iterable[Chunk]]
+
+
+@dataclass(frozen=True, slots=True)
+class RowTest:
+    """An inner plan that must have a row. The column ``row`` numbers its input."""
+
+    operator: Operator
+    row: str
+    ordered: bool
+
+    def passed(self, execution: Execution, chunk: Chunk) -> BoolArray:
+        pages = slices(chunk, execution.chunk_rows)
+        masks = [exists(execution, self.operator, self.row, page, self.ordered) for page in pages]
+        return np.concatenate([np.zeros(0, dtype=np.bool_), *masks])
+
+
+@dataclass(frozen=True, slots=True)
+class CompiledFold:
+    """A ``plan.PathFold``. ``first`` and ``last`` read their node as ``STEP``."""
+
+    operator: str
+    first: StepValue
+    term: StepValue
+    last: StepValue | None
+
+
+@dataclass(frozen=True, slots=True)
+class MethodParts:
+    """The compiled parts of a ``plan.PathMethod``.
+
+    ``context`` are the input columns that the steps, the folds or the test of the ends read.
+    """
+
+    input: Operator
+    expansion: p.VariableExpand
+    listing: VariableExpandOperator | ReachOperator
+    ends: RowTest | None
+    folds: tuple[CompiledFold, ...]
+    context: tuple[str, ...]
+
+
+class PathMethodOperator(Operator):
+    """Base of the operators that answer for the paths of a group of rows at once."""
+
+    __slots__ = ("parts",)
+
+    def __init__(self, parts: MethodParts) -> None:
+        self.parts = parts
+
+    @abstractmethod
+    def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        """The output for input rows that have their nodes."""
+
+    def completed(self, listed: Chunk) -> Chunk:
+        """Listed paths with the further columns of this operator."""
+        return listed
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        step = self.parts.expansion
+        names = (step.source, step.target) if step.into else (step.source,)
+        for chunk in gathered(self.parts.input.stream(execution), execution):
+            if (chunk := rows_with_nodes(execution, chunk, names)).length:
+                yield from self.rows_for(execution, chunk)
+
+    def by_groups(
+        self, execution: Execution, chunk: Chunk, groups: IntArray, method: Method
+    ) -> Iterator[Chunk]:
+        """Apply a method to each group that has many paths, and list those of the others."""
+        order = groups.argsort(kind="stable")
+        cuts = np.append(0, np.bincount(groups).cumsum()).tolist()
+        count, maximum = len(cuts) - 1, self.parts.listing.steps.bounded(execution).maximum
+        is_shallow = maximum is not None and maximum <= _SHALLOW_HOPS
+        batch_min = 1 if is_shallow else max(MANY_PATHS // max(_FEW_PATHS, 1), 1)
+
+        def rows_of(first: int, end: int) -> Chunk:
+            return chunk if count == 1 else pick(chunk, order[cuts[first] : cuts[end]], {})
+
+        start, batch = 0, batch_min
+        while start < count:
+            stop = min(start + batch, count)
+            paths_max = MANY_PATHS if is_shallow else _FEW_PATHS * (stop - start) * (count > 1)
+            if (few := self.listed_if_few(execution, rows_of(start, stop), paths_max)) is not None:
+                listed = 0
+                for found in few:
+                    listed += found.length
+                    yield found
+                batch *= 4 if 16 * listed < MANY_PATHS else 1
+            elif stop - start > batch_min:
+                batch = max((stop - start) // 16, batch_min)
+                continue
+            else:
+                for group in range(start, stop):
+                    yield from self._by_method(execution, rows_of(group, group + 1), method)
+            start = stop
+
+    def _by_method(self, execution: Execution, group: Chunk, method: Method) -> Iterable[Chunk]:
+        with Attempt(execution.budget):
+            return method(execution, group)
+        return self.listed(execution, group)
+
+    def listed(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        """The output for some rows, by the expansion that this operator replaces."""
+        return self._matches(
+            execution, self.parts.listing.stream(replace(execution, argument=chunk))
+        )
+
+    def listed_if_few(
+        self, execution: Execution, chunk: Chunk, paths_max: int
+    ) -> Iterator[Chunk] | None:
+        """The same as ``listed``, or None if that would follow more than ``paths_max`` paths."""
+        listing = self.parts.listing
+        paths_max = min(paths_max, MANY_PATHS, execution.budget.left_bytes // _TRIAL_PATH_BYTES)
+        if chunk.length > paths_max or not isinstance(listing, VariableExpandOperator):
+            return None
+        with Attempt(execution.budget):
+            found = []
+            for rows in listing.rows_for(execution.limited(0), chunk, paths_max):
+                execution.budget.keep(chunk_bytes(rows))
+                found.append(rows)
+            execution.budget.release(sum(map(chunk_bytes, found)))
+            return self._matches(execution, found)
+        return None
+
+    def _matches(self, execution: Execution, chunks: Iterable[Chunk]) -> Iterator[Chunk]:
+        for chunk in chunks:
+            if self.parts.ends is not None:
+                chunk = pick(chunk, self.parts.ends.passed(execution, chunk).nonzero()[0], {})
+            if chunk.length:
+                yield self.completed(chunk)
+
+    def path_set(
+        self, execution: Execution, group: Chunk, sources: IntArray, hops_max: int | None = None
+    ) -> PathSet:
+        """The paths from some nodes, for a group whose rows agree in their context."""
+        step, steps = self.parts.expansion, self.parts.listing.steps.bounded(execution)
+        maximum = min((n for n in (steps.maximum, hops_max) if n is not None), default=None)
+        network = steps.network(execution, group, 0, step.reverse)
+        subgraph = reached_subgraph(network, distinct(sources), maximum)
+        execution.budget.expect(ENTRY_BYTES * subgraph.size)
+        starts, ends = subgraph.positions(sources), np.zeros(len(subgraph.nodes), dtype=np.bool_)
+        ends[subgraph.targets] = True
+        ends[starts] |= not steps.minimum
+        if step.into:
+            ends &= among(subgraph.nodes, distinct(group.columns[step.target].data))
+        elif (test := self.parts.ends) is not None:
+            nodes = Vector(Kind.NODE, subgraph.nodes[ends])
+            first = np.zeros(len(nodes), dtype=np.int64)
+            ends[ends.nonzero()] = test.passed(execution, pick(group, first, {step.target: nodes}))
+        if has_deferred_error(execution):  # a recheck above must see each row and each end
+            raise MustListError
+        unique = _UNIQUE.get(step.mode, "relationships")
+        undirected = step.direction is Direction.BOTH
+        return PathSet(
+            subgraph, starts, ends, steps.minimum, maximum, unique, undirected, execution.budget
+        )
+
+    def fold_of(self, execution: Execution, group: Chunk, paths: PathSet, at: int) -> Fold:
+        """Evaluate one of the folds. Raises ``MustListError`` unless its values are ordinary."""
+        compiled, subgraph, row = self.parts.folds[at], paths.subgraph, RowContext(execution, group)
+        terms = row.of_steps(compiled.term, subgraph, reverse=self.parts.expansion.reverse)
+        first, last = row.of_nodes(compiled.first, subgraph.nodes.take(paths.sources)), None
+        if compiled.last is not None:
+            values = row.of_nodes(compiled.last, subgraph.nodes[paths.ends])
+            last = np.ones(len(paths.ends), dtype=values.dtype)
+            last[paths.ends] = values
+        fold = Fold(compiled.operator, first, terms, last)
+        if fold.operator in ("max", "min"):
+            if fold.has_nulls:  # a comparison with null does not give null here
+                raise MustListError
+            return fold
+        # Below this bound no sum overflows, and floats hold a sum of integers exactly.
+        uses = max(paths.maximum or 1, 1) if paths.unique == "nothing" else 1
+        magnitude = sum([np.nansum(np.abs(each.astype(np.float64))) for each in fold.operands])
+        if uses * magnitude >= EXACT_FLOAT_MAX:
+            raise MustListError
+        return fold

@@ -1,0 +1,113 @@
+"""The operator of ``plan.BestPaths``: takes paths in their order until enough have been accepted.
+
+The sort above computes the costs as they are written, which may round floats in another way. So a
+few more paths are given if their costs are nearly equal to the last one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
+
+import numpy as np
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.operators.base import Execution, pick, slices
+from rayft.graph.cypher.operators.paths.methods.base import MethodParts, PathMethodOperator, RowTest
+from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.traversal.best_first import CheapestFirst, RankedPath
+from rayft.graph.traversal.path_sets import Fold, MustListError, PathSet
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.vector import Chunk, Kind, Vector
+
+__all__ = ["BestPathsOperator"]
+
+# Costs may differ by this fraction through rounding, and up to this many such paths are given.
+_ROUNDING, _NEAR_TIES_MAX = 1e-12, 64
+# The shortest paths are looked for within these lengths before the whole reach is read.
+_LENGTHS = (2, 8, 64)
+_BATCH_PATHS_MAX = 1_024
+
+
+class BestPathsOperator(PathMethodOperator):
+    """Input rows with their best paths."""
+
+    __slots__ = ("accepts", "count", "plan")
+
+    def __init__(
+        self, parts: MethodParts, plan: p.BestPaths, count: Compiled, accepts: RowTest | None
+    ) -> None:
+        super().__init__(parts)
+        self.plan, self.count, self.accepts = plan, count, accepts
+
+    def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        step = self.parts.expansion
+        names = [*self.parts.context, *execution.carried, *([step.target] if step.into else [])]
+        return self.by_groups(execution, chunk, groups_of(chunk, names), self._best)
+
+    def _best(self, execution: Execution, group: Chunk) -> Iterable[Chunk]:
+        count = self.count.value(execution.context)
+        if type(count) is not int:
+            raise MustListError
+        sources = group.columns[self.parts.expansion.source].data
+        is_shortest = self.plan.fold == p.PATH_LENGTH and not self.plan.descending
+        for hops_max in (*(_LENGTHS if is_shortest else ()), None):
+            paths = self.path_set(execution, group, sources, hops_max)
+            paths = paths.trimmed() if self.plan.descending and not paths.ends.all() else paths
+            fold = self.fold_of(execution, group, paths, 0)
+            best = self._first(execution, group, paths, fold, max(count, 1))
+            if len(best) >= count or paths.maximum != hops_max:
+                break
+        if len(best) < count and fold.has_nulls:  # the paths that cost null come next
+            raise MustListError
+        return slices(self._rows(group, paths, best), execution.chunk_rows)
+
+    def _first(
+        self, execution: Execution, group: Chunk, paths: PathSet, fold: Fold, count: int
+    ) -> list[RankedPath]:
+        """At least the first ``count`` accepted paths, if there are that many."""
+        order = CheapestFirst()
+        ranked = order.search(paths, _as_costs(fold, descending=self.plan.descending))
+        best: list[RankedPath] = []
+        refused = 0
+        while len(best) < count:
+            batch = [*islice(ranked, min(count - len(best) + refused, _BATCH_PATHS_MAX))]
+            if not batch:
+                return best
+            if self.accepts is not None:
+                passed = self.accepts.passed(execution, self._rows(group, paths, batch))
+                refused += int((~passed).sum())
+                batch = [batch[at] for at in passed.nonzero()[0]]
+            best += batch
+        is_exact, last = fold.operator == "+" and not fold.has_fractions, best[count - 1].cost
+        if self.plan.ties or not is_exact:
+            order.ceiling = last if is_exact else last + _ROUNDING * (1 + abs(last))
+            best += islice(ranked, None if self.plan.ties else _NEAR_TIES_MAX)
+        return best
+
+    def _rows(self, group: Chunk, paths: PathSet, found: list[RankedPath]) -> Chunk:
+        step, subgraph = self.parts.expansion, paths.subgraph
+        ends = np.array([path.end for path in found], dtype=np.int64)
+        added = {step.target: Vector(Kind.NODE, subgraph.nodes.take(ends))}
+        if step.relationship is not None:
+            lists = [path.entries[::-1] if step.reverse else path.entries for path in found]
+            entries = np.fromiter(chain.from_iterable(lists), np.int64)
+            ids = Vector(Kind.RELATIONSHIP, subgraph.relationships.take(entries).astype(np.int64))
+            sizes = np.fromiter(map(len, lists), np.int64)
+            added[step.relationship] = ListVector.of_elements(sizes, ids)
+        return pick(group, np.array([path.origin for path in found], dtype=np.int64), added)
+
+
+def _as_costs(fold: Fold, *, descending: bool) -> Fold:
+    """A sum of floats that ascends in the wanted order. Null, which sorts last, is infinite."""
+    operands = [each.astype(np.float64) for each in fold.operands]
+    if descending and fold.has_nulls:
+        raise MustListError
+    if fold.operator == "*":
+        # The least product of integers would not show that another one overflows.
+        may_overflow = not descending and fold.terms.dtype != np.float64
+        if may_overflow or any((each <= 0).any() for each in operands):
+            raise MustListError
+        operands = [np.log(each) for each in operands]
+    return Fold("+", *[np.fmin(0.0 - each if descending else each, np.inf) for each in operands])

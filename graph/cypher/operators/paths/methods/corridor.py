@@ -1,0 +1,135 @@
+"""Keeps a listing within the nodes from which a path can still reach its end.
+
+A listing asks for a corridor once it has followed many paths. The corridor has the distance from
+each node to the end of each row, and the least cost from there if the statement limits a cost.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+import numpy as np
+
+from rayft.graph.cypher.operators.base import Execution, entity_ids
+from rayft.graph.cypher.operators.paths.histories import Histories
+from rayft.graph.cypher.operators.paths.methods.values import ENTRY_BYTES, RowContext
+from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.storage.base.distinct import distinct, numbered
+from rayft.graph.traversal.breadth import reached_subgraph
+from rayft.graph.traversal.components import strong_components
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX, MustListError, least_costs, least_hops
+from rayft.graph.traversal.subgraph import FloatArray, Subgraph
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind
+
+__all__ = ["Corridor", "Goal"]
+
+# Rows with more distinct targets, or more distances in all, share some of their searches.
+_SEARCHES_MAX, _DISTANCES_MAX = 256, 1 << 22
+# A cost that is added up in another order may differ by this fraction.
+_ROUNDING = 1e-9
+
+
+@dataclass(frozen=True, slots=True)
+class Goal:
+    """Where the paths from the column ``source`` must end.
+
+    That is at the column ``target``, or at a node for which ``end_test`` is 1, or anywhere.
+    ``cost_limit`` is that of ``plan.VariableExpand``.
+    """
+
+    source: str
+    target: str | None
+    reverse: bool
+    end_test: StepValue | None
+    cost_limit: tuple[StepValue, Compiled, Compiled] | None
+
+
+@dataclass(frozen=True, slots=True)
+class _Costs:
+    """The weights of the ascending ``relationships``, and each position's least cost to an end."""
+
+    relationships: IntArray
+    weights: FloatArray
+    rest: FloatArray
+    limit: float
+
+
+class Corridor:
+    """Decides which partial paths of a chunk's rows may still become a match."""
+
+    def __init__(self, execution: Execution, chunk: Chunk, steps: Steps, goal: Goal) -> None:
+        """Raises ``MustListError`` if it would keep all paths, or an error of an expression."""
+        budget, self._maximum = execution.budget, steps.maximum
+        if chunk.length > 1:  # the corridor allows for the steps of all rows
+            is_shared = steps.test is None or not steps.test.columns
+            steps = replace(steps, distinct_from=(), test=steps.test if is_shared else None)
+        sources, valid = entity_ids(chunk.columns[goal.source], Kind.NODE)
+        starts = distinct(sources if valid is None else sources[valid])
+        network = steps.network(execution, chunk, 0, goal.reverse)
+        self._subgraph = subgraph = reached_subgraph(network, starts, steps.maximum)
+        budget.expect(ENTRY_BYTES * subgraph.size)
+        row = RowContext(execution, chunk)
+        ends, self._searches = _ends(row, subgraph, goal)
+        if goal.cost_limit is None and len(ends[0]) == len(subgraph.nodes) and not goal.target:
+            raise MustListError
+        self._held = HeldMemory(budget)
+        self._held.add(2 * subgraph.size_bytes + 8 * len(ends) * len(subgraph.nodes))
+        # No path leads from a later component to an earlier one, whichever search a row shares.
+        self._components = self._last = None
+        if goal.target is not None and len(ends) > 1:
+            self._components = strong_components(subgraph, budget)
+            targets, _ = entity_ids(chunk.columns[goal.target], Kind.NODE)
+            self._last = self._components.take(subgraph.positions(targets))
+        back = subgraph.transposed()
+        self._hops = np.stack([least_hops(back, some, budget) for some in ends])
+        self._costs = _costs(row, subgraph, goal, np.concatenate(ends))
+
+    def allows(self, rows: IntArray, nodes: IntArray, trails: Histories) -> BoolArray:
+        """Which paths may go on. They belong to ``rows``, and have come to ``nodes``."""
+        positions = self._subgraph.positions(nodes)
+        hops = self._hops[self._searches.take(rows), positions] + trails.length
+        allowed: BoolArray = hops < np.inf if self._maximum is None else hops <= self._maximum
+        if self._components is not None and self._last is not None:
+            allowed &= self._components.take(positions) <= self._last.take(rows)
+        if (costs := self._costs) is not None:
+            places = costs.relationships.searchsorted(trails.matrix(np.arange(len(rows))))
+            spent = costs.weights.take(places, mode="clip").sum(axis=1)
+            allowed &= spent + costs.rest.take(positions) <= costs.limit
+        return allowed
+
+
+def _ends(row: RowContext, subgraph: Subgraph, goal: Goal) -> tuple[list[IntArray], IntArray]:
+    """The positions at which each search backwards begins, and the search of each row."""
+    if goal.target is None:
+        searches = np.zeros(row.chunk.length, dtype=np.int64)
+        if goal.end_test is None:
+            return [np.arange(len(subgraph.nodes))], searches
+        return [row.of_nodes(goal.end_test, subgraph.nodes).nonzero()[0]], searches
+    ids, _ = entity_ids(row.chunk.columns[goal.target], Kind.NODE)
+    targets, numbers = numbered(subgraph.positions(ids))
+    count = min(len(targets), _SEARCHES_MAX, 2 + _DISTANCES_MAX // max(subgraph.size, 1))
+    shares = [targets[at::count] for at in range(count)]
+    return [some[some >= 0] for some in shares], numbers % count
+
+
+def _costs(row: RowContext, subgraph: Subgraph, goal: Goal, ends: IntArray) -> _Costs | None:
+    """None unless there is a limit on a sum of numbers that are not negative."""
+    if goal.cost_limit is None or not len(subgraph.targets):
+        return None
+    term, *constants = goal.cost_limit
+    initial, bound = (each.value(row.execution.context) for each in constants)
+    if not {type(initial), type(bound)} <= {int, float}:
+        return None
+    weights = row.of_steps(term, subgraph, reverse=goal.reverse).astype(np.float64)
+    if (weights < 0).any() or not np.nansum(weights) + abs(initial) < EXACT_FLOAT_MAX:
+        return None
+    weights = np.fmin(weights, np.inf)  # a path that costs null passes no limit
+    back = replace(subgraph, weights=weights).where(weights < np.inf).transposed()
+    rest = least_costs(back, ends, np.zeros(len(ends)), row.execution.budget)
+    order = subgraph.relationships.argsort()
+    limit = bound - initial + _ROUNDING * (abs(bound) + abs(initial))
+    return _Costs(
+        subgraph.relationships.take(order).astype(np.int64), weights.take(order), rest, limit
+    )

@@ -1,0 +1,82 @@
+"""Gathers input rows, and finds those that can share a pass over the graph."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+import numpy as np
+
+from rayft.graph.cypher.operators.base import Execution, concat_chunks, entity_ids, pick
+from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.storage.base.distinct import numbered
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+
+__all__ = ["gathered", "groups_of", "rows_with_nodes"]
+
+# Gathered rows take up to this fraction of the memory that is left.
+_MEMORY_SHARE = 1 / 32
+
+
+def gathered(chunks: Iterator[Chunk], execution: Execution) -> Iterator[Chunk]:
+    """The same rows in larger chunks, unless a LIMIT may need only the first.
+
+    A chunk with lists or maps is handed on at once, because their size is not known.
+    """
+    waiting: list[Chunk] = []
+    size_bytes = 0
+    for chunk in chunks:
+        execution.budget.check()
+        waiting.append(chunk)
+        size_bytes += chunk_bytes(chunk)
+        is_light = all(map(_is_light, chunk.columns.values()))
+        if (
+            execution.soon
+            or not is_light
+            or size_bytes > _MEMORY_SHARE * execution.budget.left_bytes
+        ):
+            yield concat_chunks(waiting)
+            waiting, size_bytes = [], 0
+    if waiting:
+        yield concat_chunks(waiting)
+
+
+def _is_light(vector: Vector) -> bool:
+    return vector.typed or (isinstance(vector, ListVector) and not vector.sizes.any())
+
+
+def rows_with_nodes(execution: Execution, chunk: Chunk, names: Iterable[str]) -> Chunk:
+    """The rows in which some columns hold existing nodes, with those columns as ids."""
+    usable, columns = np.ones(chunk.length, dtype=np.bool_), {}
+    for name in names:
+        ids, valid = entity_ids(chunk.columns[name], Kind.NODE)
+        usable &= True if valid is None else valid
+        usable[usable.nonzero()] = execution.context.root.nodes_alive(ids[usable])
+        columns[name] = Vector(Kind.NODE, ids)
+    chunk = chunk.with_columns(columns)
+    return chunk if usable.all() else pick(chunk, usable.nonzero()[0], {})
+
+
+def groups_of(chunk: Chunk, names: Iterable[str]) -> IntArray:
+    """Number the rows from 0, so that rows with one number have the same values in some columns.
+
+    Rows with equal lists or maps may get different numbers.
+    """
+    groups = np.zeros(chunk.length, dtype=np.int64)
+    for name in sorted({*names}) if chunk.length > 1 else ():
+        vector = chunk.columns[name]
+        codes = np.where(vector.null_mask(), 0, 1 + numbered(_identities(vector))[1])
+        _, groups = numbered(groups * (chunk.length + 1) + codes)
+    return groups
+
+
+def _identities(vector: Vector) -> IntArray:
+    if vector.typed:
+        data = vector.data
+        return data.view(np.int64) if vector.kind is Kind.FLOAT else data.astype(np.int64)
+    if isinstance(vector, ListVector):
+        numbers = vector.numbers if type(vector) is ListVector else np.arange(len(vector))
+        return np.where(vector.sizes > 0, numbers, -1)
+    values, known = vector.data.tolist(), dict[object, int]()
+    keys = [value if type(value) is str else id(value) for value in values]
+    return np.array([known.setdefault(key, len(known)) for key in keys], dtype=np.int64)

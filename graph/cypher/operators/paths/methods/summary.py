@@ -1,0 +1,229 @@
+"""The operator of ``plan.PathSummary``.
+
+Rows can share a pass in three ways, and the operator takes the one with the fewest groups:
+
+* Rows with the same source share its summary.
+* Rows that no later step tells apart are *pooled*: their paths begin together.
+* If the target is given, or nobody reads it, one pass *backwards* serves all sources.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from enum import Enum, auto
+from functools import partial
+from itertools import chain
+
+import numpy as np
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.operators.base import Execution, pick
+from rayft.graph.cypher.operators.paths.methods.base import (
+    MANY_PATHS,
+    MethodParts,
+    PathMethodOperator,
+)
+from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
+from rayft.graph.cypher.syntax import Direction, PathMode
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet
+from rayft.graph.traversal.summaries import Request, Summary, steps_on_paths, summarise
+from rayft.graph.values.arrays import pieces, spans
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+
+__all__ = ["PathSummaryOperator"]
+
+# Where a search for each row would do, too, a pass must serve at least this many rows.
+_SHARING_ROWS_MIN = 8
+# A test of existence looks this far before it reads all that the remaining rows reach.
+_NEAR_HOPS = 2
+# A subgraph is trimmed if it has this many nodes for each end.
+_NODES_PER_END = 16
+# A larger total might overflow in a later product, where the value of each path would not.
+_LARGE_TOTAL = 1 << 40
+
+
+class _Sharing(Enum):
+    SOURCE = auto()
+    POOLED = auto()
+    BACKWARDS = auto()
+
+
+class PathSummaryOperator(PathMethodOperator):
+    """Input rows with summaries of their paths."""
+
+    __slots__ = ("plan",)
+
+    def __init__(self, parts: MethodParts, plan: p.PathSummary) -> None:
+        super().__init__(parts)
+        self.plan = plan
+
+    def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        ways = self._ways_to_share(execution)
+        groups = {way: groups_of(chunk, (*self.parts.context, *ways[way])) for way in ways}
+        way = min(groups, key=lambda each: groups[each].max())
+        if self.parts.expansion.reach and chunk.length < _SHARING_ROWS_MIN * (
+            groups[way].max() + 1
+        ):
+            return self.listed(execution, chunk)
+        method = self._steps if self.plan.step_lists else self._summarised
+        return self.by_groups(execution, chunk, groups[way], partial(method, way=way))
+
+    def _ways_to_share(self, execution: Execution) -> dict[_Sharing, Sequence[str]]:
+        """The ways that apply, each with the columns in which the rows of a group must agree."""
+        plan, step = self.plan, self.parts.expansion
+        given = [step.target] if step.into else []
+        read = [*execution.carried, *given, *[name for name in plan.kept if name != step.target]]
+        if plan.step_lists:
+            return {_Sharing.SOURCE: [step.source, *given], _Sharing.POOLED: read}
+        ways: dict[_Sharing, Sequence[str]] = {_Sharing.SOURCE: [step.source]}
+        if step.direction is Direction.BOTH or step.mode is PathMode.ACYCLIC:
+            return ways  # their searches treat the way back to the source apart
+        ways[_Sharing.POOLED] = read
+        is_apart = plan.continued or any(each.wanted is p.Wanted.EACH for each in plan.measures)
+        if not is_apart and (step.into or step.target not in plan.kept):
+            ways[_Sharing.BACKWARDS] = given
+        return ways
+
+    def completed(self, listed: Chunk) -> Chunk:
+        added = dict.fromkeys(self.plan.added, Vector.nulls(Kind.OBJECT, listed.length))
+        for measure in self.plan.measures:
+            if measure.fold == p.PATH_LENGTH:
+                added[measure.name] = listed.columns[str(self.parts.expansion.length)]
+        if self.plan.count is not None:
+            added[self.plan.count] = Vector.constant(1, listed.length)
+        return listed.with_columns(added)
+
+    def _sources(self, group: Chunk, way: _Sharing) -> IntArray:
+        sources = group.columns[self.parts.expansion.source].data
+        return sources if way is _Sharing.POOLED and self.plan.count else distinct(sources)
+
+    def _summarised(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
+        plan, near = self.plan, list[Chunk]()
+        if way is _Sharing.BACKWARDS and not plan.added:
+            near, group = self._decided_nearby(execution, group)
+            if not group.length:
+                return near
+        paths = self.path_set(execution, group, self._sources(group, way))
+        if plan.added and _NODES_PER_END * paths.ends.sum() < len(paths.ends):
+            paths = paths.trimmed()
+        folds = [self.fold_of(execution, group, paths, at) for at in range(len(plan.measures))]
+        if any(map(partial(_may_round_otherwise, way=way), plan.measures, folds)):
+            listed = self.listed_if_few(execution, group, MANY_PATHS)
+            if listed is not None:
+                return listed
+        measures = [*zip(folds, map(_wanted, plan.measures, folds), strict=True)]
+        request = Request(measures, bool(plan.count), plan.continued, way is _Sharing.BACKWARDS)
+        summaries = summarise(paths, request)
+        if _has_large_totals(summaries, request):
+            listed = self.listed_if_few(execution, group, MANY_PATHS)
+            if listed is not None:
+                return listed
+        return chain(near, *[self._rows(execution, group, way, paths, each) for each in summaries])
+
+    def _decided_nearby(self, execution: Execution, group: Chunk) -> tuple[list[Chunk], Chunk]:
+        """The output for the rows that have a short path, and the other rows."""
+        way, sources = _Sharing.BACKWARDS, group.columns[self.parts.expansion.source].data
+        paths = self.path_set(execution, group, distinct(sources), _NEAR_HOPS)
+        found, is_open = list[Chunk](), np.ones(group.length, dtype=np.bool_)
+        for summary in summarise(paths, Request((), False, False, True)):
+            found += self._rows(execution, group, way, paths, summary)
+            is_open &= ~among(sources, distinct(paths.subgraph.nodes.take(summary.positions)))
+        return found, pick(group, is_open.nonzero()[0], {})
+
+    def _rows(
+        self, execution: Execution, group: Chunk, way: _Sharing, paths: PathSet, summary: Summary
+    ) -> Iterator[Chunk]:
+        plan, step = self.plan, self.parts.expansion
+        nodes = paths.subgraph.nodes.take(summary.positions)
+        values = zip(plan.measures, summary.values, strict=True)
+        columns = {measure.name: _vector_of(numbers) for measure, numbers in values}
+        if plan.count is not None:
+            columns[plan.count] = Vector(Kind.INT, summary.counts)
+        if plan.continued and step.relationship is not None:
+            sizes = np.fromiter(map(len, summary.trails), np.int64)
+            entries = np.fromiter(chain.from_iterable(summary.trails), np.int64)
+            ids = paths.subgraph.relationships.take(entries).astype(np.int64)
+            columns[step.relationship] = ListVector.of_elements(
+                sizes, Vector(Kind.RELATIONSHIP, ids)
+            )
+        key = step.source if way is _Sharing.BACKWARDS else step.target if step.into else None
+        if key is None:
+            columns[step.target] = Vector(Kind.NODE, nodes)
+        group = group.slice(0, 1) if way is _Sharing.POOLED else group
+        on = None if key is None else (group.columns[key].data, nodes)
+        return self._joined(execution, group, paths, Chunk(columns, len(nodes)), on)
+
+    def _steps(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
+        """A row for each step on a path, and one for each path without steps."""
+        paths = self.path_set(execution, group, self._sources(group, way))
+        if _NODES_PER_END * paths.ends.sum() < len(paths.ends):
+            paths = paths.trimmed()
+        subgraph, entries = paths.subgraph, steps_on_paths(paths)
+        pairs = np.stack((subgraph.sources().take(entries), subgraph.targets.take(entries)), axis=1)
+        if self.parts.expansion.reverse:
+            entries, pairs = entries[::-1], pairs[::-1, ::-1]
+        alone = paths.sources[paths.ends.take(paths.sources) & (not paths.minimum)]
+        sizes = np.repeat((0, 1), (len(alone), len(entries)))
+        nodes = Vector(Kind.NODE, subgraph.nodes.take(np.append(alone, pairs)))
+        ids = Vector(Kind.RELATIONSHIP, subgraph.relationships.take(entries).astype(np.int64))
+        lists = ListVector.of_elements(sizes + 1, nodes), ListVector.of_elements(sizes, ids)
+        found = Chunk(dict(zip(self.plan.step_lists, lists, strict=True)), len(sizes))
+        group = group.slice(0, 1) if way is _Sharing.POOLED else group
+        return self._joined(execution, group, paths, found, None)
+
+    def _joined(
+        self,
+        execution: Execution,
+        group: Chunk,
+        paths: PathSet,
+        found: Chunk,
+        on: tuple[IntArray, IntArray] | None,
+    ) -> Iterator[Chunk]:
+        """Each row of a group with each found row, or with those that have the same node ``on``."""
+        step, size = self.parts.expansion, execution.chunk_rows
+        left, right = on or (np.zeros(group.length, np.int64), np.zeros(found.length, np.int64))
+        order = right.argsort(kind="stable")
+        starts = right.take(order).searchsorted(left)
+        counts = right.take(order).searchsorted(left, "right") - starts
+        if not step.into and step.target not in found.columns:
+            # Only a recheck may read the target, and any end passes that.
+            end = paths.subgraph.nodes[paths.ends.argmax()]
+            found = found.with_columns({step.target: Vector(Kind.NODE, np.full(found.length, end))})
+        if step.relationship is not None and not self.plan.continued:
+            found = found.with_columns({step.relationship: Vector.nulls(Kind.OBJECT, found.length)})
+        for piece in pieces(counts, size):
+            rows = np.arange(piece.start, piece.stop).repeat(counts[piece])
+            places = order.take(spans(starts[piece], counts[piece]))
+            for start in range(0, len(rows), size):
+                execution.budget.check()
+                some = pick(found, places[start : start + size], {})
+                yield pick(group, rows[start : start + size], some.columns)
+
+
+def _wanted(measure: p.PathMeasure, fold: Fold) -> str:
+    if measure.wanted is not p.Wanted.MEAN:
+        return measure.wanted.value
+    if fold.has_nulls:
+        raise MustListError
+    return "sum"
+
+
+def _may_round_otherwise(measure: p.PathMeasure, fold: Fold, way: _Sharing) -> bool:
+    """Whether a path's value may differ in its last digits from the value as it is written."""
+    if measure.wanted in (p.Wanted.TOTAL, p.Wanted.MEAN) or fold.operator in ("max", "min"):
+        return False  # the order of a sum over rows is not defined, and comparisons are exact
+    return (way is _Sharing.BACKWARDS or not measure.fold.in_order) and fold.has_fractions
+
+
+def _has_large_totals(summaries: list[Summary], request: Request) -> bool:
+    places = [at for at, (_, wanted) in enumerate(request.measures) if wanted == "sum"]
+    totals = [summary.values[at].astype(np.float64) for summary in summaries for at in places]
+    return any((np.abs(each) > _LARGE_TOTAL).any() for each in totals)
+
+
+def _vector_of(numbers: Numbers) -> Vector:
+    if numbers.dtype == object:
+        return Vector.from_values(numbers.tolist())
+    return Vector(Kind.FLOAT if numbers.dtype == np.float64 else Kind.INT, numbers)

@@ -1,0 +1,1 @@
+"""Derives what a statement needs of its paths, and chooses the method that finds it."""

@@ -1,0 +1,86 @@
+"""The conditions above a listing or a search that tell it where it need not go.
+
+The conditions stay where they are. The listing gets a copy, and ignores it if it raises an error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from itertools import takewhile
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import assigned_by
+from rayft.graph.cypher.algebra.effects import asserts, is_random_step, is_row_wise
+from rayft.graph.cypher.algebra.types import call, is_constant
+from rayft.graph.cypher.plan.walk import own_parts
+from rayft.graph.cypher.planner.access_paths.conditions import readings
+from rayft.graph.cypher.rules.paths.uses import PathUses
+from rayft.graph.cypher.syntax.trees import substitute
+from rayft.graph.cypher.syntax.variables import all_of, free_variables
+
+__all__ = ["with_bounds", "with_goal"]
+
+_STEP = s.Variable(p.STEP)
+
+
+def with_goal(
+    step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
+) -> p.VariableExpand:
+    """The expansion with what its readers require of the target, and of a cost."""
+    own = [*takewhile(_is_plain, readers)]
+    tests = [
+        test for test in _conditions(own, {step.target}) if free_variables(test) == {step.target}
+    ]
+    if (test := all_of(tests)) is not None and not step.into:
+        step = replace(step, end_test=substitute(test, {s.Variable(step.target): _STEP}))
+    uses = PathUses(step, own, fresh)
+    for value, _, bound in _upper_bounds(_conditions(uses.bare, set())):
+        column = uses.values.get(value, value) if _is_assigned_once(value, own) else None
+        match uses.folds.get(column.name) if isinstance(column, s.Variable) else None:
+            case p.PathFold("+", term, (initial,), ()) if is_constant(initial):
+                if free_variables(term) == {p.EDGE}:
+                    return replace(step, cost_limit=(term, initial, bound))
+    return step
+
+
+def with_bounds(step: p.ShortestPath, readers: Sequence[p.Plan]) -> p.ShortestPath:
+    """The search with the bound that its readers put on the weight, or else on the length."""
+    names = {name for name in (step.path, step.relationship, step.total) if name}
+    lengths = [call("length", s.Variable(str(step.path)))]
+    lengths.append(call("size", s.Variable(str(step.relationship))))
+    for value, is_closed, bound in _upper_bounds(_conditions(readers, names)):
+        if step.weight is not None and value == s.Variable(str(step.total)):
+            return replace(step, heaviest=bound)
+        if step.weight is None and value in lengths:
+            return replace(step, longest=(bound, is_closed))
+    return step
+
+
+def _is_plain(step: p.Plan) -> bool:
+    """Whether nobody can tell that a step has not seen a row which is dropped later."""
+    return is_row_wise(step) and not is_random_step(step) and not asserts(own_parts(step))
+
+
+def _is_assigned_once(value: s.Expression, readers: Sequence[p.Plan]) -> bool:
+    return sum(bool(free_variables(value) & assigned_by(step)) for step in readers) <= 1
+
+
+def _conditions(readers: Sequence[p.Plan], names: set[str]) -> Iterator[s.Expression]:
+    """The predicates that all rows must pass, as long as the columns ``names`` are unchanged."""
+    for step in takewhile(_is_plain, readers):
+        if names & assigned_by(step):
+            return
+        if isinstance(step, p.Filter):
+            yield step.predicate
+
+
+def _upper_bounds(
+    tests: Iterator[s.Expression],
+) -> Iterator[tuple[s.Expression, bool, s.Expression]]:
+    """The values that have a constant upper bound, whether they may equal it, and the bound."""
+    for test in tests:
+        for value, operator, bound in readings(test):
+            if operator in ("<", "<=", "=") and isinstance(bound, (s.Literal, s.Parameter)):
+                yield value, operator != "<", bound

@@ -1,0 +1,248 @@
+"""Derives what a statement needs of the paths of an expansion.
+
+The derivation goes from the consumer down to the expansion, and notes what is ``Wanted`` of each
+column. ``min(x)`` wants the least ``x``. That passes through a function that keeps the order, and a
+total passes through a linear one. Any other expression wants each value of its variables.
+
+``WHERE cost <= $most`` wants the least cost, since the cheapest path passes if any does. That holds
+only if the statement wants nothing else of the paths that pass.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.aggregates import heeds_duplicates, unless_null, weighted
+from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.algebra.types import call
+from rayft.graph.cypher.plan import Wanted
+from rayft.graph.cypher.plan.walk import is_recheck
+from rayft.graph.cypher.rules.paths.readers import Exit, ignores_duplicates
+from rayft.graph.cypher.rules.paths.uses import MEASURE, PathUses, carrying, with_expressions
+from rayft.graph.cypher.syntax.trees import substitute
+from rayft.graph.cypher.syntax.variables import Names, free_variables
+from rayft.graph.values.vector import Kind
+
+__all__ = ["PathNeeds", "needs_of", "wanted_of"]
+
+_OPPOSITE = {Wanted.LEAST: Wanted.GREATEST, Wanted.GREATEST: Wanted.LEAST}
+_SUMS = (Wanted.TOTAL, Wanted.MEAN)
+_WEIGHTED = ("avg", "count", "path_count", "sum")
+_ROUNDING = ("ceil", "floor", "round", "tointeger")
+# For each column: what is wanted of it, and by which aggregate. None stands for any other step.
+_Requests = dict[str, set[tuple[Wanted, str | None]]]
+
+
+@dataclass(frozen=True, slots=True)
+class PathNeeds:
+    """The fields of a ``PathSummary``, and the ``readers`` in the form that takes its rows."""
+
+    kept: Names
+    measures: tuple[p.PathMeasure, ...]
+    count: str | None
+    step_lists: tuple[str, ...]
+    continued: bool
+    readers: list[p.Plan]
+
+    @property
+    def is_reachability(self) -> bool:
+        """Whether the distinct ends are enough, at most with their distances."""
+        wanted = {(measure.fold, measure.wanted) for measure in self.measures}
+        is_more = self.count or self.step_lists or self.continued
+        return not is_more and wanted <= {(p.PATH_LENGTH, Wanted.LEAST)}
+
+
+def needs_of(uses: PathUses) -> PathNeeds | None:
+    """What readers need that end with their consumer. None means the paths themselves."""
+    consumer = uses.bare[-1]
+    if uses.reads_path or not isinstance(consumer, (p.Aggregation, p.Distinct)):
+        return None
+    items = consumer.aggregates if isinstance(consumer, p.Aggregation) else ()
+    if any(heeds_duplicates(item) and item.function not in _WEIGHTED for item in items):
+        return None
+    counts = not ignores_duplicates(consumer)
+    if uses.unwound and (counts or uses.folds or not _takes_elements_apart(uses)):
+        return None
+    is_guarded = bool(uses.unwound) or any(fold != p.PATH_LENGTH for fold in uses.folds.values())
+    if uses.avoiding and is_guarded:
+        return None
+    kinds = dict.fromkeys((*uses.folds, *uses.step_lists), Kind.OBJECT) | {uses.count: Kind.INT}
+    kinds |= {name: Kind.INT for name, fold in uses.folds.items() if fold == p.PATH_LENGTH}
+    requests = _requests(carrying(uses.bare, kinds), frozenset(uses.folds))
+    wanted = _settled(uses.folds, requests, counts=counts)
+    columns = {(fold, wanted[name]): name for name, fold in uses.folds.items()}
+    shared: dict[s.Expression, s.Expression] = {
+        s.Variable(name): s.Variable(columns[fold, wanted[name]])
+        for name, fold in uses.folds.items()
+    }
+    readers = [
+        with_expressions(step, partial(substitute, mapping=shared))
+        for step in (uses.guarded if is_guarded else uses.bare)
+    ]
+    if counts and isinstance(last := readers[-1], p.Aggregation):
+        summed = {by for name in wanted if wanted[name] in _SUMS for _, by in requests[name]}
+        items = tuple(_weighted(item, uses.count, item.name in summed) for item in last.aggregates)
+        readers[-1] = replace(last, aggregates=items)
+    return PathNeeds(
+        kept=frozenset(requests.keys() - kinds.keys()),
+        measures=tuple(p.PathMeasure(name, *key) for key, name in columns.items()),
+        count=uses.count if counts else None,
+        step_lists=uses.step_lists if uses.unwound else (),
+        continued=bool(uses.avoiding),
+        readers=carrying(readers, kinds),
+    )
+
+
+def _takes_elements_apart(uses: PathUses) -> bool:
+    """Whether no reader can tell which two unwound elements came from the same path."""
+    if len(uses.unwound) == 1:
+        return True
+    *last, consumer = uses.bare[-len(uses.unwound) - 1 :]
+    lists = [*map(s.Variable, uses.step_lists)]
+    if not all(isinstance(step, p.Unwind) and step.source in lists for step in last):
+        return False
+    elements = {*uses.unwound}
+    if not isinstance(consumer, p.Aggregation) or elements & free_variables(consumer.keys):
+        return False
+    return all(len(elements & free_variables(item)) <= 1 for item in consumer.aggregates)
+
+
+def _requests(readers: Sequence[p.Plan], measured: Names) -> _Requests:
+    """What the readers want of the columns of their input. ``measured`` are those with folds."""
+    for step in readers:
+        if isinstance(step, (p.Extend, p.Project)):
+            measured |= {name for name, value in step.items if free_variables(value) & measured}
+    requests: _Requests = {}
+    for step in reversed(readers):
+        below: _Requests = defaultdict(set)
+        if isinstance(step, Exit):
+            passed = requests.keys() & bound_by(step.owner)
+        else:
+            passed = requests.keys() - bound_by(step)
+            for value, wanted, by in _asked_by(step, requests):
+                for name, of_column in wanted_of(value, wanted, measured):
+                    # Once a recheck has work to do, no method merges rows any more.
+                    if name in measured or not is_recheck(step):
+                        below[name].add((of_column, by))
+        for name in passed:
+            below[name] |= requests[name]
+        requests = below
+    return dict(requests)
+
+
+def _asked_by(step: p.Plan, above: _Requests) -> Iterator[tuple[s.Expression, Wanted, str | None]]:
+    """The expressions that a step evaluates, with what is wanted of each, and by whom."""
+    if isinstance(step, p.Aggregation):
+        yield from ((value, Wanted.EACH, None) for _, value in step.keys)
+        for item in step.aggregates:
+            is_sum = item.function in ("avg", "sum") and not item.distinct
+            wanted = Wanted(item.function if is_sum or item.function in ("max", "min") else "each")
+            for at, value in enumerate(item.arguments):
+                yield value, Wanted.EACH if at else wanted, item.name
+    elif isinstance(step, (p.Extend, p.Project)):
+        for name, value in step.items:
+            if name in above:
+                yield from ((value, wanted, by) for wanted, by in above[name])
+            elif not isinstance(value, s.Variable):  # it may fail for some value
+                yield value, Wanted.EACH, None
+    elif isinstance(step, p.Filter):
+        yield step.predicate, Wanted.GREATEST, None  # true is greater than false
+    else:
+        own = read_for(step, above.keys() & bound_by(step))
+        yield from ((s.Variable(name), Wanted.EACH, None) for name in own)
+
+
+def wanted_of(value: s.Expression, wanted: Wanted, measured: Names) -> list[tuple[str, Wanted]]:
+    """What is wanted of the variables of an expression, given what is wanted of its value."""
+    if isinstance(value, s.Variable):
+        return [(value.name, wanted)]
+    operands: tuple[s.Expression, ...] = ()
+    match value:
+        case s.Binary(_, left, right):
+            operands = left, right
+        case s.Unary(_, operand):
+            operands = (operand,)
+        case s.FunctionCall():
+            operands = value.arguments
+    varying = [at for at, operand in enumerate(operands) if free_variables(operand) & measured]
+    if len(varying) != 1:
+        return [(name, Wanted.EACH) for name in free_variables(value)]
+    at = varying[0]
+    others = free_variables(operands[:at] + operands[at + 1 :])
+    inner = wanted_of(operands[at], _of_operand(value, at, wanted), measured)
+    return inner + [(name, Wanted.EACH) for name in others]
+
+
+def _of_operand(value: s.Expression, at: int, wanted: Wanted) -> Wanted:
+    """What is wanted of the one operand of an expression that depends on the path."""
+    same = wanted if wanted in _OPPOSITE else Wanted.EACH
+    opposite = _OPPOSITE.get(wanted, Wanted.EACH)
+    match value:
+        case s.FunctionCall("tofloat"):
+            return wanted
+        case s.FunctionCall(name) if name in _ROUNDING and at == 0:
+            return same
+        case s.Unary("-"):
+            return _OPPOSITE.get(wanted, wanted)
+        case s.Binary("<" | "<=" | ">" | ">=" as operator):
+            return opposite if operator.startswith("<") == (at == 0) else same
+        case s.Binary("+" | "-" as operator, left, right) if _is_number(left if at else right):
+            return opposite if operator == "-" and at else same
+        case s.Binary("*") if wanted in _SUMS:
+            return wanted
+        case s.Binary("/", _, s.Literal(float(number))) if number > 0:
+            return wanted
+        case s.Binary("*" | "/", _, s.Literal(factor)) | s.Binary("*", s.Literal(factor), _):
+            return same if type(factor) in (int, float) and factor > 0 else Wanted.EACH
+    return Wanted.EACH
+
+
+def _is_number(value: s.Expression) -> bool:
+    """Whether a value is surely no string, to which ``+`` would append digits."""
+    match value:
+        case s.Literal(constant):
+            return type(constant) in (int, float)
+        case s.Variable(name):
+            return name.startswith(MEASURE)
+        case s.Binary("+", left, right):
+            return _is_number(left) and _is_number(right)
+    return isinstance(value, s.FunctionCall) and value.name in ("length", "size")
+
+
+def _settled(
+    folds: dict[str, p.PathFold], requests: _Requests, *, counts: bool
+) -> dict[str, Wanted]:
+    """The one thing that is wanted of each column with a fold."""
+    wanted = {}
+    for name, fold in folds.items():
+        asked = {each for each, _ in requests.setdefault(name, set())}
+        wanted[name] = asked.pop() if len(asked) == 1 else Wanted.EACH
+        if wanted[name] in _SUMS and fold.operator not in ("+", "*"):
+            wanted[name] = Wanted.EACH
+    apart = {folds[name] for name in folds if wanted[name] is Wanted.EACH}
+    merged = {(fold, wanted[name]) for name, fold in folds.items() if fold not in apart}
+    if counts or len(merged) > 1:
+        apart |= {folds[name] for name in folds if any(by is None for _, by in requests[name])}
+    return {name: Wanted.EACH if fold in apart else wanted[name] for name, fold in folds.items()}
+
+
+def _weighted(item: p.AggregateItem, count: str, is_summed: bool) -> p.AggregateItem:
+    """An aggregate over rows that stand for ``count`` paths. ``is_summed``: it reads a total."""
+    if not heeds_duplicates(item) or (is_summed and item.function == "sum"):
+        return item
+    weight = call("@path_count", s.Variable(count))
+    if item.function == "count":
+        number = unless_null(item.arguments[0], weight) if item.arguments else weight
+        return replace(item, function="path_count", arguments=(number,))
+    value, *earlier = item.arguments
+    if earlier:  # the weight from an earlier expansion
+        weight = s.Binary("*", earlier[0], weight)
+    if is_summed:
+        total = s.Binary("*", value, earlier[0]) if earlier else value
+        return replace(item, function="avg_of_sums", arguments=(total, weight))
+    return weighted(replace(item, arguments=(value,)), weight)

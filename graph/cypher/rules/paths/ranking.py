@@ -1,0 +1,141 @@
+"""ORDER BY a length or a cost with a LIMIT needs only the best paths.
+
+The readers stay as they are, so they still compute the costs and sort by them. The expansion only
+leaves out the paths that cannot be among the first rows. To know when it has enough, it runs a copy
+of the readers that may drop a row.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import PROJECTIONS, bound_by, read_for
+from rayft.graph.cypher.algebra.effects import asserts, is_random_step
+from rayft.graph.cypher.algebra.properties import drops_no_rows, is_single
+from rayft.graph.cypher.algebra.types import call
+from rayft.graph.cypher.plan.walk import own_parts, stacked
+from rayft.graph.cypher.rules.paths.needs import wanted_of
+from rayft.graph.cypher.rules.paths.readers import Exit, needed_below, until_consumer
+from rayft.graph.cypher.rules.paths.uses import PathUses
+from rayft.graph.cypher.rules.top import rows_wanted
+from rayft.graph.cypher.rules.turned_patterns import turned
+
+__all__ = ["ranked"]
+
+_FILTERS = (p.Filter, p.SemiApply)
+
+
+def ranked(
+    step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
+) -> p.Plan | None:
+    """A step that gives the best paths in place of an expansion, if its readers need no others."""
+    passed, top = until_consumer(_without_regrouping(step, readers))
+    if not isinstance(top, p.Top) or (count := rows_wanted(top)) is None:
+        return None
+    dropping = [
+        at for at, e in enumerate(passed) if not isinstance(e, Exit) and not drops_no_rows(e)
+    ]
+    tests = passed[: dropping[-1] + 1] if dropping else []
+    if any(isinstance(each, (Exit, p.Recall)) for each in tests):
+        return None
+    if any(is_random_step(each) or asserts(own_parts(each)) for each in passed):
+        return None
+    if (order := _order_of(PathUses(step, passed, fresh), top)) is None:
+        return None
+    fold, descending = order
+    if fold.operator not in ("+", "*"):
+        return None
+    ties = len(top.items) > 1
+    is_plain = step.into and step.mode is None and step.relationship not in needed_below(tests)
+    if is_plain and fold == p.PATH_LENGTH and not descending:
+        return _shortest(step, count, ties=ties)
+    ends = [] if step.into else _filters_of_target(step, tests)
+    is_decided = all(each in ends or drops_no_rows(each) for each in tests)
+    return p.BestPaths(
+        input=step.input,
+        listing=replace(step, input=p.Argument()),
+        ends=stacked(ends, p.Argument()) if ends else None,
+        row=fresh(f"{p.HIDDEN}row"),
+        accepts=None if is_decided else stacked(tests, p.Argument()),
+        fold=fold,
+        descending=descending,
+        count=count,
+        ties=ties,
+        rows=step.rows,
+    )
+
+
+def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
+    """The fold by which the rows are sorted first, and whether it descends."""
+    name, descending = top.items[0]
+    key = uses.values.get(s.Variable(name))
+    if key is None or (len(top.items) > 1 and not isinstance(key, s.Variable)):
+        return None  # a function of the fold may have further ties
+    best = p.Wanted.GREATEST if descending else p.Wanted.LEAST
+    match wanted_of(key, best, frozenset(uses.folds)):
+        case [(column, wanted)] if wanted is not p.Wanted.EACH:
+            if (wanted is p.Wanted.GREATEST) == descending or uses.folds[column] == p.PATH_LENGTH:
+                return uses.folds[column], wanted is p.Wanted.GREATEST
+    return None
+
+
+def _shortest(step: p.VariableExpand, count: s.Expression, *, ties: bool) -> p.ShortestPath:
+    """The search of ``SHORTEST count``, or with ``ties`` that of ``SHORTEST count GROUPS``."""
+    step = turned(step) if step.reverse else step
+    one = s.Literal(1)
+    return p.ShortestPath(
+        step.input,
+        step.source,
+        step.target,
+        step.relationship,
+        None,
+        step.types,
+        step.direction,
+        step.minimum,
+        step.maximum,
+        every=ties,
+        test=step.test,
+        distinct_from=step.distinct_from,
+        count=s.Case(None, ((s.Binary(">", count, one), count),), one),
+        rows=step.input.rows,
+    )
+
+
+def _filters_of_target(step: p.VariableExpand, readers: Sequence[p.Plan]) -> list[p.Plan]:
+    """The filters that read nothing but the expansion's input and its target."""
+    later, found = {str(step.relationship)}, list[p.Plan]()
+    for each in readers:
+        if isinstance(each, PROJECTIONS):
+            break
+        if isinstance(each, _FILTERS) and later.isdisjoint(read_for(each, ())):
+            found.append(each)
+        later |= bound_by(each)
+    return found
+
+
+def _without_regrouping(step: p.VariableExpand, readers: Sequence[p.Plan]) -> Sequence[p.Plan]:
+    """Read ``UNWIND relationships(p) AS r WITH p, sum(r.km)`` as a projection with ``reduce``."""
+    passed, consumer = until_consumer(readers)
+    match passed, consumer:
+        case (
+            [*earlier, p.BuildPath() as path, p.Unwind(_, source, element)],
+            p.Aggregation(_, keys, (p.AggregateItem(name, "sum", (term,), False),)),
+        ):
+            whole = s.Variable(path.variable)
+            lists = call("nodes", whole), call("relationships", whole)
+            parts = {whole, *map(s.Variable, path.nodes)}
+            is_once = is_single(step.input) and all(type(e) in _FILTERS for e in earlier)
+            if (
+                is_once
+                and step.minimum
+                and source in lists
+                and {whole} <= {*dict(keys).values()} <= parts
+            ):
+                total, zero = f"{p.HIDDEN}total", s.Literal(0)
+                body = s.Binary("+", s.Variable(total), call("coalesce", term, zero))
+                items = (*keys, (name, s.Reduce(total, zero, element, source, body)))
+                return [*earlier, path, p.Project(path, items), *readers[len(passed) + 1 :]]
+    return readers

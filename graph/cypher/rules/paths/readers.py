@@ -1,0 +1,80 @@
+"""The steps that read the rows of an expansion, up to the one that reduces them.
+
+The *readers* of a step are the steps above it, the lowest first. Where they leave an inner plan,
+the list has an ``Exit``, and goes on with the outer plan. The *consumer* is the first reader that
+does not take each row by itself. It decides whether duplicates matter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from math import prod
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.aggregates import heeds_duplicates
+from rayft.graph.cypher.algebra.columns import bound_by, read_for, wanted_inside
+from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
+from rayft.graph.cypher.syntax.variables import Names
+
+__all__ = ["Exit", "ignores_duplicates", "needed_below", "outer_rows", "until_consumer"]
+
+
+@dataclass(frozen=True, slots=True)
+class Exit(p.Plan):
+    """Marks where rows leave an inner plan of the step ``owner``. No finished plan has one."""
+
+    owner: p.Plan
+
+
+def ignores_duplicates(plan: p.Plan) -> bool:
+    """Whether a step gives the same rows, however often each row of its input comes."""
+    if isinstance(plan, p.Aggregation):
+        return not any(map(heeds_duplicates, plan.aggregates)) and not tells_duplicates_apart(plan)
+    return isinstance(plan, p.Distinct)
+
+
+def until_consumer(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | None]:
+    """The readers before the consumer, and the consumer. It is None if it needs all rows.
+
+    Rows pass out of an OPTIONAL MATCH or a subquery. Any other exit is the consumer, and is
+    returned as the ``Distinct`` or ``Aggregation`` that has the same needs.
+    """
+    for at, step in enumerate(readers):
+        if not isinstance(step, Exit):
+            if not is_row_wise(step):
+                return [*readers[:at]], None if tells_duplicates_apart(step) else step
+        elif not isinstance(step.owner, (p.Apply, p.Optional)) or not is_row_wise(step.owner):
+            return [*readers[:at]], _as_consumer(step.owner, readers[at + 1 :])
+    return [*readers], None
+
+
+def _as_consumer(owner: p.Plan, outer: Sequence[p.Plan]) -> p.Plan | None:
+    match owner:
+        case p.SemiApply() | p.RollUp(mode="exists") | p.PathMethod():
+            return p.Distinct(p.Argument(), ())
+        case p.RollUp(mode="count"):
+            rows = p.AggregateItem(owner.name, "count", (), False)
+            return p.Aggregation(p.Argument(), (), (rows,))
+        case p.AccessUnion() | p.Cartesian() | p.HashJoin() | p.Union():
+            passed, consumer = until_consumer(outer)
+            if consumer and ignores_duplicates(consumer) and not tells_duplicates_apart(owner):
+                names = wanted_inside(owner, needed_below([*passed, consumer]))
+                return p.Distinct(p.Argument(), tuple(sorted(names)))
+    return None
+
+
+def needed_below(readers: Sequence[p.Plan], needed: Names = frozenset()) -> Names:
+    """The columns that some readers need in order to give ``needed``."""
+    for step in reversed(readers):
+        needed = needed & bound_by(step.owner) if isinstance(step, Exit) else read_for(step, needed)
+    return needed
+
+
+def outer_rows(readers: Sequence[p.Plan]) -> float:
+    """The number of outer rows for which an inner plan is expected to run."""
+    owners = [step.owner for step in readers if isinstance(step, Exit)]
+    joins = (p.Apply, p.Optional, p.RollUp, p.SemiApply)
+    rows = [owner.input.rows for owner in owners if isinstance(owner, joins)]
+    rows += [owner.listing.rows for owner in owners if isinstance(owner, p.PathMethod)]
+    return prod(max(each, 1.0) for each in rows)

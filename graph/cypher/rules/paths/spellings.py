@@ -1,0 +1,213 @@
+"""Recognises the expressions that are a fold along a path, in any of their spellings.
+
+``length(p)``, ``size(r)`` and ``reduce(n = 0, r IN relationships(p) | n + r.km)`` are folds. So is
+a ``reduce`` over the nodes, over a group variable or over a comprehension of those, which adds,
+multiplies, or keeps the least or the greatest value.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.effects import asserts, is_random
+from rayft.graph.cypher.syntax.trees import substitute
+from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables
+
+__all__ = ["ELEMENT", "PathList", "PathScope"]
+
+ELEMENT = s.Variable(f"{p.HIDDEN}element")
+_ZERO, _ONE = s.Literal(0), s.Literal(1)
+_NEUTRAL = {"+": _ZERO, "*": _ONE, "min": s.Literal(float("inf")), "max": s.Literal(-float("inf"))}
+_EXTREMES = {"apoc.coll.max": "max", "apoc.coll.min": "min", "coll.max": "max", "coll.min": "min"}
+
+
+@dataclass(frozen=True, slots=True)
+class PathList:
+    """A list with a ``value`` of the ``ELEMENT`` for each step that passes ``test``.
+
+    The element is the step's ``column``. With ``has_first``, the path's first node is one, too.
+    """
+
+    column: str
+    has_first: bool = False
+    value: s.Expression = ELEMENT
+    test: s.Expression | None = None
+
+
+class _Update(NamedTuple):
+    """What the body of a ``reduce`` does to its accumulator."""
+
+    operator: str
+    operand: s.Expression
+    in_order: bool = True
+
+
+@dataclass(slots=True)
+class PathScope:
+    """What the columns hold at some step above an expansion.
+
+    ``paths`` hold the expansion's path, ``longer`` a path of which it is a part, and ``lists`` a
+    list along it. The columns in ``later`` had another value or none when the expansion ran.
+    """
+
+    expansion: p.VariableExpand
+    lists: dict[str, PathList]
+    paths: set[str] = field(default_factory=set)
+    longer: set[str] = field(default_factory=set)
+    later: set[str] = field(default_factory=set)
+    is_outside: bool = False  # of the subquery that has the expansion
+
+    @property
+    def names(self) -> set[str]:
+        """The columns that cannot be made without the path."""
+        return {*self.lists, *self.paths, *self.longer}
+
+    def list_of(self, value: s.Expression) -> PathList | None:
+        """The list along the path that an expression is, if any."""
+        nodes = PathList(p.STEP, has_first=True)
+        match value:
+            case s.Variable(name):
+                return self.lists.get(name)
+            case s.FunctionCall("nodes", (s.Variable(name),)) if name in self.paths:
+                return nodes
+            case s.FunctionCall("relationships", (s.Variable(name),)) if name in self.paths:
+                return PathList(p.EDGE)
+            case s.FunctionCall("tail", (whole,)) | s.Slice(whole, s.Literal(1), None):
+                return PathList(p.STEP) if self.list_of(whole) == nodes else None
+            case s.Slice(whole, None | s.Literal(0), s.Literal(-1)):
+                return PathList(p.FROM) if self.list_of(whole) == nodes else None
+            case s.ListComprehension(name, source, test, item) if found := self.list_of(source):
+                element: dict[s.Expression, s.Expression] = {s.Variable(name): found.value}
+                tests = filter(None, (found.test, test and substitute(test, element)))
+                item = substitute(item or s.Variable(name), element)
+                found = replace(found, value=item, test=all_of(tests))
+                return found if self._is_known((found.value, found.test)) else None
+        return None
+
+    def fold_of(self, value: s.Expression) -> p.PathFold | None:
+        """The fold that an expression is, if any."""
+        match value:
+            case s.FunctionCall("length", (s.Variable(name),)) if name in self.paths:
+                return p.PATH_LENGTH
+            case s.FunctionCall(name, (source,)) if listed := self.list_of(source):
+                return self._of_call(name, listed)
+            case s.Reduce(total, initial, name, source, body) if listed := self.list_of(source):
+                body = substitute(body, {s.Variable(name): listed.value})
+                update = _update_of(body, s.Variable(total))
+                return self._fold(listed, initial, update) if update else None
+            case s.Binary("+" | "*" as operator, left, right):
+                for whole, operand in ((left, right), (right, left)):
+                    if free_variables(operand) == {self.expansion.target}:
+                        return self._with_target(self.fold_of(whole), operator, operand)
+        return None
+
+    def fold_of_condition(self, test: s.Expression) -> p.PathFold | None:
+        """For a condition that some element must meet, the fold that is 1 if one does, or 0."""
+        match test:
+            case s.Quantifier("any", name, source, each):
+                listed = self.list_of(s.ListComprehension(name, source, each, None))
+            case s.Binary("IN", item, source):
+                each = s.Binary("=", ELEMENT, item)
+                listed = self.list_of(s.ListComprehension(ELEMENT.name, source, each, None))
+            case _:
+                return None
+        if listed is None or listed.test is None:
+            return None
+        met = s.Case(None, ((listed.test, _ONE),), _ZERO)
+        return self._fold(replace(listed, test=None), _ZERO, _Update("max", met))
+
+    def _of_call(self, name: str, listed: PathList) -> p.PathFold | None:
+        if name == "size":
+            subject = listed.value.subject if isinstance(listed.value, s.Property) else listed.value
+            return self._fold(listed, _ZERO, _Update("+", _ONE)) if subject == ELEMENT else None
+        if listed.test is not None or not (self.expansion.minimum or listed.has_first):
+            return None  # the other functions give null for an empty list
+        if name == "apoc.coll.sum":
+            # The function itself refuses the elements that it cannot add.
+            number = s.FunctionCall(name, (s.ListLiteral((listed.value,)),))
+            return self._fold(listed, s.Literal(0.0), _Update("+", number))
+        if operator := _EXTREMES.get(name):
+            return self._fold(listed, _NEUTRAL[operator], _Update(operator, listed.value))
+        return None
+
+    def _fold(self, listed: PathList, initial: s.Expression, update: _Update) -> p.PathFold | None:
+        step, (operator, operand, in_order) = self.expansion, update
+        if listed.test is not None:
+            operand = s.Case(None, ((listed.test, operand),), _NEUTRAL[operator])
+        if not self._is_known((initial, operand)) or not _may_be_number(initial):
+            return None
+        if step.target in free_variables(operand) and not step.into:
+            return None
+        term = substitute(operand, {ELEMENT: s.Variable(listed.column)})
+        operands = [initial]
+        if listed.has_first:
+            first = s.Variable(step.target if step.reverse else step.source)
+            operands.append(substitute(operand, {ELEMENT: first}))
+        late = tuple(each for each in operands if step.target in free_variables(each))
+        early = tuple(each for each in operands if each not in late)
+        fold = p.PathFold(operator, term, early or (_NEUTRAL[operator],), late)
+        is_exact = fold == p.PATH_LENGTH or (in_order and not late and not step.reverse)
+        return replace(fold, in_order=is_exact)
+
+    def _with_target(
+        self, fold: p.PathFold | None, operator: str, operand: s.Expression
+    ) -> p.PathFold | None:
+        if fold is None or fold.operator != operator or fold.at_target:
+            return None
+        return replace(fold, at_target=(operand,)) if self._is_known((operand,)) else None
+
+    def _is_known(self, values: tuple[s.Expression | None, ...]) -> bool:
+        """Whether the expansion can compute some values in place of a later step."""
+        names = free_variables(values) - {ELEMENT.name}
+        if self.is_outside and not names <= {self.expansion.source, self.expansion.target}:
+            return False
+        if s.CaseSubject in map(type, descendants(values)) or is_random(values) or asserts(values):
+            return False
+        return names.isdisjoint(self.later | self.names)
+
+
+def _may_be_number(value: s.Expression) -> bool:
+    if isinstance(value, s.Literal):
+        return type(value.value) in (int, float)
+    return not isinstance(value, (s.ListLiteral, s.MapLiteral))
+
+
+def _update_of(body: s.Expression, total: s.Variable) -> _Update | None:
+    """How the body of a ``reduce`` combines the accumulator with a value that does not read it."""
+    match body:
+        case s.Binary("-", left, right):
+            return _update_of(s.Binary("+", left, s.Unary("-", right)), total)
+        case s.Binary("+" | "*" as operator, left, right):
+            own, other = (left, right) if total.name in free_variables(left) else (right, left)
+            if total.name in free_variables(other):
+                return None
+            if own == total:
+                return _Update(operator, other)
+            if (inner := _update_of(own, total)) and inner.operator == operator:
+                return _Update(operator, s.Binary(operator, inner.operand, other), in_order=False)
+        case s.Case(None, ((test, then),), s.Expression() as otherwise):
+            if total in (then, otherwise):
+                return _conditional_update(test, then, otherwise, total)
+    return None
+
+
+def _conditional_update(
+    test: s.Expression, then: s.Expression, otherwise: s.Expression, total: s.Variable
+) -> _Update | None:
+    """The update by a CASE, one of whose two results is the accumulator."""
+    changed = otherwise if then == total else then
+    if total.name not in free_variables(test):
+        if (update := _update_of(changed, total)) is None:
+            return None
+        results = update.operand, _NEUTRAL[update.operator]
+        first, second = results[::-1] if then == total else results
+        return update._replace(operand=s.Case(None, ((test, first),), second))
+    match test:
+        case s.Binary("<" | "<=" | ">" | ">=" as operator, left, right):
+            if {left, right} == {total, changed} and total.name not in free_variables(changed):
+                keeps_least = operator.startswith("<") == (then == left)
+                return _Update("min" if keeps_least else "max", changed)
+    return None

@@ -1,0 +1,221 @@
+"""Follows a path through its readers, and replaces each fold along it by a column.
+
+The result has two versions of the readers. In ``bare``, nothing builds the path or hands it on, so
+what those steps still read is what the statement needs. In ``guarded``, a fold is
+``coalesce(column, the fold as written)``. Those steps also take listed paths, and raise an error
+for exactly the rows for which the statement does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import PROJECTIONS, assigned_by, bound_by, read_for
+from rayft.graph.cypher.algebra.failures import can_fail
+from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call
+from rayft.graph.cypher.rules.paths.readers import Exit
+from rayft.graph.cypher.rules.paths.spellings import ELEMENT, PathList, PathScope
+from rayft.graph.cypher.syntax.trees import bound_variables, rebuild, substitute
+from rayft.graph.cypher.syntax.variables import free_variables, rewrite
+from rayft.graph.values.vector import Kind
+
+__all__ = ["MEASURE", "PathUses", "carrying", "with_expressions"]
+
+# The beginning of the name of each column that holds a fold.
+MEASURE = f"{p.HIDDEN}measure"
+_ONE = s.Literal(1)
+_NODE_COUNT = p.PathFold("+", _ONE, (s.Literal(0), _ONE))
+
+
+class PathUses:
+    """How some readers use the paths of one expansion.
+
+    Attributes:
+        folds: the fold of each new column. Each place in the statement has a column of its own.
+        values: for each column that is computed from folds, its value in terms of their columns.
+        unwound: the variables that UNWIND takes from the path's nodes or relationships.
+        avoiding: the later expansions that must not use the path's relationships.
+        reads_path: some reader needs the path in another way than these.
+    """
+
+    def __init__(
+        self, expansion: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
+    ) -> None:
+        self._scope = PathScope(expansion, {str(expansion.relationship): PathList(p.EDGE)})
+        self._fresh = fresh
+        self._guards: dict[s.Expression, s.Expression] = {}
+        self.count = fresh(f"{p.HIDDEN}paths")
+        self.step_lists = fresh(f"{p.HIDDEN}nodes"), fresh(f"{p.HIDDEN}relationships")
+        self.folds: dict[str, p.PathFold] = {}
+        self.values: dict[s.Expression, s.Expression] = {}
+        self.unwound: list[str] = []
+        self.avoiding: list[p.Expand | p.VariableExpand] = []
+        self.reads_path = False
+        self.bare: list[p.Plan] = []
+        self.guarded: list[p.Plan] = []
+        for step in readers:
+            if isinstance(step, Exit):
+                self._leave(step)
+            elif self._builds_path(step):
+                self.guarded.append(step)
+            else:
+                self._read(step)
+
+    def _leave(self, step: Exit) -> None:
+        owner, scope = step.owner, self._scope
+        self.guarded.append(step)
+        if isinstance(owner, p.Optional):
+            nulls = tuple(each for each in owner.nulls if each[0] not in scope.names)
+            self.bare.append(Exit(replace(owner, nulls=nulls)))
+        elif isinstance(owner, p.Apply):
+            names = tuple(each for each in owner.names if each[0] not in scope.names)
+            self.bare.append(Exit(replace(owner, names=names)))
+            ends = {scope.expansion.source, scope.expansion.target}
+            scope.later |= ends - bound_by(owner) - {*owner.imports}
+            scope.is_outside = True
+
+    def _builds_path(self, step: p.Plan) -> bool:
+        """Whether a step only gives the path another form. If so, its columns are noted."""
+        scope = self._scope
+        if isinstance(step, p.StepNodes) and step.path in scope.paths:
+            sides = (step.begins, p.FROM), (step.ends, p.STEP)
+            scope.lists |= {name: PathList(column) for name, column in sides if name}
+            return True
+        own = scope.expansion.relationship
+        if not isinstance(step, p.BuildPath) or own not in step.relationships or own in scope.later:
+            return False
+        ends = (scope.expansion.source, scope.expansion.target)
+        is_whole = step.nodes == (ends[::-1] if scope.expansion.reverse else ends)
+        if step.acyclic and not (is_whole and scope.expansion.mode is s.PathMode.ACYCLIC):
+            return False
+        (scope.paths if is_whole else scope.longer).add(step.variable)
+        return True
+
+    def _read(self, step: p.Plan) -> None:
+        scope, step = self._scope, self._with_columns(step)
+        self.guarded.append(with_expressions(step, partial(substitute, mapping=self._guards)))
+        after = PathScope(scope.expansion, {}, is_outside=scope.is_outside)
+        after.later = scope.later | assigned_by(step)
+        if not isinstance(step, PROJECTIONS):
+            for name in scope.names - bound_by(step):
+                self._hands_on(name, s.Variable(name), after)
+        values = {}
+        if isinstance(step, (p.Extend, p.Project)):
+            items = tuple(item for item in step.items if not self._hands_on(*item, after))
+            values = {name: substitute(value, self.values) for name, value in items}
+            step = replace(step, items=items)
+        for name in assigned_by(step):
+            self.values.pop(s.Variable(name), None)
+            if free_variables(values.get(name)) & self.folds.keys():
+                self.values[s.Variable(name)] = values[name]
+        self.bare.append(step)
+        if isinstance(step, (p.Expand, p.VariableExpand)) and scope.names & {*step.distinct_from}:
+            self.avoiding.append(step)
+            step = replace(step, distinct_from=())
+        self.reads_path |= not scope.names.isdisjoint(read_for(step, bound_by(step)))
+        self._scope = after
+
+    def _hands_on(self, name: str, value: s.Expression, after: PathScope) -> bool:
+        """Whether an item is the path or a list along it. If so, it is noted in ``after``."""
+        scope = self._scope
+        if isinstance(value, s.Variable) and value.name in scope.paths | scope.longer:
+            (after.paths if value.name in scope.paths else after.longer).add(name)
+            return True
+        if (listed := scope.list_of(value)) is None:
+            return False
+        types = {ELEMENT.name: RELATIONSHIP if listed.column == p.EDGE else NODE}
+        if any(can_fail(part, types) for part in (listed.value, listed.test) if part):
+            return False
+        after.lists[name] = listed
+        return True
+
+    def _with_columns(self, step: p.Plan) -> p.Plan:
+        if isinstance(step, p.Unwind) and (source := self._step_list(step.source)):
+            self.unwound.append(step.variable)
+            return replace(step, source=source)
+        if isinstance(step, p.Filter) and (fold := self._scope.fold_of_condition(step.predicate)):
+            met = self._column(fold, s.Case(None, ((step.predicate, _ONE),), s.Literal(0)))
+            return replace(step, predicate=s.Binary(">=", met, _ONE))
+        if isinstance(step, p.Aggregation):
+            step = replace(step, aggregates=tuple(map(self._counting_rows, step.aggregates)))
+        return with_expressions(step, self._measured)
+
+    def _counting_rows(self, item: p.AggregateItem) -> p.AggregateItem:
+        """``count(p)`` and ``count(target)`` ask only whether a row has a match."""
+        scope = self._scope
+        names = scope.names | ({scope.expansion.target} - scope.later)
+        names -= {scope.expansion.target} if scope.expansion.into else set()
+        match item:
+            case p.AggregateItem(_, "count", (s.Variable(name),), False) if name in names:
+                return replace(item, arguments=(s.Variable(self.count),))
+        return item
+
+    def _step_list(self, source: s.Expression) -> s.Expression | None:
+        """What UNWIND reads in place of a list along the path."""
+        if isinstance(source, s.ListComprehension):
+            inner = self._step_list(source.source)
+            return inner and replace(source, source=inner)
+        nodes, relationships = map(s.Variable, self.step_lists)
+        forms: dict[PathList | None, s.Expression] = {
+            PathList(p.EDGE): relationships,
+            PathList(p.STEP, has_first=True): nodes,
+            PathList(p.STEP): call("tail", nodes),
+            PathList(p.FROM): s.Slice(nodes, None, s.Literal(-1)),
+        }
+        if (form := forms.get(self._scope.list_of(source))) is not None:
+            self._guards[form] = call("coalesce", form, source)
+        return form
+
+    def _measured(self, value: s.Expression) -> s.Expression:
+        scope = self._scope
+        if scope.names.isdisjoint(free_variables(value)):
+            return value
+        if (fold := scope.fold_of(value)) is not None:
+            if replace(fold, in_order=True) == _NODE_COUNT:
+                return s.Binary("+", self._column(p.PATH_LENGTH, value), _ONE)
+            return self._column(fold, value)
+        return value if bound_variables(value) else rebuild(value, self._measured)
+
+    def _column(self, fold: p.PathFold, written: s.Expression) -> s.Variable:
+        column = s.Variable(self._fresh(MEASURE))
+        self.folds[column.name] = fold
+        if fold != p.PATH_LENGTH:
+            self._guards[column] = call("coalesce", column, written)
+        return column
+
+
+def with_expressions(step: p.Plan, change: Callable[[s.Expression], s.Expression]) -> p.Plan:
+    """A filter, projection, UNWIND or aggregation with each of its expressions changed."""
+
+    def visit(part: object) -> object:
+        if isinstance(part, s.Expression):
+            return change(part)
+        return part if isinstance(part, p.Plan) and part is not step else None
+
+    if isinstance(step, (p.Aggregation, p.Extend, p.Filter, p.Project, p.Unwind)):
+        step = rewrite(step, visit)
+    return step
+
+
+def carrying(readers: Sequence[p.Plan], kinds: dict[str, Kind]) -> list[p.Plan]:
+    """The readers, which hand on some new columns to the last step that reads each."""
+    found: list[p.Plan] = []
+    needed: set[str] = set()
+    for step in reversed(readers):
+        typed = tuple((name, int(kinds[name])) for name in sorted(needed))
+        match step:
+            case Exit(p.Optional() as optional):
+                step = Exit(replace(optional, nulls=optional.nulls + typed))
+            case Exit(p.Apply() as subquery):
+                step = Exit(replace(subquery, names=subquery.names + typed))
+            case p.Project():
+                more = tuple((name, s.Variable(name)) for name, _ in typed)
+                step = replace(step, items=step.items + more)
+        if not isinstance(step, Exit):
+            needed |= kinds.keys() & read_for(step, ())
+        found.append(step)
+    return found[::-1]

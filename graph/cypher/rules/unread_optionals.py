@@ -1,0 +1,32 @@
+"""Where duplicates do not matter, an OPTIONAL MATCH whose variables nobody reads is left out.
+
+``MATCH (u:User) OPTIONAL MATCH (u)-->(p) RETURN count(DISTINCT u) AS n``::
+
+    EagerAggregation count(DISTINCT u) AS n      EagerAggregation count(DISTINCT u) AS n
+    Optional                                     NodeByLabelScan u:User
+      Expand(All) (u)-[]->()
+    NodeByLabelScan u:User
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.plan.walk import with_children
+from rayft.graph.cypher.rules.paths.readers import Exit, ignores_duplicates, until_consumer
+
+__all__ = ["unread_optionals"]
+
+
+def unread_optionals(plan: p.Plan, readers: Sequence[p.Plan] = ()) -> p.Plan:
+    """The plan without those optional matches. ``readers`` are the steps above it."""
+    if isinstance(plan, p.Optional) and not plan.nulls:
+        _, consumer = until_consumer([plan, *readers])
+        if consumer is not None and ignores_duplicates(consumer):
+            return unread_optionals(plan.input, readers)
+    below = getattr(plan, "input", None)
+    return with_children(
+        plan,
+        lambda child: unread_optionals(child, [plan if child is below else Exit(plan), *readers]),
+    )

@@ -1,0 +1,163 @@
+"""Lists paths in the order of their cost, the cheapest first.
+
+First the least cost from each node to an end is found. With that exact estimate, A* (Hart, Nilsson
+and Raphael 1968) goes straight along the best path, and each further path costs about its length.
+The priority of a partial path grows by the *slack* of each step: how much more the step costs than
+the best one. The slack is exactly 0 along a best path, even with floats.
+
+With negative costs, as for the longest paths, the search runs in the unfolded graph.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from heapq import heapify, heappop, heappush
+from math import inf
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.traversal.path_sets import Fold, MustListError, PathSet, least_costs
+from rayft.graph.traversal.propagation import propagate_best
+from rayft.graph.traversal.subgraph import FloatArray, Subgraph
+from rayft.graph.traversal.unfolding import unfolded
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["CheapestFirst", "RankedPath"]
+
+# The steps after which a search gives up, at least and for each node and entry of its subgraph.
+_WORK_MAX, _WORK_PER_ELEMENT = 1 << 18, 16
+_WORK_PER_CHECK, _QUEUED_BYTES = 4_096, 200
+# Moves that are no step: to begin at a source, and to end the path.
+_BEGIN, _FINISH = -1, -2
+
+
+class RankedPath(NamedTuple):
+    """A path from the source with the place ``origin``, over ``entries``, to a position."""
+
+    cost: float
+    origin: int
+    entries: list[int]
+    end: int
+
+
+class _Estimated(NamedTuple):
+    """A graph whose nodes are the path set's positions, and whose relationships are its entries.
+
+    For each node, ``last`` is the cost of ending there, and ``rest`` the least cost to any end.
+    """
+
+    graph: Subgraph
+    starts: IntArray
+    last: FloatArray
+    rest: FloatArray
+
+
+class CheapestFirst:
+    """Yields the paths by a sum of floats, except those that have an infinite term.
+
+    The reader may lower ``ceiling``, above which the search ends. The search raises
+    ``MustListError`` once it has taken far more work than the subgraph is large.
+    """
+
+    ceiling = inf
+
+    def search(self, paths: PathSet, costs: Fold) -> Iterator[RankedPath]:
+        graph, starts, last, rest = _estimated(paths, costs)
+        positions, offsets, heads = graph.nodes.data, graph.offsets.data, graph.targets.data
+        entries, terms, estimates = graph.relationships.data, costs.terms.data, rest.data
+        hops = None if paths.maximum is None else paths.hops_to_ends().data
+        trail = _Trail(paths)
+        # The priority, the newest first, the partial path, the move from it, and the node reached.
+        firsts = zip((costs.first + rest.take(starts)).tolist(), starts.tolist(), strict=True)
+        queue = [
+            (cost, at, at, _BEGIN, node) for at, (cost, node) in enumerate(firsts) if cost < inf
+        ]
+        heapify(queue)
+        work, check_at, work_max = 0, 0, _WORK_MAX + _WORK_PER_ELEMENT * paths.subgraph.size
+        while queue and queue[0][0] <= self.ceiling:
+            if work >= check_at:
+                check_at = work + _WORK_PER_CHECK
+                paths.budget.check()
+                paths.budget.expect(_QUEUED_BYTES * (len(queue) + trail.count))
+                if work > work_max:
+                    raise MustListError
+            cost, _, before, entry, node = heappop(queue)
+            work += 1 + trail.go_to(before)
+            if entry == _FINISH:
+                work += len(trail.entries) // 8
+                yield RankedPath(cost, trail.origin, trail.entries.copy(), positions[node])
+                continue
+            label = before if entry == _BEGIN else trail.extend(entry)
+            length, estimate = len(trail.entries), estimates[node]
+            for move in range(offsets[node], offsets[node + 1]):
+                work += 1
+                entry, head = entries[move], heads[move]
+                slack = estimates[head] + terms[entry] - estimate
+                is_near = hops is None or length + hops[positions[head]] < (paths.maximum or 0)
+                if slack < inf and is_near and trail.allows(entry):
+                    heappush(queue, (cost + slack, -work, label, entry, head))
+            if length >= paths.minimum and (slack := last.item(node) - estimate) < inf:
+                heappush(queue, (cost + slack, -work - 1, label, _FINISH, node))
+
+
+def _estimated(paths: PathSet, costs: Fold) -> _Estimated:
+    subgraph, budget = paths.subgraph, paths.budget
+    last = np.where(paths.ends, 0.0 if costs.last is None else costs.last, inf)
+    if (costs.terms >= 0).all() and (last >= 0).all():
+        ends = (last < inf).nonzero()[0]
+        back = replace(subgraph, weights=costs.terms).where(costs.terms < inf).transposed()
+        rest = least_costs(back, ends, last.take(ends), budget)
+        entries = np.arange(len(subgraph.targets))
+        graph = replace(subgraph, nodes=np.arange(len(last)), relationships=entries)
+        return _Estimated(graph, paths.sources, last, rest)
+    states = unfolded(paths)
+    moves, finals = states.moves, states.accepting.nonzero()[0]
+    last = np.where(states.accepting, last.take(states.positions), inf)
+    seeds = zip(finals.tolist(), last.take(finals).tolist(), strict=True)
+    least = propagate_best(moves.reversed(), seeds, "+", costs.terms, budget, greatest=False)
+    graph = Subgraph(states.positions, states.offsets(), moves.heads, moves.entries)
+    return _Estimated(graph, states.starts, last, np.fmin(np.array(least, dtype=np.float64), inf))
+
+
+class _Trail:
+    """The tree of all partial paths, each with a label, and the one of them that is at hand.
+
+    The first labels are the sources.
+    """
+
+    def __init__(self, paths: PathSet) -> None:
+        subgraph, by_node = paths.subgraph, paths.unique == "nodes"
+        self._paths, self._may_repeat = paths, paths.unique == "nothing"
+        self._marks = (subgraph.targets if by_node else subgraph.relationships).data
+        self._steps: dict[int, tuple[int, int]] = {}  # the label before each one, and the entry
+        self._label = self.origin = -1
+        self._used: set[int] = set()
+        self.entries: list[int] = []
+        self.count = len(paths.sources)
+
+    def go_to(self, label: int) -> int:
+        """Take up another partial path, and return the work of that."""
+        if label == self._label:
+            return 0
+        self._label, self.entries = label, []
+        while label in self._steps:
+            label, entry = self._steps[label]
+            self.entries.append(entry)
+        self.entries.reverse()
+        self.origin, self._used = label, {self._marks[entry] for entry in self.entries}
+        if self._paths.unique == "nodes":
+            self._used.add(self._paths.sources.item(label))
+        return len(self.entries) // 4
+
+    def extend(self, entry: int) -> int:
+        """Go on over an entry, and return the new label."""
+        self._steps[self.count] = self._label, entry
+        self._label, self.count = self.count, self.count + 1
+        self.entries.append(entry)
+        self._used.add(self._marks[entry])
+        return self._label
+
+    def allows(self, entry: int) -> bool:
+        return self._may_repeat or self._marks[entry] not in self._used

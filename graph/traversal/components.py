@@ -1,0 +1,81 @@
+"""Strongly connected components, numbered in topological order.
+
+SciPy finds them in a subgraph of medium size. Tarjan's algorithm (1972) in plain Python takes a
+tiny one, and one that is too large for a call that cannot be interrupted.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.subgraph import Subgraph
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["strong_components"]
+
+# Python searches a smaller subgraph in the time that a call of SciPy takes.
+_SCIPY_SIZE_MIN = 400
+_NODES_PER_CHECK = 4_096
+_ELEMENT_BYTES = 48
+
+
+def strong_components(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
+    """The component of each position. No entry leads to a component with a lower number."""
+    budget.expect(_ELEMENT_BYTES * subgraph.size)
+    sources, count = subgraph.sources(), len(subgraph.nodes)
+    # Histories and hierarchies are often created in a topological order.
+    if (sources < subgraph.targets).all():
+        return np.arange(count)
+    if (sources > subgraph.targets).all():
+        return np.arange(count - 1, -1, -1)
+    if subgraph.size >= _SCIPY_SIZE_MIN and subgraph.fits_one_call:
+        numbers = _by_scipy(subgraph, budget)
+        # SciPy numbers the components as it completes them, but does not promise that.
+        if (numbers.take(sources) <= numbers.take(subgraph.targets)).all():
+            return numbers
+    return _by_tarjan(subgraph, budget)
+
+
+def _by_scipy(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
+    budget.before_long_step()
+    budget.before_rows(subgraph.size // 16)
+    from scipy.sparse import csgraph
+
+    matrix = subgraph.matrix().copy()
+    matrix.sum_duplicates()  # SciPy's search does not allow for parallel entries
+    count, labels = csgraph.connected_components(matrix, connection="strong")
+    numbers: IntArray = count - 1 - labels.astype(np.int64)
+    return numbers
+
+
+def _by_tarjan(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
+    count, offsets, targets = len(subgraph.nodes), subgraph.offsets.data, subgraph.targets.data
+    numbers = np.zeros(count, dtype=np.int64)
+    # The earliest visit that each node leads back to: 0 before its visit, and ``done`` at the end.
+    low, done = np.zeros(count, dtype=np.int64).data, count + 1
+    pending: list[int] = []
+    visits = completed = 0
+    for root in range(count):
+        if low[root]:
+            continue
+        stack = [(root, offsets[root], 0)]  # a node, its next entry, and the number of its visit
+        while stack:
+            node, entry, visit = stack.pop()
+            if not visit:
+                low[node] = visit = visits = visits + 1
+                pending.append(node)
+                if not visits % _NODES_PER_CHECK:
+                    budget.check()
+            end = offsets[node + 1]
+            while entry < end and low[targets[entry]]:
+                low[node] = min(low[node], low[targets[entry]])
+                entry += 1
+            if entry < end:
+                stack += (node, entry, visit), (targets[entry], offsets[targets[entry]], 0)
+            elif low[node] == visit:
+                completed += 1
+                while low[node] != done:
+                    member = pending.pop()
+                    low[member], numbers[member] = done, completed
+    return completed - numbers

@@ -1,0 +1,190 @@
+"""The best value of the paths to each node, where no path gains by a detour.
+
+That holds for the least sum of terms that are not negative, for the widest bottleneck, and for the
+greatest product of probabilities. Cutting a cycle out of a walk then makes it no worse, so the best
+walk is a path, and the graph may have any cycles. Only the way back to the source needs care.
+
+Lengths come from a breadth-first search, and unbounded sums from the search for cheapest paths. Any
+other value takes a round of relaxation for each step (Bellman 1958).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import count
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.path_sets import (
+    UFUNCS,
+    Fold,
+    MustListError,
+    Numbers,
+    PathSet,
+    least_costs,
+    least_hops,
+)
+from rayft.graph.traversal.subgraph import Subgraph
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["best_of_walks", "detours_never_pay"]
+
+# Without directions, the way back to the source takes a search for each of its relationships.
+_RETURNS_MAX = 256
+
+
+def detours_never_pay(fold: Fold, wanted: str) -> bool:
+    """Whether one more step never improves the value, if its ``min`` or ``max`` is wanted."""
+    if wanted not in ("max", "min") or fold.operator == wanted:
+        return False
+    terms = fold.terms.astype(np.float64)
+    if fold.operator == "*":
+        is_signed = any((each.astype(np.float64) < 0).any() for each in fold.operands)
+        return wanted == "max" and not is_signed and not (terms > 1).any() and fold.last is None
+    return fold.operator != "+" or not (terms < 0 if wanted == "min" else terms > 0).any()
+
+
+class _Search(NamedTuple):
+    """Walks that have come to the positions ``seeds``, and may take ``steps_max`` more steps.
+
+    Each began at the start with the place in ``origins``, and has taken one of ``entries``, if any.
+    ``subgraph`` has the numbers of the path set's entries as its relationships.
+    """
+
+    subgraph: Subgraph
+    origins: IntArray
+    entries: IntArray | None
+    seeds: IntArray
+    steps_max: int | None
+    goals: BoolArray
+
+
+def best_of_walks(
+    paths: PathSet, measures: Sequence[tuple[Fold, str]], *, by_source: bool
+) -> Iterator[tuple[IntArray, list[Numbers]]]:
+    """Yield ends, or sources, with the best value of each measure. A node may come again."""
+    subgraph = replace(paths.subgraph, relationships=np.arange(len(paths.subgraph.targets)))
+    starts, goals = paths.sources, paths.ends
+    if by_source:
+        subgraph, starts, goals = subgraph.transposed(), goals.nonzero()[0], np.zeros_like(goals)
+        goals[paths.sources] = True
+        measures = [(_turned(fold, paths), wanted) for fold, wanted in measures]
+    for search in _searches(paths, subgraph, starts, goals):
+        hops = least_hops(search.subgraph, search.seeds, paths.budget, search.steps_max)
+        positions = (search.goals & (hops < np.inf)).nonzero()[0]
+        lengths = hops.take(positions).astype(np.int64) + (search.entries is not None)
+        values = [
+            lengths if fold.is_length else _best(search, fold, wanted, positions, paths.budget)
+            for fold, wanted in measures
+        ]
+        yield positions, values
+
+
+def _turned(fold: Fold, paths: PathSet) -> Fold:
+    """The fold for walks from the ends to the sources."""
+    first = fold.neutral(int(paths.ends.sum())) if fold.last is None else fold.last[paths.ends]
+    last = np.zeros(len(paths.ends), dtype=fold.first.dtype)
+    last[paths.sources] = fold.first
+    return Fold(fold.operator, first, fold.terms, None if fold.is_length else last)
+
+
+def _searches(
+    paths: PathSet, subgraph: Subgraph, starts: IntArray, goals: BoolArray
+) -> Iterator[_Search]:
+    if not paths.minimum:
+        yield _Search(subgraph, np.arange(len(starts)), None, starts, 0, goals)
+    if paths.maximum == 0:
+        return
+    origins, taken = subgraph.entries_of(starts)
+    entries = subgraph.relationships.take(taken).astype(np.int64)
+    seeds = subgraph.targets.take(taken).astype(np.int64)
+    search = _Search(subgraph, origins, entries, seeds, paths.maximum and paths.maximum - 1, goals)
+    if paths.unique == "nothing" or not (paths.undirected or paths.unique == "nodes"):
+        yield search
+        return
+    assert len(starts) == 1, "such paths are searched from one source at a time"
+    is_source = np.arange(len(goals)) == starts[0]
+    yield search._replace(goals=goals & ~is_source)
+    if paths.unique == "nodes" or not paths.minimum or not goals[starts[0]]:
+        return
+    if len(entries) > _RETURNS_MAX:
+        raise MustListError
+    ids = paths.subgraph.relationships
+    for at in np.arange(len(entries))[:, None]:
+        others = subgraph.where(ids != ids[entries[at]])
+        yield _Search(others, origins[at], entries[at], seeds[at], search.steps_max, is_source)
+
+
+def _best(
+    search: _Search, fold: Fold, wanted: str, positions: IntArray, budget: SearchBudget
+) -> Numbers:
+    values, subgraph = fold.first.take(search.origins), search.subgraph
+    if search.entries is not None:
+        values = _combined(fold.operator, values, fold.terms.take(search.entries))
+    seeds, values = search.seeds[_present(values)], values[_present(values)]
+    subgraph = subgraph.where(_present(fold.terms).take(subgraph.relationships))
+    terms, values = _typed(fold.terms.take(subgraph.relationships)), _typed(values)
+    is_plain = (fold.operator, wanted, search.steps_max) == ("+", "min", None)
+    if is_plain and values.dtype == terms.dtype != object and (values >= 0).all():
+        weighted = replace(subgraph, weights=terms.astype(np.float64))
+        costs = least_costs(weighted, seeds, values.astype(np.float64), budget)
+        is_known = costs < np.inf
+        best = np.where(is_known, costs, 0).astype(values.dtype)
+    else:
+        search = search._replace(subgraph=subgraph, seeds=seeds)
+        best, is_known = _relaxed(search, Fold(fold.operator, values, terms), wanted, budget)
+    best, is_known = best.take(positions), is_known.take(positions)
+    if not is_known.all():
+        best = best.astype(object)
+        best[~is_known] = None
+    return best if fold.last is None else _combined(fold.operator, best, fold.last.take(positions))
+
+
+def _relaxed(
+    search: _Search, fold: Fold, wanted: str, budget: SearchBudget
+) -> tuple[Numbers, BoolArray]:
+    """The best value of each position, and whether it has one."""
+    subgraph, heads, values, terms = search.subgraph, search.seeds, fold.first, fold.terms
+    if values.dtype != terms.dtype:
+        values, terms = values.astype(object), terms.astype(object)
+    best = np.zeros(len(subgraph.nodes), dtype=values.dtype)
+    is_known = np.zeros(len(best), dtype=np.bool_)
+    for steps in count():
+        budget.check()
+        known = best.take(heads)
+        gains = ~is_known.take(heads) | (values < known if wanted == "min" else values > known)
+        heads, values = heads[gains], values[gains]
+        best[heads], is_known[heads] = values, True
+        UFUNCS[wanted].at(best, heads, values)
+        if steps == search.steps_max or not len(heads):
+            break
+        frontier = distinct(heads)
+        places, entries = subgraph.entries_of(frontier)
+        values = UFUNCS[fold.operator](best.take(frontier).take(places), terms.take(entries))
+        heads = subgraph.targets.take(entries).astype(np.int64)
+    return best, is_known
+
+
+def _present(values: Numbers) -> BoolArray:
+    present: BoolArray = ~np.isnan(values.astype(np.float64))
+    return present
+
+
+def _typed(values: Numbers) -> Numbers:
+    """Numbers without nulls as integers or floats, unless they have both."""
+    types = {*map(type, values)} if values.dtype == object else set()
+    return values.astype(types.pop()) if len(types) == 1 else values
+
+
+def _combined(operator: str, left: Numbers, right: Numbers) -> Numbers:
+    found: Numbers
+    if left.dtype == right.dtype != object:
+        found = UFUNCS[operator](left, right)
+    else:
+        found, both = np.full(len(left), None), _present(left) & _present(right)
+        found[both] = UFUNCS[operator](left[both].astype(object), right[both].astype(object))
+    return found

@@ -1,0 +1,134 @@
+"""A set of paths, described by the subgraph in which they lie, and the numbers along them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Any, Literal
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.traversal.breadth import reachable
+from rayft.graph.traversal.cheapest import CheapestPaths
+from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.network import SubgraphNetwork
+from rayft.graph.traversal.subgraph import FloatArray, Subgraph
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = [
+    "EXACT_FLOAT_MAX",
+    "UFUNCS",
+    "Fold",
+    "MustListError",
+    "Numbers",
+    "PathSet",
+    "Unique",
+    "least_costs",
+    "least_hops",
+]
+
+# An array of integers, of floats, or of objects if it has both or has None for null.
+Numbers = npt.NDArray[Any]
+Unique = Literal["nodes", "nothing", "relationships"]
+UFUNCS: dict[str, np.ufunc] = {"+": np.add, "*": np.multiply, "min": np.minimum, "max": np.maximum}
+# Floats hold all integers below this.
+EXACT_FLOAT_MAX = 2.0**53
+
+
+class MustListError(Exception):
+    """A method does not apply to this graph or to these values, so the paths must be listed."""
+
+
+@dataclass(frozen=True, slots=True)
+class PathSet:
+    """The paths from ``sources`` to ``ends`` that have ``minimum`` to ``maximum`` steps.
+
+    ``sources`` are positions; one that is repeated has its paths again. ``ends`` is a mask of the
+    positions. ``unique`` says what a path may not repeat. In an ``undirected`` subgraph, a
+    relationship may have an entry at each of its nodes.
+    """
+
+    subgraph: Subgraph
+    sources: IntArray
+    ends: BoolArray
+    minimum: int
+    maximum: int | None
+    unique: Unique
+    undirected: bool
+    budget: SearchBudget
+
+    def hops_to_ends(self) -> FloatArray:
+        """The distance from each position to the nearest end; infinite if there is no way."""
+        return least_hops(self.subgraph.transposed(), self.ends.nonzero()[0], self.budget)
+
+    def trimmed(self) -> PathSet:
+        """The same paths, in a subgraph without the entries that lead to no end."""
+        hops = self.hops_to_ends().take(self.subgraph.targets)
+        return replace(self, subgraph=self.subgraph.where(hops < (self.maximum or np.inf)))
+
+
+@dataclass(frozen=True, slots=True)
+class Fold:
+    """Combines a value of a path's source, of each of its entries, and perhaps of its end.
+
+    ``operator`` is a key of ``UFUNCS``. ``first`` has a value for each source of the path set,
+    ``terms`` for each entry, and ``last`` for each position. A null makes the result null.
+    """
+
+    operator: str
+    first: Numbers
+    terms: Numbers
+    last: Numbers | None = None
+
+    def neutral(self, count: int) -> Numbers:
+        """Copies of the value that changes no result."""
+        return np.full(count, {"+": 0, "*": 1, "min": np.inf, "max": -np.inf}[self.operator])
+
+    @property
+    def operands(self) -> list[Numbers]:
+        return [each for each in (self.first, self.terms, self.last) if each is not None]
+
+    @property
+    def has_nulls(self) -> bool:
+        mixed = [each for each in self.operands if each.dtype == object]
+        return any(np.isnan(each.astype(np.float64)).any() for each in mixed)
+
+    @property
+    def has_fractions(self) -> bool:
+        inexact = [each.astype(np.float64) for each in self.operands if each.dtype != np.int64]
+        return any((np.floor(each) < each).any() for each in inexact)
+
+    @property
+    def is_length(self) -> bool:
+        if self.operator != "+" or [each.dtype for each in self.operands] != [np.int64] * 2:
+            return False
+        return not self.first.any() and bool((self.terms == 1).all())
+
+
+def least_hops(
+    subgraph: Subgraph, starts: IntArray, budget: SearchBudget, hops_max: int | None = None
+) -> FloatArray:
+    """The distance of each position from the nearest start; infinite if it is not reached."""
+    hops = np.full(len(subgraph.nodes), np.inf)
+    positions, depths = reachable(SubgraphNetwork(subgraph, budget), starts, hops_max)
+    hops[positions] = depths
+    return hops
+
+
+def least_costs(
+    subgraph: Subgraph, starts: IntArray, start_costs: FloatArray, budget: SearchBudget
+) -> FloatArray:
+    """The least cost of each position, in a subgraph with finite weights that are not negative."""
+    assert subgraph.weights is not None
+    count, entries = len(subgraph.nodes), len(subgraph.targets) + len(starts)
+    with_origin = Subgraph(  # one more node leads to all starts
+        np.arange(count + 1),
+        np.concatenate((subgraph.offsets, [entries]), dtype=np.int32),
+        np.concatenate((subgraph.targets, starts), dtype=np.int32),
+        np.arange(entries),
+        np.concatenate((subgraph.weights, start_costs)),
+    )
+    tree = CheapestPaths(SubgraphNetwork(with_origin, budget)).tree(count)
+    costs = np.full(count + 1, np.inf)
+    costs[tree.nodes] = tree.costs
+    return costs[:count]

@@ -1,0 +1,122 @@
+"""Dynamic programming over a graph without cycles: one pass through its moves for each value.
+
+The passes are plain Python. So they take the same time for a move in a deep graph as in a wide one,
+and integers stay exact. A state to which no path with a value leads has None.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from operator import add, gt, lt, mul
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.path_sets import Numbers
+from rayft.graph.traversal.subgraph import NO_IDS
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["COMBINE", "Moves", "Values", "propagate_best", "propagate_products", "propagate_sums"]
+
+Values = list[float | None]
+# The states at which paths begin, with their values there.
+_Seeds = Iterable[tuple[int, float]]
+
+COMBINE: dict[str, Callable[[float, float], float]] = {"+": add, "*": mul, "min": min, "max": max}
+_MOVES_PER_CHECK = 1 << 15
+_VALUE_BYTES = 48
+# A larger integer becomes a float. The number of paths in a history has thousands of digits.
+_EXACT_MAX = 1 << 128
+
+
+class Moves(NamedTuple):
+    """Moves between ``states`` states, each over an entry of a subgraph.
+
+    For a pass, all moves to a state must come before all moves from it.
+    """
+
+    states: int
+    tails: IntArray
+    heads: IntArray
+    entries: IntArray
+
+    @staticmethod
+    def joined(states: int, parts: Sequence[Moves]) -> Moves:
+        tails = np.concatenate([NO_IDS, *[part.tails for part in parts]])
+        heads = np.concatenate([NO_IDS, *[part.heads for part in parts]])
+        entries = np.concatenate([NO_IDS, *[part.entries for part in parts]])
+        return Moves(states, tails, heads, entries)
+
+    def take(self, which: IntArray | BoolArray | slice) -> Moves:
+        return Moves(self.states, self.tails[which], self.heads[which], self.entries[which])
+
+    def reversed(self) -> Moves:
+        return Moves(self.states, self.heads[::-1], self.tails[::-1], self.entries[::-1])
+
+
+def _pages(
+    moves: Moves, terms: Numbers, budget: SearchBudget
+) -> Iterator[Iterable[tuple[int, int, float]]]:
+    """The tail, head and term of each move whose term is not null."""
+    budget.expect(_VALUE_BYTES * moves.states)
+    for start in range(0, len(moves.tails), _MOVES_PER_CHECK):
+        budget.check()
+        _, tails, heads, entries = moves.take(slice(start, start + _MOVES_PER_CHECK))
+        page = zip(tails.tolist(), heads.tolist(), terms.take(entries).tolist(), strict=True)
+        yield [move for move in page if move[2] is not None] if terms.dtype == object else page
+
+
+def propagate_best(
+    moves: Moves,
+    seeds: _Seeds,
+    operator: str,
+    terms: Numbers,
+    budget: SearchBudget,
+    *,
+    greatest: bool,
+) -> Values:
+    """The least or greatest value of the paths to each state. No factor may be negative."""
+    values: Values = [None] * moves.states
+    combine, is_better = COMBINE[operator], gt if greatest else lt
+    for state, value in seeds:
+        if (known := values[state]) is None or is_better(value, known):
+            values[state] = value
+    for page in _pages(moves, terms, budget):
+        for tail, head, term in page:
+            if (before := values[tail]) is not None:
+                value = combine(before, term)
+                if (known := values[head]) is None or is_better(value, known):
+                    values[head] = value
+    return values
+
+
+def propagate_products(moves: Moves, seeds: _Seeds, terms: Numbers, budget: SearchBudget) -> Values:
+    """For each state, the sum of the products along the paths to it. Ones count the paths."""
+    values: Values = [None] * moves.states
+    for state, value in seeds:
+        values[state] = value if (known := values[state]) is None else known + value
+    low, high = -_EXACT_MAX, _EXACT_MAX
+    for page in _pages(moves, terms, budget):
+        for tail, head, term in page:
+            if (before := values[tail]) is not None:
+                value = before * term if low < before < high else float(before) * term
+                values[head] = value if (known := values[head]) is None else known + value
+    return values
+
+
+def propagate_sums(
+    moves: Moves, seeds: _Seeds, terms: Numbers, budget: SearchBudget
+) -> tuple[list[float], list[float]]:
+    """For each state, the number of the paths to it that have a sum, and the total of those."""
+    counts: list[float] = [0] * moves.states
+    totals = counts.copy()
+    for state, value in seeds:
+        counts[state] += 1
+        totals[state] += value
+    for page in _pages(moves, terms, budget):
+        for tail, head, term in page:
+            if count := counts[tail]:
+                counts[head] += count if count < _EXACT_MAX else float(count)
+                totals[head] += totals[tail] + count * term
+    return counts, totals

@@ -1,0 +1,212 @@
+"""Counts, totals and extremes of a set of paths, by their ends or by their sources.
+
+A row of a summary stands for some of the paths at one node, and a node may have several rows.
+There are three methods:
+
+* In a tree each node has one path, so a breadth-first search knows all lengths.
+* If no path can gain by a detour, the best walk is a path, and ``extremes.py`` searches for it.
+* Otherwise the paths are unfolded into a graph without cycles, through which the values propagate.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import isnan
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.traversal.extremes import best_of_walks, detours_never_pay
+from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet, least_hops
+from rayft.graph.traversal.propagation import (
+    COMBINE,
+    Moves,
+    Values,
+    propagate_best,
+    propagate_products,
+    propagate_sums,
+)
+from rayft.graph.traversal.subgraph import NO_IDS
+from rayft.graph.traversal.unfolding import StateGraph, unfolded
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["Request", "Summary", "steps_on_paths", "summarise"]
+
+# No partial result below this bound has overflowed, even if floats have estimated it.
+_SAFE_MAGNITUDE = 2.0**62
+# The count of a row with more paths than an integer can hold.
+_TOO_MANY = -1
+
+
+class Request(NamedTuple):
+    """What is asked of some paths.
+
+    Each of ``measures`` has what is wanted of a fold: ``min``, ``max``, ``sum``, or ``each`` value
+    apart. ``by_source`` gives rows for the sources, which must be distinct, and allows neither
+    ``each`` nor ``trails``.
+    """
+
+    measures: Sequence[tuple[Fold, str]]
+    counts: bool
+    trails: bool
+    by_source: bool
+
+
+class Summary(NamedTuple):
+    """For each row: its node, its value of each measure, and if asked for, the number of its paths.
+
+    That number is negative if it is too large. ``trails`` are the entries that the paths of a row
+    have used within the component of their end.
+    """
+
+    positions: IntArray
+    values: list[Numbers]
+    counts: IntArray = NO_IDS
+    trails: Sequence[tuple[int, ...]] = ()
+
+
+def summarise(paths: PathSet, request: Request) -> list[Summary]:
+    """The rows in one or more parts. Raises ``MustListError`` if no method applies."""
+    if not request.by_source and _is_tree(paths) and all(f.is_length for f, _ in request.measures):
+        return [_of_tree(paths, request)]
+    may_search = paths.minimum <= 1 and not (request.counts or request.trails)
+    may_search = may_search and all(detours_never_pay(*each) for each in request.measures)
+    if not may_search:
+        return [_propagated(paths, request)]
+    parts = best_of_walks(paths, request.measures, by_source=request.by_source)
+    return [Summary(positions, values) for positions, values in parts]
+
+
+def _is_tree(paths: PathSet) -> bool:
+    targets, count = paths.subgraph.targets, len(paths.subgraph.nodes)
+    if len(paths.sources) > 1 or len(targets) != count - 1:
+        return False
+    return bool((np.bincount(np.append(targets, paths.sources), minlength=count) == 1).all())
+
+
+def _of_tree(paths: PathSet, request: Request) -> Summary:
+    if request.measures or paths.minimum > 1:
+        hops = least_hops(paths.subgraph, paths.sources, paths.budget).astype(np.int64)
+    else:
+        hops = np.ones(len(paths.ends), dtype=np.int64)
+        hops[paths.sources] = 0
+    positions = (paths.ends & (hops >= paths.minimum)).nonzero()[0]
+    lengths = hops.take(positions)
+    trails = [()] * (len(positions) if request.trails else 0)
+    return Summary(positions, [lengths] * len(request.measures), np.ones_like(lengths), trails)
+
+
+def _propagated(paths: PathSet, request: Request) -> Summary:
+    graph = unfolded(paths, [fold for fold, wanted in request.measures if wanted == "each"])
+    flow = _Flow(graph, paths.budget, by_source=request.by_source)
+    columns = [flow.measured(fold, wanted) for fold, wanted in request.measures]
+    # A measure without nulls also tells which states have a path.
+    complete = [at for at, (fold, _) in enumerate(request.measures) if not fold.has_nulls]
+    found = columns[complete[0]] if complete and not request.counts else flow.counts(paths)
+    rows = np.flatnonzero([value is not None for value in found])
+    states = flow.outputs.take(rows)
+    counts = [n if n < 1 << 63 else _TOO_MANY for n in found if n] if request.counts else []
+    used = graph.used.take(states).tolist() if request.trails else []
+    return Summary(
+        graph.positions.take(states),
+        [np.array(column, dtype=object).take(rows) for column in columns],
+        np.array(counts, dtype=np.int64),
+        [graph.trails[number] for number in used],
+    )
+
+
+class _Flow:
+    """Propagates values from the starts to the accepting states, or back. Those are ``outputs``."""
+
+    def __init__(self, graph: StateGraph, budget: SearchBudget, *, by_source: bool) -> None:
+        finals = graph.accepting.nonzero()[0]
+        self._ends, self._budget, self._by_source = graph.positions.take(finals), budget, by_source
+        self._moves = graph.moves.reversed() if by_source else graph.moves
+        self._inputs, self.outputs = (finals, graph.starts) if by_source else (graph.starts, finals)
+
+    def counts(self, paths: PathSet) -> Values:
+        ones = np.ones(len(paths.subgraph.targets), dtype=np.int64)
+        return self._results(Fold("*", np.ones_like(paths.sources), ones), "sum")
+
+    def measured(self, fold: Fold, wanted: str) -> Values:
+        """The value of each output. A total beyond the range of integers is a float."""
+        if fold.operator != "*":
+            values = self._results(fold, wanted)
+        elif wanted == "sum":
+            values = self._results(fold, wanted)
+            is_growing = not fold.has_nulls and all((each >= 1).all() for each in fold.operands)
+            if not is_growing or max(filter(None, values), default=0) >= _SAFE_MAGNITUDE:
+                self._check_products(fold)
+        elif wanted == "each" or not any((e.astype(np.float64) < 0).any() for e in fold.operands):
+            self._check_products(fold)
+            values = self._results(fold, wanted)
+        else:
+            raise MustListError  # a negative factor reverses the order
+        if wanted != "sum":
+            return values
+        if any(map(isnan, filter(None, values))):
+            raise MustListError
+        return [value if not value or abs(value) < 1 << 63 else float(value) for value in values]
+
+    def _check_products(self, fold: Fold) -> None:
+        """Raise ``MustListError`` if a product of integers may overflow on the way."""
+        if fold.terms.dtype == np.float64:
+            return
+        first, terms, *last = (np.fmax(np.abs(e.astype(np.float64)), 1.0) for e in fold.operands)
+        bounds = self._results(Fold("*", first, terms, *last), "max")
+        if max(filter(None, bounds), default=0) >= _SAFE_MAGNITUDE:
+            raise MustListError
+
+    def _results(self, fold: Fold, wanted: str) -> Values:
+        first, last = fold.first, None if fold.last is None else fold.last.take(self._ends)
+        if self._by_source:
+            first, last = fold.neutral(len(self._ends)) if last is None else last, first
+        pairs = zip(self._inputs.tolist(), first.tolist(), strict=True)
+        seeds = [(state, value) for state, value in pairs if value is not None]
+        moves, budget, outputs = self._moves, self._budget, self.outputs.tolist()
+        if wanted == "sum" and fold.operator == "+":
+            counts, totals = propagate_sums(moves, seeds, fold.terms, budget)
+            added = [0] * len(outputs) if last is None else last.tolist()
+            return [
+                totals[state] + counts[state] * more if counts[state] and more is not None else None
+                for state, more in zip(outputs, added, strict=True)
+            ]
+        if wanted == "sum":
+            values = propagate_products(moves, seeds, fold.terms, budget)
+        else:
+            greatest = wanted == "max"
+            values = propagate_best(
+                moves, seeds, fold.operator, fold.terms, budget, greatest=greatest
+            )
+        values = [values[state] for state in outputs]
+        if last is None:
+            return values
+        combine, operands = COMBINE[fold.operator], zip(values, last.tolist(), strict=True)
+        return [None if a is None or b is None else combine(a, b) for a, b in operands]
+
+
+def steps_on_paths(paths: PathSet) -> IntArray:
+    """The entries that lie on some path, the nearest to a source first.
+
+    Raises ``MustListError`` if that depends on the trails within a large component.
+    """
+    subgraph, budget = paths.subgraph, paths.budget
+    # The shortest path to an entry goes on over it, unless it has used that relationship already.
+    is_used = paths.ends.take(subgraph.targets)
+    if paths.minimum > 1 or paths.unique == "nodes" or not is_used.all():
+        graph = unfolded(paths)
+        ahead = _reached(graph.moves, graph.starts, paths)
+        behind = _reached(graph.moves.reversed(), graph.accepting.nonzero()[0], paths)
+        is_used[:] = False
+        is_used[graph.moves.entries[ahead[graph.moves.tails] & behind[graph.moves.heads]]] = True
+    entries = is_used.nonzero()[0]
+    hops = least_hops(subgraph, paths.sources, budget).take(subgraph.sources().take(entries))
+    return entries.take(hops.argsort(kind="stable"))
+
+
+def _reached(moves: Moves, starts: IntArray, paths: PathSet) -> BoolArray:
+    zeros = np.zeros(len(paths.subgraph.targets), dtype=np.int64)
+    seeds = [(state, 1) for state in starts.tolist()]
+    values = propagate_best(moves, seeds, "+", zeros, paths.budget, greatest=True)
+    return np.array(values, dtype=np.bool_)

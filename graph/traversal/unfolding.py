@@ -1,0 +1,243 @@
+"""Unfolds a set of paths into a graph without cycles, whose walks are exactly those paths.
+
+A *state* is a node together with all that decides how a path may go on from there. A directed path
+never returns to a strongly connected component that it has left. So a state needs only the
+relationships that the path has used within its present component, and a node on no cycle has one
+state. If the length is bounded, or some values must be kept apart, states also have those.
+
+The states of a large component are too many. ``MustListError`` is raised then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import distinct, spans
+from rayft.graph.traversal.components import strong_components
+from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX, UFUNCS, Fold, MustListError, PathSet
+from rayft.graph.traversal.propagation import Moves, propagate_best
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, stable_order
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["StateGraph", "unfolded"]
+
+# A component has too many trails if it has this many more entries than nodes.
+_SURPLUS_ENTRIES_MAX = 48
+# A state has a bit for each entry of its component.
+_COMPONENT_ENTRIES_MAX = 2_048
+# The moves within components, which take about a second to find, and all moves by length.
+_INNER_MOVES_MAX, _MOVES_MAX = 1 << 20, 1 << 24
+_STATE_BYTES, _MOVE_BYTES = 400, 96
+_STATES_PER_CHECK = 2_048
+
+
+@dataclass(frozen=True, slots=True)
+class StateGraph:
+    """States, and the moves between them, which are sorted by their tails.
+
+    ``positions`` has the node of each state. A path begins at one of ``starts``, which correspond
+    to the sources, and ends at an ``accepting`` state. ``trails[used[state]]`` are the entries that
+    it has taken within the state's component.
+    """
+
+    positions: IntArray
+    moves: Moves
+    starts: IntArray
+    accepting: BoolArray
+    used: IntArray
+    trails: list[tuple[int, ...]]
+
+    def offsets(self) -> IntArray:
+        """The moves of state ``i`` are ``offsets[i]:offsets[i + 1]``."""
+        return np.append(0, np.bincount(self.moves.tails, minlength=len(self.positions)).cumsum())
+
+
+def unfolded(paths: PathSet, apart: Sequence[Fold] = ()) -> StateGraph:
+    """The states in topological order. The paths to one state agree in the folds ``apart``."""
+    maximum = paths.maximum
+    if paths.unique == "nothing" and maximum is not None:
+        return _by_length(_of_nodes(paths), paths, maximum, apart)
+    if paths.undirected or paths.unique == "nothing":
+        raise MustListError
+    graph = _without_cycles(paths)
+    if maximum is not None and not apart and _longest(graph, paths) <= maximum:
+        maximum = None
+    return _by_length(graph, paths, maximum, apart)
+
+
+def _of_nodes(paths: PathSet) -> StateGraph:
+    """A state for each node. This graph may have cycles."""
+    subgraph, count = paths.subgraph, len(paths.subgraph.nodes)
+    heads = subgraph.targets.astype(np.int64)
+    moves = Moves(count, subgraph.sources(), heads, np.arange(len(heads)))
+    unused = np.zeros(count, dtype=np.int64)
+    return StateGraph(np.arange(count), moves, paths.sources, paths.ends, unused, [()])
+
+
+def _without_cycles(paths: PathSet) -> StateGraph:
+    graph, components = _of_nodes(paths), strong_components(paths.subgraph, paths.budget)
+    is_inner = components.take(graph.moves.tails) == components.take(graph.moves.heads)
+    if is_inner.any():
+        graph = _with_trails(graph, paths, components, is_inner)
+    # Within a component, the states were made in the order of the lengths of their trails.
+    order = stable_order(components.take(graph.positions))
+    ranks = np.empty_like(order)
+    ranks[order] = np.arange(len(order))
+    moves = graph.moves._replace(tails=ranks[graph.moves.tails], heads=ranks[graph.moves.heads])
+    return StateGraph(
+        graph.positions.take(order),
+        moves.take(stable_order(moves.tails)),
+        ranks.take(graph.starts),
+        graph.accepting.take(order),
+        graph.used.take(order),
+        graph.trails,
+    )
+
+
+def _with_trails(
+    graph: StateGraph, paths: PathSet, components: IntArray, is_inner: BoolArray
+) -> StateGraph:
+    """Replace the moves within components by a state for each way through them."""
+    count, inner, outer = len(components), graph.moves.take(is_inner), graph.moves.take(~is_inner)
+    sizes = np.bincount(components.take(inner.tails), minlength=count)
+    surplus = sizes - np.bincount(components, minlength=count)
+    if sizes.max() > _COMPONENT_ENTRIES_MAX or surplus.max() > _SURPLUS_ENTRIES_MAX:
+        raise MustListError
+    entered = np.concatenate((graph.starts, outer.heads))
+    entered = distinct(entered[sizes.take(components.take(entered)) > 0])
+    added, trails, within = _inner_states(paths, inner, components, entered)
+    paths.budget.expect(_MOVE_BYTES * int(np.diff(paths.subgraph.offsets).take(added).sum()))
+    places, entries = paths.subgraph.entries_of(added)
+    leaving = Moves(0, count + places, graph.moves.heads.take(entries), entries)
+    positions = np.concatenate((graph.positions, added))
+    moves = Moves.joined(len(positions), (outer, within, leaving.take(~is_inner.take(entries))))
+    used = np.concatenate((graph.used, np.arange(1, len(trails))))
+    return StateGraph(positions, moves, graph.starts, paths.ends.take(positions), used, trails)
+
+
+def _inner_states(
+    paths: PathSet, inner: Moves, components: IntArray, entered: IntArray
+) -> tuple[IntArray, list[tuple[int, ...]], Moves]:
+    """The nodes of the new states, their trails after the empty one, and the moves to them."""
+    if len(inner.tails) > _INNER_MOVES_MAX:
+        raise MustListError
+    steps = _marked_steps(inner, components, by_node=paths.unique == "nodes")
+    count, size_bytes = len(components), 0
+    numbers: dict[tuple[int, int], int] = {}  # by the node, and the bits of what has been used
+    trails: list[tuple[int, ...]] = [()]
+    moves: list[int] = []
+    queue = [(node, node, 0, trails[0]) for node in entered.tolist()]
+    for done, (state, node, bits, trail) in enumerate(queue):  # the queue grows meanwhile
+        if len(moves) > 3 * _INNER_MOVES_MAX:
+            raise MustListError
+        if not done % _STATES_PER_CHECK:
+            paths.budget.check()
+            paths.budget.expect(size_bytes)
+        for entry, head, needed, marked in steps.get(node, ()):
+            if bits & needed or len(trail) == paths.maximum:
+                continue
+            key = head, bits | marked
+            if key not in numbers:
+                numbers[key] = count + len(numbers)
+                trails.append((*trail, entry))
+                queue.append((numbers[key], *key, trails[-1]))
+                size_bytes += _STATE_BYTES + 8 * len(trail)
+            moves += state, numbers[key], entry
+    tails, heads, entries = np.array(moves, dtype=np.int64).reshape(-1, 3).T
+    nodes = np.array([node for node, _ in numbers], dtype=np.int64)
+    return nodes, trails, Moves(0, tails, heads, entries)
+
+
+def _marked_steps(
+    inner: Moves, components: IntArray, *, by_node: bool
+) -> dict[int, list[tuple[int, int, int, int]]]:
+    """For each node: its entries, their heads, the bit that must be clear, and the bit to set."""
+    steps: dict[int, list[tuple[int, int, int, int]]] = {}
+    bits: dict[int, dict[int, int]] = {}
+    columns = inner.tails, inner.heads, inner.entries, components.take(inner.tails)
+    for tail, head, entry, component in zip(*[each.tolist() for each in columns], strict=True):
+        if by_node and tail == head:
+            continue
+        own = bits.setdefault(component, {})
+        needed = own.setdefault(head if by_node else entry, 1 << len(own))
+        marked = own.setdefault(tail if by_node else entry, 1 << len(own))
+        steps.setdefault(tail, []).append((entry, head, needed, marked))
+    return steps
+
+
+def _longest(graph: StateGraph, paths: PathSet) -> float:
+    ones = np.ones(len(paths.subgraph.targets), dtype=np.int64)
+    seeds = [(start, 0) for start in graph.starts.tolist()]
+    lengths = propagate_best(graph.moves, seeds, "+", ones, paths.budget, greatest=True)
+    return max(filter(None, lengths), default=0)
+
+
+def _by_length(
+    graph: StateGraph, paths: PathSet, maximum: int | None, apart: Sequence[Fold]
+) -> StateGraph:
+    """Copy the states for each length, for as long as the length or a value matters."""
+    is_open = maximum is None and not apart  # so the graph itself can follow the lower bound
+    if is_open and not paths.minimum:
+        return graph
+    offsets, terms = graph.offsets(), [_as_keys(fold) for fold in apart]
+    states, values = graph.starts, [fold.first.astype(np.float64) for fold in apart]
+    levels, parts, count, moves_count = [states], list[Moves](), len(states), 0
+    while len(states) and len(parts) != maximum:
+        degrees = offsets[1:].take(states) - offsets.take(states)
+        if (moves_count := moves_count + int(degrees.sum())) > _MOVES_MAX:
+            raise MustListError
+        paths.budget.check()
+        paths.budget.expect(_MOVE_BYTES * moves_count)
+        taken = graph.moves.take(spans(offsets.take(states), degrees))
+        tails = np.arange(count - len(states), count).repeat(degrees)
+        if is_open and len(levels) == paths.minimum:
+            _, own_tails, heads, entries = graph.moves
+            parts.append(Moves(0, tails, count + taken.heads, taken.entries))
+            parts.append(Moves(0, count + own_tails, count + heads, entries))
+            levels.append(np.arange(len(graph.positions)))
+            break
+        values = [
+            UFUNCS[fold.operator](before.repeat(degrees), own.take(taken.entries))
+            for fold, before, own in zip(apart, values, terms, strict=True)
+        ]
+        firsts, numbers = _merged(taken.heads, values)
+        parts.append(Moves(0, tails, count + numbers, taken.entries))
+        states, values = taken.heads.take(firsts), [each.take(firsts) for each in values]
+        levels.append(states)
+        count += len(states)
+    copied = np.concatenate(levels)
+    accepting = graph.accepting.take(copied)
+    accepting[: sum(map(len, levels[: paths.minimum]))] = False
+    return replace(
+        graph,
+        positions=graph.positions.take(copied),
+        moves=Moves.joined(len(copied), parts),
+        starts=np.arange(len(graph.starts)),
+        accepting=accepting,
+        used=graph.used.take(copied),
+    )
+
+
+def _as_keys(fold: Fold) -> FloatArray:
+    """The terms as floats. Those would not tell 1 from 1.0, so the terms must have one type."""
+    for values in (fold.first, fold.terms):
+        if values.dtype == object and {int, float} <= {*map(type, values)}:
+            raise MustListError
+    return fold.terms.astype(np.float64)
+
+
+def _merged(heads: IntArray, values: list[FloatArray]) -> tuple[IntArray, IntArray]:
+    """One move for each distinct head with its values, and the number of each move's among them."""
+    if not len(heads):
+        return NO_IDS, NO_IDS
+    if any((np.abs(each) >= EXACT_FLOAT_MAX).any() for each in values):
+        raise MustListError
+    keys = np.stack([*[each.view(np.int64) for each in values], heads])
+    order = np.lexsort(keys) if values else stable_order(heads)
+    is_new = np.append(True, np.diff(keys.take(order, axis=1)).any(axis=0))
+    numbers = np.empty_like(order)
+    numbers[order] = is_new.cumsum() - 1
+    return order[is_new], numbers

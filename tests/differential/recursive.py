@@ -1,0 +1,290 @@
+"""Draws recursive questions, and compares their answers with those of listing all paths.
+
+The graphs are small, and have cycles, loops and parallel relationships. Their weights include
+zeros, negative numbers, nulls, a string, and integers that overflow. Floats are quarters, whose
+sums do not depend on their order.
+
+    python -m tests.differential.recursive FIRST_SEED LAST_SEED
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from contextlib import ExitStack, contextmanager
+from random import Random
+from unittest.mock import patch
+
+from rayft.graph.cypher.codegen import ALWAYS, NEVER
+from rayft.graph.cypher.operators.paths import blocks
+from rayft.graph.cypher.operators.paths.methods import base, best, corridor, cycles, summary
+from rayft.graph.cypher.rules import rewrite
+from rayft.graph.cypher.rules.paths import methods
+from rayft.graph.engine import Engine
+from rayft.graph.errors import GraphError
+from rayft.graph.traversal import components, summaries
+from tests.unit.graph.engine.engine_support import Graph, plain
+
+WEIGHTS = {
+    "w": [0, 1, 2, 3, 5],
+    "signed": [-3, -1, 0, 2, 4],
+    "real": [0.25, 0.5, 1.0, 2.5],
+    "chance": [0.25, 0.5, 1.0],
+    "gaps": [1, 2, 3, None],
+    "mixed": [1, 2, 0.5, 1.25],
+    "odd": [1, 2, 3, 4, 5, 6, 7, 8, "x", 1 << 62, 1 << 40],
+}
+FOLDS = [
+    *["length(p)"] * 6,
+    *["reduce(s = 0, e IN relationships(p) | s + e.KEY)"] * 4,
+    *["reduce(s = 1, e IN r | e.KEY * s)"] * 2,
+    "size(r)",
+    "size(nodes(p))",
+    "10 - length(p)",
+    "length(p) % 2",
+    "size([e IN r WHERE e.w > 1])",
+    "reduce(s = 0.5, v IN [e IN r | e.KEY] | v + s)",
+    "reduce(s = 0, n IN nodes(p) | s + n.KEY)",
+    "reduce(s = a.w, n IN tail(nodes(p)) | s - n.KEY)",
+    "reduce(s = b.w, n IN nodes(p)[..-1] | s + n.KEY + 1)",
+    "reduce(s = 0, e IN r | CASE WHEN e.w > 1 THEN s + e.KEY ELSE s END)",
+    "reduce(s = 99, e IN r | CASE WHEN e.KEY < s THEN e.KEY ELSE s END)",
+    "reduce(s = 0, n IN nodes(p) | CASE WHEN s >= n.KEY THEN s ELSE n.KEY END)",
+    "reduce(s = 1, e IN r | s * e.w) * b.KEY",
+    "a.KEY * reduce(s = 1, e IN r | s * e.w)",
+    "b.KEY + reduce(s = 0, e IN r | s + e.w)",
+    "reduce(s = 0, e IN r | s + e.w * a.w) / 2.0",
+    "reduce(s = 0, e IN r | s + e.KEY) / 2",
+    "reduce(s = 0, e IN r | 2 * s + e.w)",
+    "reduce(s = 0, e IN r | s + 6 / e.w)",
+    "apoc.coll.sum([e IN r | e.KEY])",
+    "coll.min([e IN r | e.KEY])",
+]
+BOUND = [
+    *["MATCH (a:N {id: $a})"] * 3,
+    "MATCH (a:N)",
+    "MATCH (a:N)",
+    "MATCH (b:N {id: $b})",
+    "MATCH (a:N {id: $a}), (b:N {id: $b})",
+    "MATCH (a:N), (b:N {id: $b}) WITH a, b SKIP 0",
+    "MATCH (a:N), (b:N) WITH a, b SKIP 0",
+    "MATCH (a:N) WITH a, a AS b",
+    "UNWIND [$a, $a, $b, 99] AS i OPTIONAL MATCH (a:N {id: i}) WITH a",
+    "MATCH (:N {id: $a})-[:R*]->(a)",
+    "MATCH (a:N) WHERE 6 / (a.w + 1) > 1",
+]
+HOPS = [*[(1, "")] * 6, (0, ""), (0, ""), (2, ""), (3, ""), (1, 4), (0, 4), (2, 5), (4, 4), (1, 9)]
+CONDITIONS = [
+    *["true"] * 8,
+    "NOT (b)-[:R]->()",
+    "b.w > 1",
+    "b.id + 0 = $b",
+    "b <> a",
+    "(b)-[:R*]->(:N {w: 1})",
+    "FOLD <= 4",
+    "FOLD <= 4",
+    "2 < FOLD",
+    "FOLD = 3",
+    "any(n IN nodes(p) WHERE n.gaps = 2)",
+    "a IN tail(nodes(p))",
+    "all(e IN r WHERE e.w >= a.w)",
+    "none(n IN nodes(p) WHERE n.w = 0)",
+]
+AGGREGATES = [
+    *["min(FOLD)", "max(FOLD)", "sum(FOLD)"] * 2,
+    "avg(FOLD)",
+    "count(*)",
+    "count(p)",
+    "count(b)",
+    "count(FOLD)",
+    "count(DISTINCT b)",
+    "count(DISTINCT a)",
+    "count(DISTINCT FOLD)",
+    "sum(b.gaps)",
+    "avg(a.w)",
+]
+KEYS = ["", "", "", "a.id,", "a.id,", "b.id,", "a.id, b.id,", "FOLD AS k,"]
+ENDINGS = [
+    *["RETURN KEYS AGGREGATE AS x"] * 5,
+    *["RETURN KEYS AGGREGATE AS x, AGGREGATE AS y"] * 2,
+    "WITH a, b, FOLD AS v RETURN a.id, min(v) AS x, max(v) AS y, sum(v * b.w) AS z",
+    "WITH b, FOLD AS v WHERE v < 5 RETURN b.id, min(v) AS x",
+    "WITH b AS a, a AS b, p, relationships(p) AS r WHERE a.w < 5 RETURN KEYS AGGREGATE AS x",
+    "MATCH q = (b)-[:R*]->(c) RETURN KEYS AGGREGATE AS x, max(length(q)) AS y",
+    "MATCH (b)-[:S]->(c) RETURN KEYS AGGREGATE AS x",
+    "RETURN DISTINCT a.id",
+    "RETURN DISTINCT b.id, FOLD AS v",
+    *["RETURN FOLD AS v ORDER BY v DIRECTION LIMIT $k"] * 2,
+    "RETURN FOLD AS v, a.id AS i, [e IN r | e.id] AS l ORDER BY v DIRECTION, l, i SKIP 1 LIMIT $k",
+    "MATCH (b)-[:S]->() RETURN FOLD AS v ORDER BY v DIRECTION LIMIT $k",
+    "UNWIND relationships(p) AS e WITH p, sum(e.KEY) AS v RETURN v ORDER BY v DIRECTION LIMIT $k",
+    "UNWIND relationships(p) AS e RETURN DISTINCT e.id",
+    "UNWIND nodes(p) AS n RETURN a.id, count(DISTINCT n) AS x",
+    "UNWIND [n IN tail(nodes(p)) WHERE n.w > 0 | n.id] AS i RETURN DISTINCT i",
+    "UNWIND nodes(p) AS n UNWIND r AS e RETURN sum(DISTINCT n.id) AS x, count(DISTINCT e) AS y",
+    "UNWIND nodes(p) AS n UNWIND r AS e RETURN DISTINCT n.id, e.id",
+    "UNWIND nodes(p) AS n RETURN n.id, count(*) AS x",
+    "RETURN [e IN r | e.id] AS l",
+]
+FORMS = [
+    *["BOUND MATCH PATTERN WHERE CONDITION ENDING"] * 12,
+    *["BOUND OPTIONAL MATCH PATTERN WHERE CONDITION ENDING"] * 3,
+    "BOUND MATCH PATTERN WHERE CONDITION AND CONDITION ENDING",
+    "MATCH (a:N) CALL (a) { MATCH PATTERN WHERE CONDITION RETURN p, r, b } ENDING",
+    "MATCH (a:N) CALL (a) { MATCH PATTERN WHERE CONDITION RETURN AGGREGATE AS x } RETURN a.id, x",
+    "MATCH (a:N) RETURN a.id, COLLECT { MATCH PATTERN RETURN FOLD AS v ORDER BY v LIMIT $k } AS x",
+    "MATCH (a:N) RETURN a.id, COUNT { MATCH PATTERN WHERE CONDITION } AS x",
+    "MATCH (a:N) WHERE EXISTS { MATCH PATTERN WHERE CONDITION } RETURN a.id",
+    "MATCH p = (a:N)STEP(a) WITH *, a AS b ENDING",
+    "MATCH (a:N) WHERE EXISTS { (a)STEP(a) } RETURN a.id",
+    "MATCH (a:N)-[:R]->(b)STEP(a) RETURN DISTINCT a.id, b.id",
+    "BOUND MATCH p = (a)STEP(m)-[:R*]->(b) RETURN KEYS AGGREGATE AS x",
+    "BOUND MATCH (a)STEP(m)-[:R]->()-[:R*0..]->(b) RETURN b.id, count(*) AS x",
+    "BOUND MATCH (a)STEP(m)<-[:R*]-(b) RETURN DISTINCT m.id",
+    "BOUND MATCH (a)(()-[:R]->(m)-[:S]->(n) WHERE m.w <> n.w)+(b) RETURN DISTINCT a.id, b.id",
+]
+# The functions that must each have answered in a run of many questions.
+METHODS = [
+    (best.BestPathsOperator, "_best"),
+    (corridor.Corridor, "allows"),
+    (cycles.OnCycleOperator, "_on_cycles"),
+    (summaries, "_of_tree"),
+    (summaries, "_propagated"),
+    (summaries, "best_of_walks"),
+    (summary, "steps_on_paths"),
+    (summary.PathSummaryOperator, "_decided_nearby"),
+]
+
+
+def drawn_graph(rng):
+    """Most relationships lead to a higher id."""
+
+    def properties(number):
+        return {"id": number, **{key: rng.choice(values) for key, values in WEIGHTS.items()}}
+
+    count, back = rng.randint(5, 8), rng.choice([0, 0.15, 0.4])
+    links = []
+    for number in range(count + 3):
+        ends = sorted(rng.sample(range(count), 2))
+        ends = rng.choice([ends[::-1], ends[::-1], ends[:1] * 2]) if rng.random() < back else ends
+        links.append([*ends, "S" if number < 2 else "R", properties(number)])
+    graph = Graph("CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE")
+    nodes = [*map(properties, rng.sample(range(count), count))]
+    graph.run("UNWIND $nodes AS row CREATE (n:N) SET n = row", nodes=nodes)
+    graph.run(
+        "UNWIND $links AS l MATCH (a:N {id: l[0]}), (b:N {id: l[1]})"
+        " CREATE (a)-[r:$(l[2])]->(b) SET r = l[3]",
+        links=links,
+    )
+    return graph
+
+
+def drawn_question(rng):
+    low, high = rng.choice(HOPS)
+    left, right = rng.choice([*[("-", "->")] * 5, ("<-", "-"), ("-", "-")])
+    types = ":R" if left == right else rng.choice([":R", ":R", ""])
+    quantified = f"((u){left}[r{types}]{right}(t) WHERE u.w + t.signed > -2){{{low},{high}}}"
+    step = f"{left}[r{types}*{low}..{high}]{right}"
+    short = f"{left}[r{types}]{right}{{{low},{high}}}"
+    patterns = [*["p = (a)STEP(b)"] * 8, f"p = ACYCLIC (a){short}(b)"]
+    patterns += [f"REPEATABLE ELEMENTS p = (a){short}(b)"] * 2 if high == 4 else []
+    choices = {
+        "BOUND": BOUND,
+        "PATTERN": patterns,
+        "STEP": [step, step, step, quantified],
+        "ENDING": ENDINGS,
+        "CONDITION": CONDITIONS,
+        "KEYS": KEYS,
+        "AGGREGATE": AGGREGATES,
+        "DIRECTION": ["ASC", "DESC"],
+        "FOLD": rng.choices(FOLDS, k=2),
+        "KEY": [rng.choice(["w", "w", *WEIGHTS])],
+    }
+    text = rng.choice(FORMS)
+    for word, options in choices.items():
+        while word in text:
+            text = text.replace(word, rng.choice(options), 1)
+    parameters = {"a": rng.randrange(3), "b": rng.randrange(2, 5), "k": rng.choice([0, 1, 1, 3, 9])}
+    return text.replace(" WHERE true AND", " WHERE").replace(" WHERE true", ""), parameters
+
+
+@contextmanager
+def eager_methods(seed, answered):
+    """Use the methods for few rows and few paths, too, and count their answers."""
+
+    def counting(name, function):
+        def counted(*arguments, **options):
+            result = function(*arguments, **options)
+            answered[name] += 1
+            return result
+
+        return counted
+
+    with ExitStack() as stack:
+        for module, name, value in [
+            (base, "MANY_PATHS", 0 if seed % 4 else 2_000),
+            (blocks, "_MANY_TRAILS", 0),
+            (components, "_SCIPY_SIZE_MIN", seed % 2 * 400),
+            (corridor, "_SEARCHES_MAX", 3),
+            (cycles, "_ROWS_MIN", 2),
+            (methods, "_MANY_ROWS", 0),
+            (summary, "_NODES_PER_END", 2),
+            (summary, "_SHARING_ROWS_MIN", 1),
+            *[(owner, name, counting(name, getattr(owner, name))) for owner, name in METHODS],
+        ]:
+            stack.enter_context(patch.object(module, name, value))
+        yield
+
+
+def _answers(graph, questions, policy):
+    graph.engine = Engine()
+    graph.engine.code_generation = policy
+    for text, parameters in questions:
+        try:
+            rows = plain(graph.run(text, **parameters))
+        except GraphError as error:
+            yield error
+        else:
+            # Which of two equal numbers, such as 1 and 1.0, is the least is not defined.
+            has_ties = any(key in text for key in (".mixed", ".real", ".chance"))
+            yield sorted(repr(_rounded(row, has_ties)) for row in rows)
+
+
+def _rounded(value, as_float):
+    if isinstance(value, list):
+        return [_rounded(item, as_float) for item in value]
+    is_float = type(value) is float or (as_float and type(value) is int)
+    return float(f"{value:.12g}") + 0.0 if is_float else value
+
+
+def differences(seed, count, answered):
+    """Yield the questions of a seed whose answers differ from those of the listing."""
+    rng = Random(seed)
+    graph, questions = drawn_graph(rng), [drawn_question(rng) for _ in range(count)]
+    without_corridor = patch.object(blocks, "_MANY_TRAILS", 1 << 62)
+    with patch.dict(rewrite.RULES, path_methods=lambda plan, _: plan), without_corridor:
+        listed = [*_answers(graph, questions, NEVER)]
+    with eager_methods(seed, answered):
+        graph = graph.fork(3 if seed % 3 == 2 else 2048)
+        answers = _answers(graph, questions, ALWAYS if seed % 7 == 6 else NEVER)
+        for question, expected in zip(questions, listed, strict=True):
+            try:
+                found = next(answers)
+            except Exception as error:
+                raise AssertionError(f"seed {seed}: {question}") from error
+            if isinstance(expected, GraphError):
+                assert "Syntax" not in expected.code, (question, expected)
+                # A LIMIT, a condition or EXISTS may spare the row that fails.
+                may_spare = any(word in question[0] for word in ("LIMIT", "WHERE"))
+                if isinstance(found, GraphError) or may_spare:
+                    continue
+            if found != expected:
+                yield f"seed {seed}: {question}\n  listed {expected!r:.300}\n  found {found!r:.300}"
+
+
+if __name__ == "__main__":
+    calls = Counter()
+    for number in range(int(sys.argv[1]), int(sys.argv[2]) + 1):
+        for difference in differences(number, 40, calls):
+            print(difference, flush=True)
+    print(dict(calls))
