@@ -21,7 +21,6 @@ from rayft.graph.algorithms import (
     communities,
     components,
     embeddings,
-    k_paths,
     leiden,
     metrics,
     nearest,
@@ -426,7 +425,7 @@ _PATHS = (
     ),
     Algorithm(
         "yens",
-        k_paths.yens,
+        paths.yens,
         (("index", "integer", "index"), *_ROUTE, ("costs", "list of float", "costs")),
         (
             *_SELECT,

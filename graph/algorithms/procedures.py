@@ -23,6 +23,7 @@ from rayft.graph.algorithms.catalogue import (
     run_charged,
     run_here,
 )
+from rayft.graph.algorithms.local_searches import local_search
 from rayft.graph.algorithms.node_values import read_values
 from rayft.graph.algorithms.options import positions_of, read_options
 from rayft.graph.algorithms.paths import Paths
@@ -30,7 +31,6 @@ from rayft.graph.algorithms.projection import Columns, Graph, project
 from rayft.graph.algorithms.vectors import vector_procedures
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.cypher.syntax.kinds import SUBGRAPH
-from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 __all__ = ["algorithm_procedures"]
@@ -233,6 +233,8 @@ def _result(
     wanted: frozenset[str],
 ) -> Columns:
     """Project the graph and run the algorithm. The result stays charged to the budget."""
+    if (found := local_search(algorithm.name, runner, call, options, wanted)) is not None:
+        return found
     if algorithm.name == "knn":  # it compares properties only
         options["types"] = ()
     graph = _graph(algorithm, call, options, "path" in wanted)
@@ -305,26 +307,10 @@ def _length(columns: Columns) -> int:
 def _column_vector(kind: str, column: Any, start: int, stop: int) -> Vector:
     """The rows ``start`` to ``stop`` of a result's column; a row of a matrix becomes a list."""
     if isinstance(column, Paths):
-        return Vector.objects(_path_references(column, start, stop))
+        return Vector.objects(column.references(start, stop))
     if isinstance(column, tuple):  # with nulls
         data, valid = column
         return Vector.of(_KINDS[kind], data[start:stop], valid[start:stop])
     if column.ndim == 2:
         return Vector.objects(column[start:stop].tolist())
     return Vector.of(_KINDS[kind], column[start:stop])
-
-
-def _path_references(paths: Paths, start: int, stop: int) -> list[PathRef]:
-    """Convert the paths numbered ``start`` to ``stop`` into path references."""
-    first = paths.ends.item(start - 1) if start else 0
-    ends = paths.ends[start:stop].tolist()
-    nodes = paths.nodes[first : ends[-1]].tolist()
-    relationships = paths.relationships[first - start : ends[-1] - stop].tolist()
-    found = []
-    low = 0
-    for number, end in enumerate(ends):
-        high = end - first
-        steps = relationships[low - number : high - number - 1]
-        found.append(PathRef(tuple(nodes[low:high]), tuple(steps)))
-        low = high
-    return found

@@ -44,6 +44,7 @@ __all__ = [
     "PagedGraph",
     "PositionArray",
     "Rows",
+    "finite_weights",
     "float_values",
     "node_ids",
     "positions_by_id",
@@ -209,7 +210,9 @@ def project(
     if relationships:
         readers["ids"] = lambda page: page
     if weight is not None:
-        readers["weights"] = lambda page: _weights(root.relationship_property(page, weight), weight)
+        readers["weights"] = lambda page: finite_weights(
+            root.relationship_property(page, weight), weight
+        )
     positions = positions_by_id(ids, budget)
 
     def pages() -> Iterator[Graph]:
@@ -307,7 +310,8 @@ def float_values(values: Vector, default: float, error: Callable[[Any], Exceptio
     return np.array([default if value is None else value for value in given], dtype=np.float64)
 
 
-def _weights(values: Vector, name: str) -> FloatArray:
+def finite_weights(values: Vector, name: str) -> FloatArray:
+    """The values of the property ``name`` as weights, with 1 for null."""
     rule = "The weight of a relationship must be a number"
     weights = float_values(values, 1, lambda v: CypherTypeError(f"{rule}, but `{name}` is {v!r}."))
     if not np.isfinite(weights).all():

@@ -31,6 +31,7 @@ __all__ = [
     "growing_trees",
     "reachable",
     "reached_subgraph",
+    "steps_within",
 ]
 
 # SciPy's work for each node and entry of a subgraph: to prepare a search, and to search it all.
@@ -284,6 +285,17 @@ def reachable(
     """The nodes and the depths of ``breadth_first_tree``."""
     tree = breadth_first_tree(network, starts, depth_max, with_paths=False)
     return tree.nodes, tree.depths
+
+
+def steps_within(network: Network, tree: SearchTree, depth: int) -> Iterator[Edges]:
+    """All steps that leave the levels of a tree above ``depth``: place, relationship and place."""
+    numbers = NodeNumbers(network)
+    numbers.add(tree.nodes)
+    inner = tree.nodes[: tree.depths.searchsorted(depth)]
+    for places, relationships, neighbours in network.expand(inner):
+        reached = numbers.find(neighbours).astype(np.int64)
+        known = reached >= 0  # a filter with random numbers may allow other steps this time
+        yield places[known], relationships[known], reached[known]
 
 
 def reached_subgraph(network: Network, starts: IntArray, depth_max: int | None = None) -> Subgraph:

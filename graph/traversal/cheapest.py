@@ -51,8 +51,11 @@ class CheapestPaths:
             _, tree, is_complete = self._last
             if is_complete or _has_all(tree, targets):
                 return tree
+        # A search without targets is likely to be as large as the one before it.
+        like_last = len(self._last[1].nodes) if self._last and targets is None else 0
         self._last = None
-        tree = _search(self.network, source, targets, self._cost_max, 0, 0.0)
+        work = 2 * like_last * self.network.node_work
+        tree = _search(self.network, source, targets, self._cost_max, work, 0.0)
         self._last = source, tree, not _has_all(tree, targets)
         return tree
 
@@ -73,7 +76,7 @@ def _search(
     search: _Dijkstra | Relaxation = _Dijkstra(network, source, targets, cost_max)
     begun, scipy_at = network.work - earlier_work, inf
     if isinstance(network, SubgraphNetwork):
-        scipy_at = begun + network.scipy_work(_PREPARING_WORK)
+        scipy_at = begun + network.scipy_work(_PREPARING_WORK, by_weight=True)
     while len(search.waiting):
         if network.work >= scipy_at and isinstance(network, SubgraphNetwork):
             return _by_scipy(network, source, targets, cost_max, max(radius, search.radius))

@@ -6,6 +6,7 @@ Searches know nothing else of the graph. ``stored.py`` has the network that read
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 
 import numpy as np
 
@@ -62,6 +63,14 @@ class Network:
         """The weights of some steps. In a network without weights, each step weighs 1."""
         return np.ones(len(relationships))
 
+    def weighed(self, subgraph: Subgraph) -> Subgraph:
+        """A subgraph of this network's steps, with their weights."""
+        weights = np.empty(len(subgraph.targets))
+        for page, steps in subgraph.pages():
+            self.budget.check()
+            weights[page] = self.weights(*steps)
+        return replace(subgraph, weights=weights)
+
     def reversed(self) -> Network:
         """The network with each step in the opposite direction."""
         raise NotImplementedError
@@ -102,8 +111,9 @@ class SubgraphNetwork(Network):
         super().__init__(budget)
         self.subgraph = subgraph
         self.held = HeldMemory(budget)
-        self._may_call_scipy = is_isolated or subgraph.fits_one_call
+        self._is_isolated = is_isolated
         self._offsets, self._targets = subgraph.offsets.data, subgraph.targets.data
+        self._ids = subgraph.relationships.data
         self._reversed: SubgraphNetwork | None = None
 
     @property
@@ -113,6 +123,11 @@ class SubgraphNetwork(Network):
     def _incident(self, node: int) -> Incident:
         start, stop = self._offsets[node], self._offsets[node + 1]
         return range(start, stop), self._targets[start:stop]
+
+    def incident_ids(self, node: int) -> Incident:
+        """Like ``incident``, with the ids of the relationships in place of the entries."""
+        start, stop = self._offsets[node], self._offsets[node + 1]
+        return self._ids[start:stop], self._targets[start:stop]
 
     def weighted(self, node: int) -> WeightedSteps:
         start, stop = self._offsets[node], self._offsets[node + 1]
@@ -138,17 +153,22 @@ class SubgraphNetwork(Network):
     def reversed(self) -> SubgraphNetwork:
         """The network of the transposed subgraph, which numbers its entries in its own way."""
         if self._reversed is None:
-            self.held.add(self.subgraph.size_bytes)
-            transposed, may_call = self.subgraph.transposed(), self._may_call_scipy
-            self._reversed = SubgraphNetwork(transposed, self.budget, is_isolated=may_call)
+            self._reversed = self.over(self.subgraph.transposed())
         return self._reversed
+
+    def over(self, subgraph: Subgraph) -> SubgraphNetwork:
+        """A network with the same limits for a subgraph that is held for it."""
+        network = SubgraphNetwork(subgraph, self.budget, is_isolated=self._is_isolated)
+        network.held.add(subgraph.size_bytes)
+        return network
 
     def dense_bound(self) -> int:
         return len(self.subgraph.nodes)
 
-    def scipy_work(self, work_per_element: int) -> float:
+    def scipy_work(self, work_per_element: int, *, by_weight: bool = False) -> float:
         """The work after which a search should go to SciPy; infinite if it must not."""
         needed_bytes = 64 * len(self.subgraph.nodes) + 8 * len(self.subgraph.targets)
-        if not self._may_call_scipy or needed_bytes > self.budget.left_bytes:
+        fits = self.subgraph.fits_one_weighted_call if by_weight else self.subgraph.fits_one_call
+        if not (fits or self._is_isolated) or needed_bytes > self.budget.left_bytes:
             return np.inf
         return SCIPY_CALL_WORK + work_per_element * self.subgraph.size

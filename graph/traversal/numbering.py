@@ -60,7 +60,7 @@ class NodeNumbers:
         """Add nodes, and return the ascending places at which a new one first stands."""
         table = self._table_for(len(nodes))
         if table is None:
-            places = (self.find(nodes) < 0).nonzero()[0]
+            places = (self._look_up(nodes) < 0).nonzero()[0]
             firsts = np.unique(nodes.take(places), return_index=True)[1]
             places = places.take(np.sort(firsts))
             self._enter(nodes.take(places).tolist())
@@ -76,8 +76,9 @@ class NodeNumbers:
     def find(self, nodes: IntArray) -> Positions:
         """The number of each node, or -1."""
         table = self._table_for(len(nodes))
-        if table is not None:
-            return table.take(nodes) - 1
+        return self._look_up(nodes) if table is None else table.take(nodes) - 1
+
+    def _look_up(self, nodes: IntArray) -> IntArray:
         found = map(self._known.get, nodes.tolist(), repeat(0))
         return np.fromiter(found, np.int64, len(nodes)) - 1
 

@@ -43,8 +43,6 @@ _BUILD_WORK_MIN, _BUILD_WORK, _SCAN_WORK, _RULE_WORK = 500_000, 30, 1, 12
 _DEBT_SHARE = 1 / 4
 # The memory that an entry takes while a subgraph is built, and the most entries of one.
 _BUILD_BYTES, _ENTRIES_MAX = 96, 1 << 24
-# The rules are evaluated for this many entries at a time.
-_RULE_ROWS = 1 << 15
 # A narrow step reads ahead up to this many nodes or entries, and keeps this many entries.
 _AHEAD_NODES, _AHEAD_ENTRIES, _KNOWN_ENTRIES_MAX = 48, 256, 8_192
 # Ids are dense if there are at most this many for each node, beyond the first few.
@@ -56,6 +54,7 @@ class StepRules:
     """Which steps are allowed (None: all), and their weights, which are not negative.
 
     Both functions take the nodes that the steps leave, the relationships, and the nodes reached.
+    They may raise ``GraphError`` or ``ValueError``.
     ``is_plain``: they are cheap and deterministic, so they may be evaluated ahead of the search.
     ``key``: if not None, they read only the relationships' properties, and rules with an equal key
     give equal results. Their results are then cached between statements.
@@ -100,7 +99,7 @@ class StoredNetwork(Network):
         self._reported_work = 0
 
     def reversed(self) -> StoredNetwork:
-        if self.rules is None and all(way.direction == "both" for way in self.ways):
+        if self.rules is None and self.is_undirected:
             return self
         if self._reversed is None:
             ways = tuple([Way(OPPOSITE[direction], types) for direction, types in self.ways])
@@ -123,6 +122,13 @@ class StoredNetwork(Network):
         fewer = replace(rules, allowed=allowed, key=None)
         return StoredNetwork(self.root, self.budget, self.ways, fewer, backwards=self.backwards)
 
+    def without_rules(self) -> StoredNetwork:
+        return StoredNetwork(self.root, self.budget, self.ways)
+
+    @property
+    def is_undirected(self) -> bool:
+        return all(way.direction == "both" for way in self.ways)
+
     def dense_bound(self) -> int | None:
         bound = self.root.next_node_id
         is_dense = bound <= _IDS_PER_NODE * stored_root(self.root).node_count + _SPARE_IDS
@@ -135,7 +141,7 @@ class StoredNetwork(Network):
         return sum([int(self.root.degree_bounds(nodes, *way).sum()) for way in self.ways])
 
     def expand(self, nodes: IntArray) -> Iterator[Edges]:
-        for places, relationships, neighbours in self._unfiltered(nodes):
+        for places, relationships, neighbours in self.unfiltered(nodes):
             self.count_wide_step(len(places))
             if self.rules is not None:
                 self.work += ARRAY_STEP_WORK + ENTRY_WORK * len(places)
@@ -145,7 +151,8 @@ class StoredNetwork(Network):
                     continue
             yield places, relationships, neighbours
 
-    def _unfiltered(self, nodes: IntArray) -> Iterator[Edges]:
+    def unfiltered(self, nodes: IntArray) -> Iterator[Edges]:
+        """Like ``expand``, with the steps that the rules forbid."""
         if len(self.ways) == 1 or not len(nodes):
             yield from expand_pieces(self.root, nodes, *self.ways[0])
             return
@@ -188,7 +195,7 @@ class StoredNetwork(Network):
         if self._reads_ahead and self._loads > 1:
             try:
                 return self._load(node, min(self._loads**2, _AHEAD_NODES))
-            except GraphError as error:
+            except (GraphError, ValueError) as error:
                 self._stop_reading_ahead(error)
         return self._load(node, 1)
 
@@ -231,7 +238,7 @@ class StoredNetwork(Network):
             queue += incident[1]
         return found
 
-    def _stop_reading_ahead(self, error: GraphError) -> None:
+    def _stop_reading_ahead(self, error: Exception) -> None:
         if isinstance(error, LimitError):
             raise error
         self._reads_ahead = False
@@ -252,7 +259,7 @@ class StoredNetwork(Network):
             self._compact_at = inf
             try:
                 self._compact = self._build(plain, ruled)
-            except GraphError as error:
+            except (GraphError, ValueError) as error:
                 if isinstance(error, LimitError):
                     raise
                 ruled.debt = 0
@@ -305,24 +312,12 @@ class StoredNetwork(Network):
     def _with_rules(self, subgraph: Subgraph, rules: StepRules) -> Subgraph:
         if rules.allowed is not None:
             mask = np.ones(len(subgraph.targets), dtype=np.bool_)
-            for page, steps in self._pages(subgraph):
+            for page, steps in subgraph.pages():
+                self.budget.check()
                 if (allowed := self.allowed(*steps)) is not None:
                     mask[page] = allowed
             subgraph = subgraph.where(mask)
-        if rules.weights is None:
-            return subgraph
-        weights = np.empty(len(subgraph.targets))
-        for page, steps in self._pages(subgraph):
-            weights[page] = self.weights(*steps)
-        return replace(subgraph, weights=weights)
-
-    def _pages(self, subgraph: Subgraph) -> Iterator[tuple[slice, Edges]]:
-        here = subgraph.nodes.repeat(np.diff(subgraph.offsets))
-        for start in range(0, len(here), _RULE_ROWS):
-            self.budget.check()
-            page = slice(start, start + _RULE_ROWS)
-            there = subgraph.nodes.take(subgraph.targets[page])
-            yield page, (here[page], subgraph.relationships[page], there)
+        return subgraph if rules.weights is None else self.weighed(subgraph)
 
 
 def _along_all(expanders: list[Expander], node: int) -> Incident:

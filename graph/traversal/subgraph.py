@@ -7,12 +7,14 @@ visits the same nodes in the same order here and there.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.adjacency import Edges
 from rayft.graph.storage.base.distinct import numbered, spans
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -29,6 +31,7 @@ NO_IDS: IntArray = np.zeros(0, dtype=np.int64)
 # about a tenth of a second. A search by weight takes several times as long for each.
 _CALL_SIZE_MAX = 6_000_000
 _WEIGHTED_CALL_SIZE_MAX = 1_500_000
+_PAGE_ENTRIES = 1 << 15
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +66,12 @@ class Subgraph:
     @property
     def fits_one_call(self) -> bool:
         """Whether SciPy can search the whole subgraph without delaying a server's heartbeats."""
-        return self.size <= (_CALL_SIZE_MAX if self.weights is None else _WEIGHTED_CALL_SIZE_MAX)
+        return self.size <= _CALL_SIZE_MAX
+
+    @property
+    def fits_one_weighted_call(self) -> bool:
+        """Like ``fits_one_call``, for Dijkstra's algorithm."""
+        return self.size <= _WEIGHTED_CALL_SIZE_MAX
 
     def positions(self, ids: IntArray) -> IntArray:
         """The position of each id, or -1 if the subgraph lacks that node."""
@@ -87,6 +95,13 @@ class Subgraph:
         starts = self.offsets.take(positions).astype(np.int64)
         counts = self.offsets[1:].take(positions) - starts
         return np.arange(len(positions)).repeat(counts), spans(starts, counts)
+
+    def pages(self) -> Iterator[tuple[slice, Edges]]:
+        """Some entries at a time, with the ids of their sources, relationships and targets."""
+        here = self.nodes.repeat(np.diff(self.offsets))
+        for start in range(0, len(here), _PAGE_ENTRIES):
+            page = slice(start, start + _PAGE_ENTRIES)
+            yield page, (here[page], self.relationships[page], self.nodes.take(self.targets[page]))
 
     def where(self, mask: BoolArray) -> Subgraph:
         """The same nodes, with only the entries for which ``mask`` is true."""

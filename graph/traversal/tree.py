@@ -15,14 +15,14 @@ from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Links", "Paths", "SearchTree"]
+__all__ = ["Links", "PathArrays", "SearchTree"]
 
 # Up to this many paths are followed one by one, in plain Python.
 _FEW_PATHS = 24
 _PLACE_BYTES, _PATH_STEP_BYTES = 32, 48
 
 
-class Paths(NamedTuple):
+class PathArrays(NamedTuple):
     """Paths stored end to end, each with its node ids and one relationship id fewer."""
 
     ends: IntArray  # in ``nodes``
@@ -135,15 +135,15 @@ class SearchTree:
             place = parents[place]
         return np.array(line[::-1], dtype=np.int64)
 
-    def paths(self, places: IntArray) -> Paths:
+    def paths(self, places: IntArray) -> PathArrays:
         """The path from a start to each of ``places``."""
         return self.paths_along(*self.lineages(places))
 
-    def paths_along(self, along: IntArray, ends: IntArray) -> Paths:
+    def paths_along(self, along: IntArray, ends: IntArray) -> PathArrays:
         """The paths for the result of ``lineages``."""
         parents, relationships_at = self.links
         steps = along[parents.take(along) >= 0]
-        return Paths(ends, self.nodes.take(along), relationships_at(steps))
+        return PathArrays(ends, self.nodes.take(along), relationships_at(steps))
 
     def path_to(self, node: int) -> PathRef | None:
         """The path from a start to a node, or None if the node was not reached."""

@@ -88,8 +88,10 @@ def _metered(meter: _Meter) -> Iterator[None]:
         # What it takes to apply a write and keep indexes up to date is no matter of the plan.
         stack.enter_context(patch.object(Root, "apply", meter.uncounted(Root.apply)))
         stack.enter_context(patch.object(Shape, "explained", meter.uncounted(Shape.explained)))
-        # Searches would read these arrays without asking the root.
-        stack.enter_context(patch.object(Root, "flat_adjacency", lambda *_: None))
+        # Searches would read cached subgraphs, and single nodes, without asking the root.
+        stack.enter_context(patch.object(Root, "topology_version", lambda *_: None))
+        expander = Root.expander
+        stack.enter_context(patch.object(Root, "expander", lambda *a: meter.counted(expander(*a))))
         stack.enter_context(patch.object(expand, "_FEW_ROWS", _FEW_ROWS))
         yield
 

@@ -1,21 +1,37 @@
-"""One shortest path between two nodes that lie close together, without NumPy.
-
-The search is that of ``operators/paths/between.py``: from both ends, a level at a time, and the
-side with the smaller frontier takes the next step. No code runs for each neighbour: the way to a
-node is looked for only once the two sides have met.
-"""
+"""Lets generated code use the traversal core, for as long as a search needs no arrays."""
 
 from __future__ import annotations
 
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.reading.single import Expander
+from rayft.graph.traversal.between import PairSearch
+from rayft.graph.traversal.network import Network
 from rayft.graph.values.references import PathRef
 
 __all__ = ["shortest_path"]
 
-# The nodes of one frontier that were expanded, each with its relationships and neighbours.
-Level = list[tuple[int, Incident]]
+
+class _RunNetwork(Network):
+    """The steps of an expander, which count towards the steps of a run."""
+
+    narrow_nodes_max = narrow_entries_max = 1 << 62  # the run's own limit ends a wide search
+
+    def __init__(self, run: FunctionRun, expander: Expander) -> None:
+        super().__init__(run.budget)
+        self._run, self._expander = run, expander
+
+    @property
+    def incident(self) -> Expander:
+        return self._incident
+
+    def _incident(self, node: int) -> Incident:
+        steps = self._expander(node)
+        self._run.spend(2 + (len(steps[1]) >> 3))
+        return steps
+
+    def count_narrow_step(self, nodes: int, entries: int) -> None:
+        self._run.spend(2)
 
 
 def shortest_path(
@@ -31,46 +47,5 @@ def shortest_path(
     """
     if source == target:
         return PathRef((source,), ()) if run.graph.has_node(source) else None
-    expanded = set[int](), set[int]()
-    frontiers, reached = [{source}, {target}], [[source], [target]]
-    levels: tuple[list[Level], list[Level]] = ([], [])
-    length = 0
-    while all(frontiers) and length != maximum:
-        side = int(len(frontiers[1]) < len(frontiers[0]))
-        expand, near, far = expanders[side], frontiers[side], frontiers[1 - side]
-        level: Level = []
-        levels[side].append(level)
-        neighbours: list[int] = []
-        for node in filter(near.__contains__, dict.fromkeys(reached[side])):
-            incident = expand(node)
-            level.append((node, incident))
-            run.spend(2 + (len(incident[1]) >> 3))
-            if not far.isdisjoint(incident[1]):
-                return _through(next(filter(far.__contains__, incident[1])), levels)
-            neighbours += incident[1]
-        if (length := length + 1) != maximum:
-            # The largest frontiers are never expanded, so they are not put in order here.
-            expanded[side].update(near)
-            frontiers[side], reached[side] = set(neighbours), neighbours
-            frontiers[side] -= expanded[side]
-    return None
-
-
-def _through(middle: int, levels: tuple[list[Level], list[Level]]) -> PathRef:
-    before, first = _back(middle, levels[0])
-    after, last = _back(middle, levels[1])
-    return PathRef((*before[::-1], middle, *after), (*first[::-1], *last))
-
-
-def _back(node: int, levels: list[Level]) -> tuple[list[int], list[int]]:
-    """The nodes and relationships after ``node`` on the way back to the origin of one side.
-
-    Where the sides first meet, the node lies in the last frontier of both.
-    """
-    nodes: list[int] = []
-    relationships: list[int] = []
-    for level in reversed(levels):
-        parent, (incident, neighbours) = next(entry for entry in level if node in entry[1][1])
-        relationships.append(incident[list(neighbours).index(node)])
-        nodes.append(node := parent)
-    return nodes, relationships
+    forward, backward = _RunNetwork(run, expanders[0]), _RunNetwork(run, expanders[1])
+    return PairSearch(forward, backward, maximum).path(source, target)

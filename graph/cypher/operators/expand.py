@@ -2,12 +2,12 @@
 
 The store expands many nodes in one call. How many rows come out is known only afterwards, so an
 input chunk whose nodes have many relationships is split first, by degree: the arrays of one call
-stay below ``_EXPAND_ROWS_MAX`` but for a single node with more than that.
+stay below ``PIECE_ENTRIES_MAX`` but for a single node with more than that.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from itertools import chain, pairwise
 from typing import Any
 
@@ -30,7 +30,8 @@ from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.adjacency import spans
 from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values.arrays import pieces
+from rayft.graph.traversal.network import PIECE_ENTRIES_MAX
+from rayft.graph.traversal.stored import expand_pieces
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import RelationshipRef, boxed
@@ -49,7 +50,6 @@ __all__ = [
 
 DIRECTIONS = {Direction.OUT: "out", Direction.IN: "in", Direction.BOTH: "both"}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
-_EXPAND_ROWS_MAX = 1 << 17
 # So few relationships are walked sooner than the degrees at the other end are counted.
 _FEW_ROWS = 1 << 10
 # What it costs to sort a relationship, if to compare its end costs 1.
@@ -63,31 +63,6 @@ _POSITIONS_MAX = 16
 _FIRST: BoolArray = np.ones(1, dtype=np.bool_)
 
 Found = tuple[IntArray, IntArray, IntArray]  # positions, relationships, neighbours
-
-
-def expand_pieces(
-    root: GraphReads, ids: IntArray, direction: str, types: tuple[str, ...] | None
-) -> Iterable[Found]:
-    """``root.expand`` in pieces of bounded size; positions are into ``ids``."""
-    if len(ids) == 1 or len(ids) * root.degree_max(direction, types) <= _EXPAND_ROWS_MAX:
-        return (root.expand(ids, direction, types),)
-    degrees = root.degree_bounds(ids, direction, types)
-    if degrees.sum() <= _EXPAND_ROWS_MAX:
-        return (root.expand(ids, direction, types),)
-    return _bounded(root, ids, degrees, direction, types)
-
-
-def _bounded(
-    root: GraphReads,
-    ids: IntArray,
-    degrees: IntArray,
-    direction: str,
-    types: tuple[str, ...] | None,
-) -> Iterator[Found]:
-    """Expand nodes in bounded pieces."""
-    for piece in pieces(degrees, _EXPAND_ROWS_MAX):
-        rows, relationships, neighbours = root.expand(ids[piece], direction, types)
-        yield rows + piece.start, relationships, neighbours
 
 
 def differs(
@@ -351,7 +326,7 @@ def relationships_between(
     ):
         heads = np.flatnonzero(np.concatenate((_FIRST, begin[1:] != begin[:-1])))
         walked = int(entries[heads].sum())
-        if walked * _SORTED < int(np.minimum(degrees, there).sum()) and walked < _EXPAND_ROWS_MAX:
+        if walked * _SORTED < int(np.minimum(degrees, there).sum()) and walked < PIECE_ENTRIES_MAX:
             yield _by_runs(root, begin, end, heads, way, types)
             return
     from_target = there < degrees

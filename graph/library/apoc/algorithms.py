@@ -2,99 +2,99 @@
 
 from __future__ import annotations
 
-import heapq
-import itertools
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from contextlib import suppress
+from itertools import islice
+from typing import Any
 
 import numpy as np
 
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.paths import between
 from rayft.graph.library.apoc.support.definition import Namespace
-from rayft.graph.library.apoc.support.selection import nodes_of, steps_of
+from rayft.graph.library.apoc.support.selection import ids_of, nodes_of, steps_of, ways_of
+from rayft.graph.storage.base.distinct import among
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.traversal.breadth import (
+    reached_subgraph,
+)
+from rayft.graph.traversal.cheapest import CheapestPaths
+from rayft.graph.traversal.listing import simple_paths_between
+from rayft.graph.traversal.network import SubgraphNetwork
+from rayft.graph.traversal.stored import StepRules, StoredNetwork
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray
+from rayft.graph.traversal.yen import cheapest_simple_paths
 from rayft.graph.values.references import PathRef, RelationshipRef
+from rayft.graph.values.vector import BoolArray, IntArray, Kind
 
 __all__ = ["ALGORITHMS"]
 
 ALGORITHMS = Namespace()
-# A path that waits to go on: its last step, and its places in the queue and among others.
-_WAITING_BYTES = 200
 _TYPES = "relTypesAndDirections :: STRING"
 _PATHS = "(path :: PATH, weight :: FLOAT)"
 
 
-class _Way(NamedTuple):
-    """A path as its last node, the relationship to it, and the way before it."""
+class _Costs:
+    """Reads the costs of relationships. A cost is valid if it is a number from 0 on."""
 
-    node: int
-    relationship: int
-    before: _Way | None
+    def __init__(self, root: GraphReads, key: str, default: float) -> None:
+        self._root, self._key, self._default = root, key, default
 
-    def visits(self, node: int) -> bool:
-        way: _Way | None = self
-        while way is not None:
-            if way.node == node:
-                return True
-            way = way.before
-        return False
+    def _read(self, ids: IntArray) -> FloatArray:
+        values = self._root.relationship_property(ids, self._key)
+        if values.kind in (Kind.INT, Kind.FLOAT):
+            return np.where(values.null_mask(), self._default, values.data.astype(np.float64))
+        numbers = [v if type(v) in (int, float) else self._default for v in values.to_list()]
+        return np.array(numbers, dtype=np.float64)
 
-    def path(self) -> PathRef:
-        nodes, relationships = [self.node], []
-        way = self
-        while way.before is not None:
-            relationships.append(way.relationship)
-            way = way.before
-            nodes.append(way.node)
-        return PathRef(tuple(reversed(nodes)), tuple(reversed(relationships)))
+    def are_valid(self, here: IntArray, ids: IntArray, there: IntArray) -> BoolArray:
+        return self._read(ids) >= 0
 
-
-def _onward(call: Call, node: int, types: str | None) -> Iterator[tuple[Any, Any]]:
-    """Relationships of a node and the nodes at their other ends."""
-    for step in steps_of(types):
-        _, relationships, nodes = call.root.expand(
-            np.array([node], dtype=np.int64), step.direction, step.types
-        )
-        if len(nodes):
-            yield relationships, nodes
+    def checked(self, here: IntArray, ids: IntArray, there: IntArray) -> FloatArray:
+        if not ((costs := self._read(ids)) >= 0).all():
+            raise ValueError(
+                f"a relationship has no property `{self._key}` that is a number from 0 on: "
+                "give a default."
+            )
+        return costs
 
 
 def _cheapest(
     call: Call, start: Any, end: Any, types: str | None, key: str, default: float, count: int
-) -> Iterator[tuple[PathRef, float]]:
-    """Dijkstra's search; for more than one path a node may be reached as many times."""
-    order = itertools.count()
-    queue = [(0.0, next(order), _Way(start.id, -1, None))]
-    reached: dict[int, int] = {}
-    while queue:
-        call.budget.check()
-        weight, _, way = heapq.heappop(queue)
-        visits = reached.get(way.node, 0)
-        if visits >= count:
-            continue
-        reached[way.node] = visits + 1
-        if way.node == end.id:
-            yield way.path(), weight
-            continue
-        for relationships, nodes in _onward(call, way.node, types):
-            call.budget.charge(_WAITING_BYTES * len(nodes))
-            costs = call.root.relationship_property(relationships, key).to_list()
-            for relationship, node, cost in zip(
-                relationships.tolist(), nodes.tolist(), costs, strict=True
-            ):
-                if reached.get(node, 0) < count and not (count > 1 and way.visits(node)):
-                    each = weight + _cost(cost, default, key)
-                    heapq.heappush(queue, (each, next(order), _Way(node, relationship, way)))
+) -> list[tuple[PathRef, float]]:
+    """The ``count`` cheapest paths. Consecutive rows with the same settings share their search."""
+    ways, costs = ways_of(steps_of(types)), _Costs(call.root, key, default)
+    settings = "apoc", ways, key, repr(default)
+    if call.memo.get("settings") != settings:
+        rules = StepRules(None, costs.checked, key=settings)
+        search = CheapestPaths(StoredNetwork(call.root, call.budget, ways, rules))
+        call.memo.update(settings=settings, search=search)
+    with suppress(ValueError):
+        return _routes(call.memo["search"], start.id, end.id, count)
+    # An invalid cost is an error only on a step that might have led to a cheaper path.
+    valid = StoredNetwork(call.root, call.budget, ways, StepRules(costs.are_valid, costs.checked))
+    search = CheapestPaths(valid)
+    tree = search.tree(start.id, ids_of([end]))
+    nearer = np.flatnonzero(tree.costs < tree.costs[tree.place(end.id)].min(initial=math.inf))
+    for rows, ids, there in valid.unfiltered(tree.nodes[nearer]):
+        known = tree.costs.take(tree.nodes.searchsorted(there), mode="clip")
+        onward = ~among(there, tree.nodes) | (known > tree.costs[nearer[rows]])
+        costs.checked(NO_IDS, ids[onward], NO_IDS)
+    return _routes(search, start.id, end.id, count)
 
 
-def _cost(value: Any, default: float, key: str) -> float:
-    cost = value if type(value) in (int, float) else default
-    if math.isnan(cost) or cost < 0:
-        raise ValueError(
-            f"a relationship has no property `{key}` that is a number from 0 on: give a default."
-        )
-    return float(cost)
+def _routes(search: CheapestPaths, start: int, end: int, count: int) -> list[tuple[PathRef, float]]:
+    tree, network = search.tree(start, np.array([end])), search.network
+    if (path := tree.path_to(end)) is None:
+        return []
+    if count == 1:
+        return [(path, tree.costs[tree.place(end)].item())]
+    part = network.weighed(reached_subgraph(network, np.array([start])))
+    compact = SubgraphNetwork(part, network.budget)
+    compact.held.add(part.size_bytes)
+    found = cheapest_simple_paths(compact, part.position(start), part.position(end))
+    return [(path, costs[-1]) for path, costs in islice(found, count)]
 
 
 @ALGORITHMS.procedure(
@@ -140,18 +140,8 @@ def a_star_config(
     "All paths between two nodes that visit no node twice, with so many relationships at most.",
 )
 def simple_paths(call: Call, start: Any, end: Any, types: str, most: int) -> Iterator[Any]:
-    waiting = [(_Way(start.id, -1, None), 0)]
-    while waiting:
-        call.budget.check()
-        way, depth = waiting.pop()
-        if way.node == end.id:
-            yield (way.path(),)
-            continue
-        for relationships, nodes in _onward(call, way.node, types) if depth < most else ():
-            call.budget.charge(_WAITING_BYTES * len(nodes))
-            for relationship, node in zip(relationships.tolist(), nodes.tolist(), strict=True):
-                if not way.visits(node):
-                    waiting.append((_Way(node, relationship, way), depth + 1))
+    network = StoredNetwork(call.root, call.budget, ways_of(steps_of(types)))
+    yield from ((path,) for path in simple_paths_between(network, start.id, end.id, max(most, 0)))
 
 
 @ALGORITHMS.procedure(

@@ -8,21 +8,35 @@ from typing import Any
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
-from rayft.graph.library.apoc.support.expansion import Expansion, expand
+from rayft.graph.library.apoc.support.expansion import Expansion
 from rayft.graph.library.apoc.support.selection import ids_of, nodes_of
+from rayft.graph.library.apoc.support.spanning import expanded_nodes, expanded_paths
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["PATHS"]
 
 PATHS = Namespace()
 Config = Mapping[str, Any] | None
+_REFERENCE_BYTES = 88
 
 
 def _paths(call: Call, start: Any, config: Config, **fixed: Any) -> Iterator[PathRef]:
     wanted = Expansion.of(call.root, {**(config or {}), **fixed})
-    yield from expand(call, list(nodes_of(call.root, start)), wanted)
+    yield from expanded_paths(call, list(nodes_of(call.root, start)), wanted)
+
+
+def _nodes(call: Call, start: Any, config: Config) -> Iterator[tuple[IntArray, IntArray]]:
+    """The nodes that an expansion reaches, each once, with their distances."""
+    wanted = Expansion.of(call.root, {**(config or {}), "uniqueness": "NODE_GLOBAL"})
+    return expanded_nodes(call, list(nodes_of(call.root, start)), wanted)
+
+
+def _references(call: Call, nodes: IntArray) -> list[NodeRef]:
+    call.budget.charge(_REFERENCE_BYTES * len(nodes))
+    return [NodeRef(node) for node in nodes.tolist()]
 
 
 def _or_null(rows: Iterator[tuple[Any, ...]], config: Config, columns: int) -> Iterator[Any]:
@@ -65,11 +79,16 @@ def _least(config: Config) -> None:
 @PATHS.procedure(
     "apoc.path.subgraphNodes(startNode :: ANY, config :: MAP) :: (node :: NODE)",
     "The nodes that can be reached from nodes, by a configuration as for expandConfig.",
+    gives_chunks=True,
 )
 def subgraph_nodes(call: Call, start: Any, config: Config) -> Iterator[Any]:
     _least(config)
-    found = _paths(call, start, config, uniqueness="NODE_GLOBAL")
-    yield from _or_null(((NodeRef(path.nodes[-1]),) for path in found), config, 1)
+    needs_null = (config or {}).get("optional")
+    for nodes, _ in _nodes(call, start, config):
+        needs_null = False
+        yield Chunk({"node": Vector(Kind.NODE, nodes)}, len(nodes))
+    if needs_null:
+        yield Chunk({"node": Vector.nulls(Kind.NODE, 1)}, 1)
 
 
 @PATHS.procedure(
@@ -79,8 +98,7 @@ def subgraph_nodes(call: Call, start: Any, config: Config) -> Iterator[Any]:
 )
 def subgraph_all(call: Call, start: Any, config: Config) -> Iterator[Any]:
     _least(config)
-    found = _paths(call, start, config, uniqueness="NODE_GLOBAL")
-    nodes = [NodeRef(path.nodes[-1]) for path in found]
+    nodes = [node for ids, _ in _nodes(call, start, config) for node in _references(call, ids)]
     yield nodes, [RelationshipRef(id) for id in between(call.root, nodes)]
 
 
@@ -109,15 +127,17 @@ _AROUND = '(node :: NODE, relTypes = "" :: STRING, distance = 1 :: INTEGER)'
 _RING_BYTES = 64
 
 
-def _rings(call: Call, node: Any, types: str | None, distance: int) -> list[list[NodeRef]]:
+def _rings(call: Call, node: Any, types: str | None, distance: int) -> list[list[int]]:
     """The nodes at distance 1, 2 and so on from a node, as a list for each distance."""
     if not types or distance < 1:
         return []
     call.budget.charge(distance * _RING_BYTES)
-    limits = {"minLevel": 1, "maxLevel": distance, "uniqueness": "NODE_GLOBAL", "bfs": True}
-    rings: list[list[NodeRef]] = [[] for _ in range(distance)]
-    for path in _paths(call, node, {"relationshipFilter": types}, **limits):
-        rings[len(path.relationships) - 1].append(NodeRef(path.nodes[-1]))
+    config = {"relationshipFilter": types, "minLevel": 1, "maxLevel": distance}
+    rings: list[list[int]] = [[] for _ in range(distance)]
+    for nodes, depths in _nodes(call, node, config):
+        call.budget.charge(_REFERENCE_BYTES * len(nodes))
+        for near, depth in zip(nodes.tolist(), depths.tolist(), strict=True):
+            rings[depth - 1].append(near)
     return rings
 
 
@@ -126,7 +146,7 @@ def _rings(call: Call, node: Any, types: str | None, distance: int) -> list[list
     "The nodes at most so many relationships away, by types such as 'KNOWS>|<LIKES'.",
 )
 def to_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
-    yield from ((near,) for ring in _rings(call, node, types, distance) for near in ring)
+    yield from ((NodeRef(near),) for ring in _rings(call, node, types, distance) for near in ring)
 
 
 @PATHS.procedure(
@@ -143,7 +163,7 @@ def count_to_hop(call: Call, node: Any, types: str | None, distance: int) -> Ite
     "The nodes 1, 2, ... relationships away, a list for each distance.",
 )
 def by_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
-    yield from ((ring,) for ring in _rings(call, node, types, distance))
+    yield from (([*map(NodeRef, ring)],) for ring in _rings(call, node, types, distance))
 
 
 @PATHS.procedure(
@@ -160,7 +180,9 @@ def count_by_hop(call: Call, node: Any, types: str | None, distance: int) -> Ite
     "The nodes that are exactly so many relationships away.",
 )
 def at_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
-    yield from ((near,) for ring in _rings(call, node, types, distance)[-1:] for near in ring)
+    yield from (
+        (NodeRef(near),) for ring in _rings(call, node, types, distance)[-1:] for near in ring
+    )
 
 
 @PATHS.procedure(

@@ -15,15 +15,16 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, arange, entity_ids
 from rayft.graph.cypher.operators.expand import Found
-from rayft.graph.cypher.operators.paths.steps import Steps, Walker
+from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.plan import Transition
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.numbering import NodeNumbers
+from rayft.graph.traversal.relaxation import grown
+from rayft.graph.traversal.stored import StoredNetwork
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind
 
 __all__ = ["Automaton"]
-
-# Greater depths are kept as this one, which is still a lower bound.
-_DEPTH_MAX = 254
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +59,6 @@ class Automaton:
                 execution.budget.check()
                 if (walk := search.walk_to(targets.item(row))) is not None:
                     found[row] = walk
-            execution.budget.release(search.held_bytes + back.held_bytes)
         return found
 
     def relationships(self, execution: Execution, chunk: Chunk, row: int, length: int) -> IntArray:
@@ -75,7 +75,6 @@ class Automaton:
         again.bound, again.walked = (search, length), [np.zeros(0, dtype=np.int64)]
         while again.width and again.depth < length:
             again.grow()
-        execution.budget.release(search.held_bytes + back.held_bytes + again.held_bytes)
         return distinct(np.concatenate(again.walked))
 
 
@@ -101,6 +100,24 @@ class _Reached:
     relationships: IntArray | None
 
 
+class _StateDepths:
+    """The depth at which each node came into one state."""
+
+    def __init__(self, network: StoredNetwork) -> None:
+        self._numbers = NodeNumbers(network)
+        self._depths: IntArray = np.zeros(1, dtype=np.int64)
+
+    def add(self, nodes: IntArray, depth: int) -> None:
+        first = self._numbers.count + 1
+        end = first + len(self._numbers.add(nodes))
+        self._depths = grown(self._depths, end, 0)
+        self._depths[first:end] = depth + 1
+
+    def of(self, nodes: IntArray) -> IntArray:
+        """One more than the depth of each node, or 0 if it has not come into the state."""
+        return self._depths.take(self._numbers.find(nodes) + 1)
+
+
 class _Search:
     """The pairs that can be reached from ``origins``, a level at a time. ``width``: of the last.
 
@@ -118,18 +135,16 @@ class _Search:
         *,
         backwards: bool,
     ) -> None:
-        self._budget = execution.budget
-        self._walkers = [
-            (_turned(each) if backwards else each, Walker(execution, steps, chunk, row, backwards))
-            for each, steps in automaton.transitions
-        ]
+        self._held = HeldMemory(execution.budget)
+        self._networks = []
+        for each, steps in automaton.transitions:
+            network = steps.network(execution, chunk, row)
+            turned = _turned(each), network.reversed()
+            self._networks.append(turned if backwards else (each, network))
         highest = max(transition.target for transition, _ in automaton.transitions)
         first, self._last = (highest, 0) if backwards else (0, highest)
-        shape = highest + 1, int(execution.context.root.next_node_id)
-        self.held_bytes = shape[0] * shape[1]
-        self._budget.charge(self.held_bytes)
-        self._seen = np.zeros(shape, dtype=np.uint8)  # one more than the depth, or 0
-        self._seen[first, origins] = 1
+        self._seen = [_StateDepths(network) for _ in range(highest + 1)]
+        self._seen[first].add(origins, 0)
         self.depth = 0
         self.bound: tuple[_Search, int] | None = None
         self.walked: list[IntArray] | None = None
@@ -137,16 +152,16 @@ class _Search:
         self._enter([_Reached(first, origins, None, arange(len(origins)), None)])
 
     def has_accepted(self, nodes: IntArray) -> bool:
-        return bool(self._seen[self._last, nodes].all())
+        return bool(self._seen[self._last].of(nodes).all())
 
     def touches(self, other: _Search) -> bool:
         """Whether another search has reached a pair of the last level."""
-        return any(other._seen[each.state, each.nodes].any() for each in self._level)
+        return any(other._seen[each.state].of(each.nodes).any() for each in self._level)
 
     def are_within(self, state: int, nodes: IntArray, steps: int) -> BoolArray:
         """Whether some pairs may be at most so many steps from the origins."""
-        seen = self._seen[state, nodes]
-        within: BoolArray = seen <= min(steps, _DEPTH_MAX) + 1
+        seen = self._seen[state].of(nodes)
+        within: BoolArray = seen <= steps + 1
         return within if self.width and self.depth < steps else within & (seen != 0)
 
     def grow(self) -> None:
@@ -162,35 +177,31 @@ class _Search:
 
     def _following(self, reached: _Reached, *, walking: bool) -> Iterator[_Reached]:
         """What is new after the transitions with a relationship, or after those without."""
-        for transition, walker in self._walkers:
+        for transition, network in self._networks:
             if transition.source != reached.state or (transition.direction is None) == walking:
                 continue
             seen = self._seen[transition.target]
-            steps = walker.expand(reached.nodes) if walking else [_stay(walker, reached.nodes)]
+            steps = network.expand(reached.nodes) if walking else [_stay(network, reached.nodes)]
             for places, relationships, nodes in steps:
-                is_new = seen[nodes] == 0
+                is_new = seen.of(nodes) == 0
                 if self.bound is not None:
                     other, length = self.bound
                     is_near = other.are_within(transition.target, nodes, length - self.depth)
                     is_new &= is_near
                     if self.walked is not None and walking:
                         self.walked.append(relationships[is_near])
-                        self._hold(self.walked[-1].nbytes)
+                        self._held.add(self.walked[-1].nbytes)
                 new = np.flatnonzero(is_new)
                 if len(new):
                     nodes, first = np.unique(nodes[new], return_index=True)
-                    seen[nodes] = min(self.depth, _DEPTH_MAX) + 1
-                    self._hold(3 * nodes.nbytes)
+                    seen.add(nodes, self.depth)
+                    self._held.add(3 * nodes.nbytes)
                     over = relationships[new[first]] if walking else None
                     yield _Reached(transition.target, nodes, reached, places[new[first]], over)
 
-    def _hold(self, size_bytes: int) -> None:
-        self._budget.charge(size_bytes)
-        self.held_bytes += size_bytes
-
     def walk_to(self, target: int) -> list[int] | None:
         """The relationships of the walk to a node, the last one first."""
-        for reached in self._accepted if self._seen[self._last, target] else ():
+        for reached in self._accepted if self.has_accepted(np.array([target])) else ():
             place = int(reached.nodes.searchsorted(target))
             if place == len(reached.nodes) or reached.nodes[place] != target:
                 continue
@@ -207,8 +218,8 @@ def _turned(transition: Transition) -> Transition:
     return replace(transition, source=transition.target, target=transition.source)
 
 
-def _stay(walker: Walker, nodes: IntArray) -> Found:
+def _stay(network: StoredNetwork, nodes: IntArray) -> Found:
     """The nodes that pass a test, as steps to themselves. The test reads no relationship."""
-    allowed = walker.allowed(nodes, nodes, nodes)
+    allowed = network.allowed(nodes, nodes, nodes)
     places = arange(len(nodes)) if allowed is None else np.flatnonzero(allowed)
     return places, places, nodes[places]

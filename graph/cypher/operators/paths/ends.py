@@ -16,11 +16,12 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick, slices
 from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
 from rayft.graph.cypher.operators.paths.steps import FLIPPED
 from rayft.graph.cypher.plan import Hop
 from rayft.graph.storage.base.distinct import among, common, distinct, without
+from rayft.graph.traversal.frontiers import searches_max
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["EndsOperator"]
@@ -63,7 +64,8 @@ class EndsOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         width = max(int(execution.context.root.next_node_id), 1)
-        for chunk in self.input.stream(execution):
+        size = searches_max(execution.context.root)
+        for chunk in (c for whole in self.input.stream(execution) for c in slices(whole, size)):
             execution.budget.check()
             ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
             rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)

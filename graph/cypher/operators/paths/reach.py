@@ -24,26 +24,31 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, Operator, arange, entity_ids, pick
+from rayft.graph.cypher.operators.base import Execution, Operator, arange, entity_ids, pick, slices
 from rayft.graph.cypher.operators.deferred_errors import (
     has_deferred_error,
 )
-from rayft.graph.cypher.operators.paths.frontiers import (
+from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.storage.adjacency import spans
+from rayft.graph.storage.base.distinct import among, distinct, numbered
+from rayft.graph.traversal.frontiers import (
     NO_PAIRS,
     Frontiers,
     Origins,
     Stepper,
     distances_between,
+    searches_max,
 )
-from rayft.graph.cypher.operators.paths.steps import Steps
-from rayft.graph.storage.adjacency import spans
-from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ReachOperator"]
 
 # Searches that run together should reach about so many pairs, which take 32 MB.
 _PAIRS_MAX = 1 << 22
+# The first batch is small, since nothing is known yet about the size of its searches.
+_FIRST_BATCH_ROWS = 32
+_REPEATED_ROWS_MAX = 1 << 16
 # For so few nodes, a search from both ends for each is cheaper than one search for all of them.
 _TARGETS_MAX = 4
 # So few trails for a row, of so few relationships, are enumerated in the time of a few searches.
@@ -97,10 +102,12 @@ class ReachOperator(Operator):
         self.pooled = pooled
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        for chunk in self.input.stream(execution):
+        size = searches_max(execution.context.root)
+        for chunk in (c for whole in self.input.stream(execution) for c in slices(whole, size)):
             execution.budget.check()
             for rows, nodes, lengths in self._reached(execution, chunk):
                 for start in range(0, len(rows), execution.chunk_rows):
+                    execution.budget.check()
                     page = slice(start, start + execution.chunk_rows)
                     added = {self.target: Vector(Kind.NODE, nodes[page])}
                     if self.length is not None:
@@ -116,14 +123,30 @@ class ReachOperator(Operator):
             targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
             usable = usable if valid is None else usable & valid
         rows = np.flatnonzero(usable)
-        stepper = Stepper(execution, self.steps.bounded(execution), chunk, reverse=self.reverse)
+        stepper = self.steps.bounded(execution).stepper(execution, chunk, self.reverse)
+        lazy = execution.soon > 0
         # A recheck must see which input row has reached a node.
         is_pooled = self.pooled and not has_deferred_error(execution)
         if is_pooled and len(rows) > 1 and execution.argument.length == 1:
             origins = Origins.at(rows[:1], sources[rows[:1]])
-            yield from self._everywhere(stepper, origins, distinct(sources[rows]))
+            yield from self._everywhere(stepper, origins, lazy, distinct(sources[rows]))
             return
-        for batch in _batches(stepper, len(rows), _PAIRS_MAX // stepper.width):
+        if len(rows) > 1 and stepper.alike and not self.into:
+            starts, numbers = numbered(sources[rows])
+            if len(starts) < len(rows):
+                found = self._searched(stepper, arange(len(starts)), starts, targets, lazy)
+                yield from _for_each_row(found, rows, numbers)
+                return
+        yield from self._searched(stepper, rows, sources, targets, lazy)
+
+    def _searched(
+        self, stepper: Stepper, rows: IntArray, sources: IntArray, targets: IntArray, lazy: bool
+    ) -> Iterator[Reached]:
+        size = _FIRST_BATCH_ROWS
+        if self.into and len(rows) > size and stepper.alike:
+            # Rows that have an end in common share a search, if they are in one batch.
+            size *= len(rows) // min(len(distinct(ends[rows])) for ends in (sources, targets))
+        for batch in _batches(stepper, len(rows), size):
             origins = Origins.at(rows[batch], sources[rows[batch]])
             if self.into:
                 each = arange(len(origins.rows))
@@ -131,55 +154,63 @@ class ReachOperator(Operator):
                 yield from detours.search(origins, each, each, each)
             else:
                 few = None if self.walks else _ends_of_few(stepper, origins)
-                yield from self._everywhere(stepper, origins) if few is None else few
+                yield from self._everywhere(stepper, origins, lazy) if few is None else few
 
     def _everywhere(
-        self, stepper: Stepper, origins: Origins, pool: IntArray | None = None
+        self, stepper: Stepper, origins: Origins, lazy: bool, pool: IntArray | None = None
     ) -> Iterator[Reached]:
         """All that the origins reach. ``pool``: the nodes at which the only search begins."""
-        steps, frontiers = stepper.steps, Frontiers(stepper, origins)
+        frontiers = Frontiers(stepper, origins)
         if pool is not None:
             frontiers.pairs = frontiers.nodes = pool
             frontiers.searches = np.zeros(len(pool), dtype=np.int64)
         near = NO_PAIRS
-        undecided: list[IntArray] = []
-        length = 0
-        while len(frontiers.pairs):
-            searches, nodes = frontiers.searches, frontiers.nodes
-            if length >= steps.minimum:
-                frontiers.remember()
-                if len(near):
-                    again = among(frontiers.pairs, near)
-                    undecided.append(frontiers.pairs[again])
-                    searches, nodes = searches[~again], nodes[~again]
-                yield origins.rows[searches], nodes, np.full(len(nodes), length)
-            elif not self.walks:
+        for length in range(stepper.minimum):
+            if not len(frontiers.pairs) or length == stepper.maximum:
+                return
+            if not self.walks:
                 near = distinct(np.concatenate((near, frontiers.pairs)))
-            if length == steps.maximum:
-                break
             frontiers.advance()
-            length += 1
-        frontiers.close()
+        undecided: list[IntArray] = []
+        depth_max = None if stepper.maximum is None else stepper.maximum - stepper.minimum
+        for searches, nodes, depths in frontiers.spread(depth_max, lazy=lazy):
+            if len(near):
+                pairs = searches * stepper.width + nodes
+                again = among(pairs, near)
+                undecided.append(pairs[again])
+                searches, nodes, depths = searches[~again], nodes[~again], depths[~again]
+            yield origins.rows[searches], nodes, depths + stepper.minimum
         if any(map(len, undecided)):
             searches, nodes = np.divmod(np.concatenate(undecided), stepper.width)
             detours = _Detours(stepper, origins.rows[searches], nodes, self.length)
             yield from detours.step_aside(origins, searches, arange(len(nodes)))
 
 
+def _for_each_row(found: Iterator[Reached], rows: IntArray, numbers: IntArray) -> Iterator[Reached]:
+    """Repeat the results of each search for all ``rows`` that have its number."""
+    rows, sizes = rows[numbers.argsort(kind="stable")], np.bincount(numbers)
+    firsts = sizes.cumsum() - sizes
+    for searches, nodes, lengths in found:
+        for piece in pieces(sizes[searches], _REPEATED_ROWS_MAX):
+            counts = sizes[searches[piece]]
+            owners = rows[spans(firsts[searches[piece]], counts)]
+            yield owners, nodes[piece].repeat(counts), lengths[piece].repeat(counts)
+
+
 def _ends_of_few(stepper: Stepper, trails: Origins) -> list[Reached] | None:
     """The ends of all trails, by enumeration; ``None`` if that would take longer than searches."""
-    steps, rows = stepper.steps, len(trails.rows)
-    if steps.maximum is None or steps.maximum > _FEW_HOPS:
+    rows = len(trails.rows)
+    if stepper.maximum is None or stepper.maximum > _FEW_HOPS:
         return None
     left = min(_FEW_TRAILS * rows, _PAIRS_MAX // _FEW_HOPS)
     found: list[Reached] = []
-    while trails.length < steps.maximum and len(trails.rows):
+    while trails.length < stepper.maximum and len(trails.rows):
         left -= stepper.degree(trails.nodes, backwards=False)
         if left < 0:
             return None
-        pieces = stepper.follow(trails, arange(len(trails.rows)), trails.nodes)
-        trails = trails.longer(*map(np.concatenate, zip(*pieces, strict=True)))
-        if trails.length >= steps.minimum:
+        parts = stepper.follow(trails, arange(len(trails.rows)), trails.nodes)
+        trails = trails.longer(*map(np.concatenate, zip(*parts, strict=True)))
+        if trails.length >= stepper.minimum:
             ends = np.divmod(distinct(trails.rows * stepper.width + trails.nodes), stepper.width)
             found.append((*ends, np.full(len(ends[0]), trails.length)))
     return found
@@ -198,12 +229,12 @@ class _Detours:
     def __init__(
         self, stepper: Stepper, rows: IntArray, nodes: IntArray, length: str | None
     ) -> None:
-        maximum = stepper.steps.maximum
+        maximum = stepper.maximum
         self._stepper = stepper
         self._rows = rows
         self._nodes = nodes
         self._least = length is not None
-        self._minimum = stepper.steps.minimum
+        self._minimum = stepper.minimum
         self._limits = np.full(
             len(rows), min(_UNBOUNDED if maximum is None else maximum, _UNBOUNDED)
         )
@@ -213,8 +244,8 @@ class _Detours:
         order = np.lexsort((self._nodes[goals], owners))
         owners, goals = owners[order], goals[order]
         needed = distinct(owners)
-        pieces = self._stepper.follow(trails, needed, trails.nodes[needed])
-        parents, relationships, nodes = map(np.concatenate, zip(*pieces, strict=True))
+        parts = self._stepper.follow(trails, needed, trails.nodes[needed])
+        parents, relationships, nodes = map(np.concatenate, zip(*parts, strict=True))
         # The first step of every trail comes before the second of any: it may make that needless.
         turns = np.argsort(arange(len(parents)) - np.searchsorted(parents, parents), kind="stable")
         for batch in _batches(self._stepper, len(turns), len(needed)):
@@ -266,19 +297,13 @@ class _Detours:
         wanted = owners * width + self._nodes[goals]
         frontiers = Frontiers(self._stepper, trails)
         found: list[tuple[IntArray, IntArray, IntArray]] = []
-        while True:
-            frontiers.remember()
-            pairs = parents[frontiers.searches] * width + frontiers.nodes
+        for searches, nodes, depths in frontiers.spread(max(limit, 0), lazy=True):
+            pairs = parents[searches] * width + nodes
             hits = among(pairs, wanted)
-            searches = frontiers.searches[hits]
-            reached = goals[np.searchsorted(wanted, pairs[hits])]
-            found.append((searches, reached, np.full(len(searches), len(found))))
+            searches = searches[hits]
+            found.append((searches, goals[np.searchsorted(wanted, pairs[hits])], depths[hits]))
             missing = missing - np.bincount(searches, minlength=len(missing))
             frontiers.keep(missing > 0)
-            if len(found) > limit or not len(frontiers.pairs):
-                break
-            frontiers.advance()
-        frontiers.close()
         searches, reached, distances = map(np.concatenate, zip(*found, strict=True))
         return searches, reached, distances
 
@@ -296,7 +321,7 @@ def _batches(stepper: Stepper, count: int, size: int) -> Iterator[slice]:
     """Cut ``count`` searches into batches that grow from ``size`` while they reach few pairs."""
     start, size = 0, max(size, 1)
     while start < count:
-        visited = stepper.visited
+        visited, size = stepper.visited, min(size, searches_max(stepper.root))
         yield slice(start, start + size)
         start += size
         size = max(min(4 * size, size * _PAIRS_MAX // (stepper.visited - visited + 1)), 1)

@@ -1,17 +1,17 @@
 """Shortest and lightest paths: shortestPath, allShortestPaths, ``*BFS``, ``*WSHORTEST`` ...
 
 For each row one or both ends are bound. With both, the search goes from one to the other; with one,
-it goes to every node that can be reached, and gives rows for each. ``breadth`` looks for the fewest
-relationships and ``lightest`` for the smallest sum of weights; this module chooses between them and
-makes columns of what they find. ``many`` searches for all rows of a chunk at once, where it can.
+it goes to every node that can be reached, and gives rows for each. ``graph/traversal`` has the
+searches; this module chooses among them and makes columns of what they find. Where it can, it
+searches for all rows of a chunk at once.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
+from dataclasses import replace
 from itertools import compress
 from operator import ne
-from typing import Any
 
 import numpy as np
 
@@ -22,32 +22,32 @@ from rayft.graph.cypher.operators.base import (
     entity_ids,
     growing,
     pick,
-    slices,
 )
-from rayft.graph.cypher.operators.paths.between import one_between
-from rayft.graph.cypher.operators.paths.breadth import Levels, Tree, all_between
-from rayft.graph.cypher.operators.paths.distances import Distances
-from rayft.graph.cypher.operators.paths.frontiers import Stepper
-from rayft.graph.cypher.operators.paths.lightest import lightest
-from rayft.graph.cypher.operators.paths.many import ManySearches
+from rayft.graph.cypher.operators.paths.lightest import LightestSearch
 from rayft.graph.cypher.operators.paths.select import path_count
-from rayft.graph.cypher.operators.paths.steps import FloatArray, Steps, Walker
-from rayft.graph.cypher.operators.paths.trails import shortest_trails
-from rayft.graph.cypher.operators.paths.walks import (
-    Walks,
-)
-from rayft.graph.cypher.plan import HIDDEN
+from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.cypher.operators.paths.walks import FoundPaths, id_lists
+from rayft.graph.cypher.plan import FROM, HIDDEN, STEP
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.values.nested.lazy_lists import LazyLists
+from rayft.graph.traversal.between import PairSearch
+from rayft.graph.traversal.breadth import growing_trees
+from rayft.graph.traversal.distances import Distances
+from rayft.graph.traversal.frontiers import searches_max
+from rayft.graph.traversal.many import ManySearches
+from rayft.graph.traversal.ties import ShortestSteps, all_between
+from rayft.graph.traversal.trails import shortest_cycle, shortest_trails
+from rayft.graph.traversal.walks import Walks
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.nested.structs import PathVector
+from rayft.graph.values.references import concat_values
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["Columns", "ShortestPathOperator"]
 
 Columns = tuple[str | None, str | None, str | None]  # relationships, path, total weight
-Found = tuple[Walks, FloatArray | None]
-_Piece = tuple[IntArray, Walks, FloatArray | None]  # with the row and the total weight of each
+_Piece = tuple[IntArray, FoundPaths]  # with the row of each path
 _ROW = f"{HIDDEN}row of a path"
+_LENGTH = f"{HIDDEN}length of a path"
 
 # So many rows search together. Those that are given up try again in smaller groups, and then alone.
 _TOGETHER = (1 << 16, 256)
@@ -55,29 +55,8 @@ _TOGETHER_MIN = 8
 # Their paths are held until they are in order. A group is given up if that takes more memory.
 _HELD_BYTES_MAX = 64 << 20
 _PATH_BYTES, _NODE_BYTES = 200, 80
-
-
-class _Trails:
-    """Shortest trails for the rows of a chunk, led by distances to the end that changes less."""
-
-    __slots__ = ("_distances", "_turned")
-
-    def __init__(self, sources: list[int | None], targets: list[int | None]) -> None:
-        changes = [sum(map(ne, ends[1:], ends)) for ends in (sources, targets)]
-        self._turned = changes[0] < changes[1]
-        self._distances: Distances | None = None
-
-    def between(
-        self, walker: Walker, origin: int, target: int, minimum: int, count: int, *, groups: bool
-    ) -> Iterator[Walks]:
-        """The ``count`` shortest trails, or those of the ``count`` smallest lengths."""
-        if self._turned:
-            walker, origin, target = walker.reversed(), target, origin
-        known = self._distances
-        if known is None or known.target != target or not walker.steps.alike:
-            known = self._distances = Distances(walker, target)
-        for walks in shortest_trails(walker, origin, known, minimum, count, groups=groups):
-            yield walks.turned() if self._turned else walks
+# A chunk of paths has at most this many steps, each of which may take this much when it is read.
+_CHUNK_STEPS_MAX, _STEP_BYTES = 1 << 22, 256
 
 
 class ShortestPathOperator(Operator):
@@ -108,30 +87,39 @@ class ShortestPathOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in growing(self.input.stream(execution), execution):
             for found in self._found(execution, chunk):
-                for some in slices(found, execution.chunk_rows):
-                    added = dict(some.columns)
-                    yield pick(chunk, added.pop(_ROW).data, added)
+                added = dict(found.columns)
+                rows, lengths = added.pop(_ROW).data, added.pop(_LENGTH).data
+                for page in self._pages(execution, lengths):
+                    some = {name: each.slice(page.start, page.stop) for name, each in added.items()}
+                    yield pick(chunk, rows[page], some)
 
-    def _columns(self, pieces: list[_Piece]) -> Chunk:
+    def _pages(self, execution: Execution, lengths: IntArray) -> Iterator[slice]:
+        """Cut paths into chunks, which have fewer rows if long paths may be read."""
+        if len(lengths) == 1:
+            return iter([slice(0, 1)])
+        steps_max = min(_CHUNK_STEPS_MAX, execution.budget.left_bytes // _STEP_BYTES)
+        row_steps = max(steps_max // execution.chunk_rows, 1)
+        sizes = np.maximum(lengths * any(self.names[:2]), row_steps)
+        return pieces(sizes, row_steps * execution.chunk_rows)
+
+    def _columns(self, parts: list[_Piece]) -> Chunk:
         """The columns for some paths, with their rows. Objects are made only when they are read."""
-        rows, ways, totals = zip(*pieces, strict=True)
-        columns = {_ROW: Vector(Kind.INT, np.concatenate(rows))}
-        for name, bound, place in zip((self.source, self.target), self.bound, (0, -1), strict=True):
-            if not bound:
-                columns[name] = Vector.of(
-                    Kind.NODE, np.concatenate([w.nodes[:, place] for w in ways])
-                )
-        counts = [len(w) for w in ways]
-        if (column := self.names[0]) is not None:
-            columns[column] = _lists(Kind.RELATIONSHIP, [w.relationships for w in ways])
-        if (column := self.names[1]) is not None:
-            columns[column] = _paths(ways)
-        if (total := self.names[2]) is not None:
-            weights: list[Any] = []
-            for count, each in zip(counts, totals, strict=True):
-                weights += [None] * count if each is None else each.tolist()
-            columns[total] = Vector.from_values(weights)
-        return Chunk(columns, sum(counts))
+        rows, found = np.concatenate([part[0] for part in parts]), [part[1] for part in parts]
+        lengths = np.concatenate([paths.lengths for paths in found])
+        columns = {_ROW: Vector(Kind.INT, rows), _LENGTH: Vector(Kind.INT, lengths)}
+        if not self.bound[0]:
+            columns[self.source] = Vector(Kind.NODE, np.concatenate([p.firsts for p in found]))
+        if not self.bound[1]:
+            columns[self.target] = Vector(Kind.NODE, np.concatenate([p.lasts for p in found]))
+        relationships, path, total = self.names
+        if relationships is not None:
+            columns[relationships] = id_lists(Kind.RELATIONSHIP, found)
+        if path is not None:
+            columns[path] = PathVector([id_lists(k, found) for k in (Kind.NODE, Kind.RELATIONSHIP)])
+        if total is not None:
+            totals = [paths.totals for paths in found if paths.totals is not None]
+            columns[total] = concat_values(totals) if totals else Vector.constant(None, len(rows))
+        return Chunk(columns, len(rows))
 
     def _found(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
         """The paths of a chunk in the order of its rows, which may have been sorted."""
@@ -140,21 +128,24 @@ class ShortestPathOperator(Operator):
             self._known(chunk, name) if bound else unknown
             for name, bound in zip((self.source, self.target), self.bound, strict=True)
         )
-        trails, size = _Trails(sources, targets), execution.chunk_rows
+        # Trails are led by the distances to the end that changes less often.
+        changes = [sum(map(ne, ends[1:], ends)) for ends in (sources, targets)]
 
         def alone(rows: list[int]) -> Iterator[Chunk]:
-            pieces: list[_Piece] = []
-            count = 0
+            parts: list[_Piece] = []
+            count, search = 0, None
             for row in rows:
                 execution.budget.check()
-                found = self._search(execution, chunk, row, sources[row], targets[row], trails)
-                for walks, totals in found:
-                    pieces.append((np.full(len(walks), row), walks, totals))
-                    if (count := count + len(walks)) >= size:
-                        yield self._columns(pieces)
-                        pieces, count = [], 0
+                if search is None or not self.steps.alike:
+                    search = _RowSearch(self, execution, chunk, row, changes[0] < changes[1])
+                wanted = self.count and path_count(self.count, chunk, row, execution)
+                for paths in search.paths(sources[row], targets[row], wanted):
+                    parts.append((np.full(len(paths.lengths), row), paths))
+                    if (count := count + len(paths.lengths)) >= execution.chunk_rows:
+                        yield self._columns(parts)
+                        parts, count = [], 0
             if count:
-                yield self._columns(pieces)
+                yield self._columns(parts)
 
         ends = enumerate(zip(sources, targets, strict=True))
         rows = [row for row, (a, b) in ends if (a is not None, b is not None) == self.bound]
@@ -162,7 +153,8 @@ class ShortestPathOperator(Operator):
             return alone(rows)
         apart = [row for row in rows if sources[row] != targets[row]]
         closed = [row for row in rows if sources[row] == targets[row]]
-        together = self._in_groups(execution, chunk, apart, _TOGETHER, alone)
+        sizes = tuple([min(size, searches_max(execution.context.root)) for size in _TOGETHER])
+        together = self._in_groups(execution, chunk, apart, sizes, alone)
         return _merged(together, alone(closed))
 
     def _in_groups(
@@ -203,8 +195,8 @@ class ShortestPathOperator(Operator):
     ) -> tuple[list[Chunk], int, list[int]]:
         """Search for some rows at once: the sorted paths, their bytes, and the rows given up."""
         budget, rows = execution.budget, np.array(group, dtype=np.int64)
-        before, room = budget.used_bytes, min(_HELD_BYTES_MAX, budget.left_bytes // 4)
-        stepper = Stepper(execution, self.steps, chunk, reverse=False)
+        room = min(_HELD_BYTES_MAX, budget.left_bytes // 4)
+        stepper = self.steps.bounded(execution).stepper(execution, chunk)
         searches = ManySearches(stepper, rows, every=self.every)
         names = compress((self.source, self.target), self.bound)
         ends = [entity_ids(chunk.columns[name], Kind.NODE)[0][rows] for name in names]
@@ -215,12 +207,11 @@ class ShortestPathOperator(Operator):
         held: list[_Piece] = []
         held_bytes = 0
         for owners, walks in found:
-            held.append((owners, walks, None))
+            held.append((owners, FoundPaths.of_walks(walks)))
             held_bytes += _PATH_BYTES * len(walks) + _NODE_BYTES * walks.nodes.size
             if held_bytes > room:
-                budget.release(budget.used_bytes - before)
                 return [], 0, group
-        if not any(len(owners) for owners, _, _ in held):
+        if not any(len(owners) for owners, _ in held):
             return [], held_bytes, searches.waiting.tolist()
         return [_by_rows(self._columns(held))], held_bytes, searches.waiting.tolist()
 
@@ -231,120 +222,117 @@ class ShortestPathOperator(Operator):
             return list(ids)
         return [id if ok else None for id, ok in zip(ids, valid.tolist(), strict=True)]
 
-    # ----------------------------------------------------------------- the search
 
-    def _search(
+class _RowSearch:
+    """Searches for one row at a time. Rows that have the same steps share it, and its results."""
+
+    def __init__(
         self,
+        operator: ShortestPathOperator,
         execution: Execution,
         chunk: Chunk,
         row: int,
-        source: int | None,
-        target: int | None,
-        trails: _Trails,
-    ) -> Iterator[Found]:
-        """Paths as the pattern reads, with their weights if it has any."""
-        steps = self.steps
-        backwards = source is None
-        origin = target if source is None else source
+        trails_from_target: bool,
+    ) -> None:
+        steps = operator.steps
+        self._unit_weight = _unit_weight(steps, execution)
+        if steps.weight is None or self._unit_weight is not None:
+            steps = steps if steps.weight is None else replace(steps, weight=None, heaviest=None)
+            steps = steps.bounded(execution)
+        network = steps.network(execution, chunk, row)
+        self._network = network = network if operator.bound[0] else network.reversed()
+        self._steps, self._every, self._is_lazy = steps, operator.every, execution.soon > 0
+        self._lightest = LightestSearch(execution, steps, chunk, row, network)
+        self._pairs = PairSearch(network, network.reversed(), steps.maximum)
+        self._trails_from_target = trails_from_target
+        self._distances: Distances | None = None
+
+    def paths(
+        self, source: int | None, target: int | None, count: int | None
+    ) -> Iterator[FoundPaths]:
+        """The paths as the pattern reads. ``count`` is the number that a selector asks for."""
+        origin, end = (target, None) if source is None else (source, target)
         assert origin is not None
-        walker = Walker(execution, steps, chunk, row, backwards)
-        end = None if backwards else target
-        each: float | None = None
-        if steps.weight is not None:
-            each = self._constant(execution)
-            if each is None:
-                yield from lightest(walker, origin, end, steps.maximum, every=self.every)
-                return
-        if self.count is None:
-            found = self._shortest(walker, origin, end)
+        if self._steps.weight is not None:
+            found = self._lightest.paths(origin, end, every=self._every)
+        elif count is None:
+            found = self._shortest(origin, end)
         else:
-            count = path_count(self.count, chunk, row, execution)
-            found = self._selected(walker, origin, end, count, trails)
-        for walks in found:
-            if backwards:
-                walks = walks.turned()
-            totals = None
-            if each is not None:
-                hops = walks.relationships.shape[1]
-                totals = np.full(len(walks), type(each)(each * hops))
-            yield walks, totals
+            found = self._selected(origin, end, count)
+        for paths in found:
+            if (unit := self._unit_weight) is not None:
+                totals = [unit * length for length in paths.lengths.tolist()]
+                paths = paths._replace(totals=Vector.from_values(totals))
+            yield paths.turned() if source is None else paths
 
-    def _constant(self, execution: Execution) -> float | None:
-        """The weight of every step if it is one positive number: the fewest steps are lightest."""
-        weight = self.steps.weight
-        if weight is None or self.steps.greedy or not weight.expression.constant:
-            return None
-        value = weight.expression.value(execution.context)
-        return value if type(value) in (int, float) and value > 0 else None
-
-    def _shortest(self, walker: Walker, origin: int, target: int | None) -> Iterator[Walks]:
-        steps = self.steps
-        if steps.minimum == 0 and target in (None, origin):
-            yield from self._paths_of_length_zero(walker, origin)
+    def _shortest(self, origin: int, target: int | None) -> Iterator[FoundPaths]:
+        steps, network = self._steps, self._network
+        if steps.minimum == 0 and target in (None, origin) and network.root.has_node(origin):
+            yield FoundPaths.of_walks(Walks.of_length_zero(np.array([origin])))
         if target == origin:
             return  # a way round is never the shortest
-        if target is None or steps.greedy:
-            yield from self._everywhere(walker, origin, target)
-        elif self.every:
-            yield from all_between(walker, origin, target, steps.minimum, steps.maximum)
-        else:
-            walks = one_between(walker, origin, target, steps.maximum)
-            if walks is not None and walks.relationships.shape[1] >= steps.minimum:
-                yield walks
+        if steps.greedy:
+            tree, places = self._lightest.tree(origin, target, ties=False)
+            yield FoundPaths.of_tree(origin, tree, places[tree.depths[places] >= steps.minimum])
+        elif target is None:
+            yield from self._everywhere(origin)
+        elif self._every:
+            found = all_between(network, origin, target, steps.minimum, steps.maximum)
+            yield from map(FoundPaths.of_walks, found)
+        elif (path := self._pairs.path(origin, target)) and len(path.nodes) > steps.minimum:
+            yield FoundPaths.of_walks(Walks(np.array([path.nodes]), np.array([path.relationships])))
 
-    def _selected(
-        self, walker: Walker, origin: int, target: int | None, count: int, trails: _Trails
-    ) -> Iterator[Walks]:
-        """What a selector such as SHORTEST 2 asks for: ways round are paths too."""
-        steps, groups = self.steps, self.every
-        if count > 1 or steps.minimum > 1:
+    def _everywhere(self, origin: int) -> Iterator[FoundPaths]:
+        """The shortest paths from the origin to all other nodes, by ascending length."""
+        steps, network, start = self._steps, self._network, np.array([origin])
+        trees = growing_trees(network, start, steps.maximum, with_paths=True, lazy=self._is_lazy)
+        for tree, first in trees:
+            first = max(first, int(tree.depths.searchsorted(steps.minimum)), 1)
+            if first == len(tree.nodes):
+                continue
+            if not self._every:
+                yield FoundPaths.of_tree(origin, tree, np.arange(first, len(tree.nodes)))
+                continue
+            shortest = ShortestSteps(network, tree)
+            for depth in range(tree.depths[first], tree.depths[-1] + 1):
+                level = tree.nodes[slice(*tree.depths.searchsorted([depth, depth + 1]))]
+                for walks in shortest.back(Walks.of_length_zero(level), depth):
+                    yield FoundPaths.of_walks(walks.turned())
+
+    def _selected(self, origin: int, target: int | None, count: int) -> Iterator[FoundPaths]:
+        """The paths that a selector such as SHORTEST 2 asks for: ways round are paths too."""
+        if count > 1 or self._steps.minimum > 1:
             assert target is not None
-            yield from trails.between(walker, origin, target, steps.minimum, count, groups=groups)
+            yield from self._trails(origin, target, count)
             return
-        if steps.minimum == 1 and target in (None, origin):
-            yield from trails.between(walker, origin, origin, 1, 1, groups=groups)
-        yield from self._shortest(walker, origin, target)
+        if self._steps.minimum == 1 and target in (None, origin):
+            yield from self._trails(origin, origin, 1)
+        yield from self._shortest(origin, target)
 
-    def _paths_of_length_zero(self, walker: Walker, node: int) -> Iterator[Walks]:
-        nodes = np.array([node], dtype=np.int64)
-        if walker.execution.context.root.nodes_alive(nodes)[0]:
-            yield Walks.of_length_zero(nodes)
-
-    def _everywhere(self, walker: Walker, origin: int, target: int | None) -> Iterator[Walks]:
-        """Paths from the origin to every node, or only to ``target``."""
-        steps = self.steps
-        if self.every:
-            levels = Levels(walker, origin)
-            while levels.grow(steps.maximum):
-                if levels.depth >= steps.minimum:
-                    for walks in levels.back(Walks.of_length_zero(levels.frontier)):
-                        yield walks.turned()
-            levels.close()
-            return
-        tree = Tree(walker, origin)
-        while tree.grow(steps.maximum):
-            nodes = tree.frontier if target is None else tree.frontier[tree.frontier == target]
-            if tree.depth >= steps.minimum and len(nodes):
-                yield self._ways(tree, nodes)
-            if target is not None and len(nodes):
-                return
-
-    def _ways(self, tree: Tree, nodes: IntArray) -> Walks:
-        if self.names == (None, None, None):
-            # Nobody asks how they were reached.
-            origins = np.full(len(nodes), tree.origin, dtype=np.int64)
-            return Walks(np.stack((origins, nodes), axis=1), np.zeros((len(nodes), 0), np.int64))
-        return tree.back(nodes).turned()
+    def _trails(self, origin: int, target: int, count: int) -> Iterator[FoundPaths]:
+        """The ``count`` shortest trails, or those of the ``count`` smallest lengths."""
+        steps, network, minimum = self._steps, self._network, self._steps.minimum
+        if origin == target and minimum > 0 and network.is_undirected:
+            # A test of nodes may allow a step and forbid the step back.
+            is_symmetric = steps.test is None or not steps.test.uses & {FROM, STEP}
+            symmetric = network if is_symmetric else network.without_rules()
+            minimum = max(shortest_cycle(symmetric, origin), minimum)
+        if self._trails_from_target:
+            network, origin, target = network.reversed(), target, origin
+        if self._distances is None or self._distances.target != target:
+            self._distances = Distances(network, target)
+        for walks in shortest_trails(
+            network, origin, self._distances, minimum, steps.maximum, count, groups=self._every
+        ):
+            yield FoundPaths.of_walks(walks.turned() if self._trails_from_target else walks)
 
 
-def _lists(kind: Kind, matrices: list[IntArray]) -> Vector:
-    counts, sizes = zip(*[matrix.shape for matrix in matrices], strict=True)
-    return LazyLists.made_by(kind, [matrix.__getitem__ for matrix in matrices], counts, sizes)
-
-
-def _paths(ways: Sequence[Walks]) -> Vector:
-    nodes = _lists(Kind.NODE, [walks.nodes for walks in ways])
-    return PathVector([nodes, _lists(Kind.RELATIONSHIP, [walks.relationships for walks in ways])])
+def _unit_weight(steps: Steps, execution: Execution) -> float | None:
+    """The weight of every step if it is one positive number: the fewest steps are then lightest."""
+    if steps.weight is None or steps.greedy or not steps.weight.expression.constant:
+        return None
+    value = steps.weight.expression.value(execution.context)
+    return value if type(value) in (int, float) and value > 0 else None
 
 
 def _by_rows(found: Chunk) -> Chunk:

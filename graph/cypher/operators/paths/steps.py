@@ -7,28 +7,27 @@ one at the right end of the relationship, whichever way the step is taken.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any
+from functools import partial
 
 import numpy as np
-import numpy.typing as npt
 
 from rayft.graph.cypher.operators.base import Execution, true_rows
-from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, differs, expand_pieces
+from rayft.graph.cypher.operators.expand import DIRECTIONS, differs
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, WALKED, WEIGHT
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.traversal.frontiers import Stepper
 from rayft.graph.traversal.layouts import Way
 from rayft.graph.traversal.stored import StepRules, StoredNetwork
+from rayft.graph.traversal.subgraph import FloatArray
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["FLIPPED", "StepValue", "Steps", "Walker"]
+__all__ = ["FLIPPED", "StepValue", "Steps", "checked_weights", "step_columns"]
 
 FLIPPED = {"out": "in", "in": "out", "both": "both"}
-FloatArray = npt.NDArray[np.float64]
 # Longer strings and lists are not kept as keys of the cache.
 _KEY_LENGTH_MAX = 64
 
@@ -92,7 +91,9 @@ class Steps:
         def weights(left: IntArray, ids: IntArray, right: IntArray) -> FloatArray:
             assert steps.weight is not None
             step = step_columns(ids, (left, right))
-            return _weights(steps.weight.vector(execution, chunk, np.full(len(ids), row), step))
+            return checked_weights(
+                steps.weight.vector(execution, chunk, np.full(len(ids), row), step)
+            )
 
         rules = None
         if values or steps.distinct_from:
@@ -106,6 +107,17 @@ class Steps:
         root, ways = execution.context.root, (Way(DIRECTIONS[self.direction], self.types),)
         return StoredNetwork(root, execution.budget, ways, rules, backwards=reverse)
 
+    def stepper(self, execution: Execution, chunk: Chunk, reverse: bool = False) -> Stepper:
+        """The steps for all rows of a chunk."""
+
+        def test(
+            rows: IntArray, left: IntArray, ids: IntArray, right: IntArray
+        ) -> BoolArray | None:
+            return self.allowed(execution, chunk, rows, ids, (left, right))
+
+        network_of = partial(self.network, execution, chunk, reverse=reverse)
+        return Stepper(network_of, None if self.alike else test, self.minimum, self.maximum)
+
     def bounded(self, execution: Execution) -> Steps:
         """The steps with ``longest`` as their maximum, if its value in this run is lower."""
         if self.longest is None or not self.longest[0].constant:
@@ -117,8 +129,9 @@ class Steps:
 
     @property
     def alike(self) -> bool:
-        """Whether the same steps may be taken for every row."""
-        return not self.distinct_from and (self.test is None or not self.test.columns)
+        """Whether every row has the same steps, with the same weights."""
+        reads_row = any(value and value.columns for value in (self.test, self.weight))
+        return not self.distinct_from and not reads_row
 
     @property
     def greedy(self) -> bool:
@@ -164,120 +177,8 @@ def step_columns(relationships: IntArray, ends: tuple[IntArray, IntArray]) -> di
     }
 
 
-class Walker:
-    """Takes steps for one row of a chunk, forwards or ``backwards`` through the pattern."""
-
-    __slots__ = ("_chunk", "_direction", "_row", "backwards", "execution", "integral", "steps")
-
-    def __init__(
-        self, execution: Execution, steps: Steps, chunk: Chunk, row: int, backwards: bool
-    ) -> None:
-        self.execution = execution
-        self.steps = steps
-        self.backwards = backwards
-        direction = DIRECTIONS[steps.direction]
-        self._direction = FLIPPED[direction] if backwards else direction
-        self._chunk = chunk
-        self._row = row
-        # Whether all weights so far were integers.
-        self.integral = True
-
-    def reversed(self) -> Walker:
-        return Walker(self.execution, self.steps, self._chunk, self._row, not self.backwards)
-
-    def with_steps(self, steps: Steps) -> Walker:
-        return Walker(self.execution, steps, self._chunk, self._row, self.backwards)
-
-    def flat(self) -> Any:
-        """The store's flat adjacency in the direction of the steps, if there is one at present."""
-        return self.execution.context.root.flat_adjacency(self._direction, self.steps.types)
-
-    def degree_sum(self, nodes: IntArray) -> int:
-        """An upper bound on the number of steps from some nodes."""
-        root = self.execution.context.root
-        return int(root.degree_bounds(nodes, self._direction, self.steps.types).sum())
-
-    @property
-    def tested(self) -> bool:
-        """Whether some of the steps may be forbidden."""
-        return self.steps.test is not None or bool(self.steps.distinct_from)
-
-    def allowed(
-        self, here: IntArray, relationships: IntArray, there: IntArray, more: Any = None
-    ) -> BoolArray | None:
-        """Where a step from here to there passes the test; ``None``: everywhere."""
-        rows = self._rows(len(relationships))
-        ends = self._ends(here, there)
-        return self.steps.allowed(self.execution, self._chunk, rows, relationships, ends, more)
-
-    def expand(self, nodes: IntArray, more: Any = None) -> Iterator[Found]:
-        """Steps from ``nodes``, in pieces: positions in ``nodes``, relationships, neighbours.
-
-        ``more``: gives further columns for the test, from positions, relationships and neighbours.
-        """
-        steps, budget = self.steps, self.execution.budget
-        plain = not self.tested
-        for found in expand_pieces(
-            self.execution.context.root, nodes, self._direction, steps.types
-        ):
-            budget.check()
-            if plain or not len(found[0]):
-                yield found
-                continue
-            positions, relationships, neighbours = found
-            added = None if more is None else more(positions, relationships, neighbours)
-            allowed = self.allowed(nodes[positions], relationships, neighbours, added)
-            if allowed is None:
-                yield found
-            else:
-                yield positions[allowed], relationships[allowed], neighbours[allowed]
-
-    def weights(self, nodes: IntArray, found: Found) -> FloatArray:
-        """What the steps found from ``nodes`` weigh.
-
-        Raises:
-            CypherTypeError, CypherArgumentError: a weight is no number, or negative.
-        """
-        assert self.steps.weight is not None
-        positions, relationships, neighbours = found
-        if not len(positions):
-            return np.zeros(0)
-        step = step_columns(relationships, self._ends(nodes[positions], neighbours))
-        rows = self._rows(len(positions))
-        vector = self.steps.weight.vector(self.execution, self._chunk, rows, step)
-        self.integral = self.integral and _whole(vector)
-        return _weights(vector)
-
-    def first_weights(self, nodes: IntArray) -> FloatArray:
-        """What the nodes weigh at which paths begin, where nodes have weights."""
-        weight = self.steps.weight
-        if weight is None or STEP not in weight.uses:
-            return np.zeros(len(nodes))
-        step = step_columns(nodes, (nodes, nodes))
-        step[EDGE] = Vector.nulls(Kind.RELATIONSHIP, len(nodes))
-        vector = weight.vector(self.execution, self._chunk, self._rows(len(nodes)), step)
-        missing = vector.null_mask()
-        found = np.zeros(len(nodes))
-        if not missing.all():
-            vector = vector.take(np.flatnonzero(~missing))
-            self.integral = self.integral and _whole(vector)
-            found[~missing] = _weights(vector)
-        return found
-
-    def _ends(self, here: IntArray, there: IntArray) -> tuple[IntArray, IntArray]:
-        """Left and right end of steps taken from here to there."""
-        return (there, here) if self.backwards else (here, there)
-
-    def _rows(self, count: int) -> IntArray:
-        return np.full(count, self._row, dtype=np.int64)
-
-
-def _whole(vector: Vector) -> bool:
-    """Whether all values are integers."""
-    return vector.kind is Kind.INT or all(type(v) is int for v in vector.to_list())
-
-
-def _weights(vector: Vector) -> FloatArray:
+def checked_weights(vector: Vector) -> FloatArray:
+    """Weights as floats. Raises ``GraphError`` if one is no number, or is negative."""
     if vector.kind in (Kind.INT, Kind.FLOAT) and (vector.valid is None or vector.valid.all()):
         weights: FloatArray = vector.data.astype(np.float64)
     else:

@@ -1,60 +1,76 @@
-"""Walks as matrices: many ways of one length, a row for each, and what queries see of them."""
+"""The paths that searches find, in the form that queries read."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 import numpy as np
-import numpy.typing as npt
 
+from rayft.graph.traversal.tree import SearchTree
+from rayft.graph.traversal.walks import Matrix, Walks
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.lazy_lists import LazyLists
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.nested.structs import PathVector
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Matrix", "Walks", "path_vector"]
-
-Matrix = npt.NDArray[np.int64]
+__all__ = ["FoundPaths", "Matrix", "id_lists", "path_vector"]
 
 
-@dataclass(slots=True)
-class Walks:
-    """Ways of equal length; column 0 of ``nodes`` is where they begin."""
+class FoundPaths(NamedTuple):
+    """Paths whose ids are listed only if a query reads them.
 
-    nodes: Matrix  # one column more than relationships
-    relationships: Matrix
+    ``nodes`` and ``relationships`` take the numbers of some paths, and give their ids row by row.
+    """
 
-    def __len__(self) -> int:
-        return len(self.nodes)
-
-    @property
-    def nbytes(self) -> int:
-        return self.nodes.nbytes + self.relationships.nbytes
-
-    def turned(self) -> Walks:
-        """Return the same walks reversed."""
-        return Walks(self.nodes[:, ::-1], self.relationships[:, ::-1])
-
-    def take(self, rows: npt.NDArray[Any]) -> Walks:
-        """Return the walks at ``rows``, which are positions or a mask."""
-        return Walks(self.nodes[rows], self.relationships[rows])
-
-    def slice(self, start: int, stop: int) -> Walks:
-        return Walks(self.nodes[start:stop], self.relationships[start:stop])
+    firsts: IntArray
+    lasts: IntArray
+    lengths: IntArray
+    nodes: Callable[[IntArray], Matrix]
+    relationships: Callable[[IntArray], Matrix]
+    totals: Vector | None = None
 
     @staticmethod
-    def of_length_zero(nodes: IntArray) -> Walks:
-        """Make a walk of length zero at each of ``nodes``."""
-        return Walks(nodes[:, None], np.zeros((len(nodes), 0), dtype=np.int64))
+    def of_walks(walks: Walks) -> FoundPaths:
+        nodes, ids = walks.nodes, walks.relationships
+        lengths = np.full(*ids.shape)
+        return FoundPaths(nodes[:, 0], nodes[:, -1], lengths, nodes.__getitem__, ids.__getitem__)
 
-    def longer(self, rows: IntArray, relationships: IntArray, nodes: IntArray) -> Walks:
-        """The ways at ``rows``, each with one more step."""
-        return Walks(
-            np.concatenate((self.nodes[rows], nodes[:, None]), axis=1),
-            np.concatenate((self.relationships[rows], relationships[:, None]), axis=1),
+    @staticmethod
+    def of_tree(origin: int, tree: SearchTree, places: IntArray) -> FoundPaths:
+        """The paths from the only start of a tree to some of its places."""
+        if len(places) == 1:  # one path should not keep the whole tree alive
+            _, nodes, relationships = tree.paths(places)
+            return FoundPaths.of_walks(Walks(nodes[None], relationships[None]))
+        return FoundPaths(
+            np.full(len(places), origin),
+            tree.nodes.take(places),
+            tree.depths.take(places),
+            lambda some: tree.nodes.take(tree.lineages(places[some])[0])[None],
+            lambda some: tree.paths(places[some]).relationships[None],
         )
+
+    def turned(self) -> FoundPaths:
+        """The same paths, each from its last node to its first."""
+        return FoundPaths(
+            self.lasts,
+            self.firsts,
+            self.lengths,
+            lambda some: self.nodes(some[::-1])[::-1, ::-1],
+            lambda some: self.relationships(some[::-1])[::-1, ::-1],
+            self.totals,
+        )
+
+
+def id_lists(kind: Kind, found: Sequence[FoundPaths]) -> LazyLists:
+    """A list of the nodes, or of the relationships, for each of some paths."""
+    counts = [len(paths.lengths) for paths in found]
+    makers = [paths.nodes if kind is Kind.NODE else paths.relationships for paths in found]
+    places = np.concatenate([*map(np.arange, counts)])
+    sizes = np.concatenate([paths.lengths for paths in found]) + (kind is Kind.NODE)
+    return LazyLists(kind, np.fromiter(makers, object, len(makers)).repeat(counts), places, sizes)
 
 
 def path_vector(nodes: Matrix, relationships: Matrix) -> Vector:

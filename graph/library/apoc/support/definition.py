@@ -267,8 +267,12 @@ class Namespace:
         writes: bool = False,
         right: Right = Right.READ,
         runs_statements: bool = False,
+        gives_chunks: bool = False,
     ) -> Callable[[AnyFunction], AnyFunction]:
-        """Declare a procedure: a function of a ``Call`` and the arguments that gives tuples."""
+        """Declare a procedure: a function of a ``Call`` and the arguments that gives tuples.
+
+        With ``gives_chunks`` it gives its rows as chunks of columns instead.
+        """
         head, _, result = signature.partition(") :: (")
         name, _, inner = head.rstrip(")").partition("(")
         if not result:  # one without columns
@@ -278,7 +282,7 @@ class Namespace:
         outputs = tuple(zip(columns.names, map(_kind, columns.types), strict=True))
 
         def note(implementation: AnyFunction) -> AnyFunction:
-            def rows(call: Call, values: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
+            def rows(call: Call, values: tuple[Any, ...]) -> Iterator[Any]:
                 complete = arguments.with_maps(values, call.changes or call)
                 try:
                     yield from implementation(call, *complete) or ()
@@ -291,7 +295,8 @@ class Namespace:
                 name,
                 tuple(zip(arguments.names, map(_kind, arguments.types), strict=True)),
                 outputs,
-                rows=rows,
+                rows=None if gives_chunks else rows,
+                compute=rows if gives_chunks else None,
                 defaults=tuple(arguments.defaults),
                 description=text,
                 writes=writes,

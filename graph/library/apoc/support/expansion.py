@@ -12,15 +12,15 @@ relationships is used once, and the sequence begins at the node that it leads to
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, NamedTuple
-
-import numpy as np
 
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.selection import Step, nodes_of, steps_of
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.single import Expander
 from rayft.graph.values.references import NodeRef, PathRef
 
 __all__ = ["Expansion", "expand"]
@@ -80,6 +80,9 @@ class _LabelFilter:
         if has(self.ends):
             return _Verdict(True, True)
         return _Verdict(not ends_only, True) if not self.allowed or has(self.allowed) else _PRUNED
+
+
+_ANY_LABELS = _LabelFilter()
 
 
 def _ids(root: GraphReads, *given: Any) -> frozenset[int]:
@@ -155,24 +158,38 @@ class Expansion:
             return self.steps[depth % len(self.steps)]
         return self.steps[1 + (depth - 1) % (len(self.steps) - 1) if depth else 0]
 
-    def judge(self, root: GraphReads, path: PathRef) -> _Verdict:
-        """What all filters together say of a path."""
-        depth, node = len(path.relationships), path.nodes[-1]
-        labels, nodes = self._by_labels(root, node, depth), self._by_nodes(node, depth)
+    @property
+    def has_label_filter(self) -> bool:
+        return any(step != _ANY_LABELS for step in self.labels)
+
+    @property
+    def listed_nodes(self) -> frozenset[int]:
+        return self.end_nodes | self.terminators | self.allowed | self.denied
+
+    @property
+    def is_search(self) -> bool:
+        """Whether this is a breadth-first search with the same filters at each level after 0."""
+        stops_late = self.min_level > 1 and bool(self.terminators or self.labels[0].terminators)
+        is_uniform = len(self.steps) == len(self.labels) == 1 and not stops_late
+        return self.uniqueness == "NODE_GLOBAL" and self.breadth_first and is_uniform
+
+    def judge(self, node: int, its_labels: tuple[str, ...], depth: int) -> _Verdict:
+        """What all filters together say of a path to a node."""
+        labels, nodes = self.by_labels(its_labels, depth), self.by_nodes(node, depth)
         below_max = self.max_level is None or depth < self.max_level
         return _Verdict(
             labels.included and nodes.included and depth >= self.min_level,
             labels.continued and nodes.continued and below_max,
         )
 
-    def _by_labels(self, root: GraphReads, node: int, depth: int) -> _Verdict:
+    def by_labels(self, labels: tuple[str, ...], depth: int) -> _Verdict:
         ends_only = any(step.ends or step.terminators for step in self.labels)
         if not depth and not (self.filter_start and self.from_start):
             return _Verdict(not ends_only, True)
         step = self.labels[(depth if self.from_start else depth - 1) % len(self.labels)]
-        return step.judge(frozenset(root.labels_of(node)), ends_only, depth < self.min_level)
+        return step.judge(frozenset(labels), ends_only, depth < self.min_level)
 
-    def _by_nodes(self, node: int, depth: int) -> _Verdict:
+    def by_nodes(self, node: int, depth: int) -> _Verdict:
         ends_only = bool(self.end_nodes or self.terminators)
         if not depth and not self.filter_start:
             return _Verdict(not ends_only, True)
@@ -208,7 +225,8 @@ class _Seen:
 
 def expand(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[PathRef]:
     """The paths that begin at some nodes, the shortest first unless asked for depth first."""
-    root = call.root
+    root, has_label_filter = call.root, wanted.has_label_filter
+    expander = cache(root.expander)
     seen = _Seen(wanted.uniqueness)
     waiting: deque[PathRef] = deque()
 
@@ -225,22 +243,25 @@ def expand(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[
         path = waiting.popleft() if wanted.breadth_first else waiting.pop()
         if not wanted.breadth_first and not seen.fresh(path):
             continue
-        verdict = wanted.judge(root, path)
+        node = path.nodes[-1]
+        labels = root.labels_of(node) if has_label_filter else ()
+        verdict = wanted.judge(node, labels, len(path.relationships))
         if verdict.included:
             found += 1
             yield path
         if verdict.continued:
-            add(_longer(root, path, wanted))
+            add(_longer(expander, path, wanted))
 
 
-def _longer(root: GraphReads, path: PathRef, wanted: Expansion) -> Iterator[PathRef]:
+def _longer(
+    expander: Callable[..., Expander], path: PathRef, wanted: Expansion
+) -> Iterator[PathRef]:
     """Yield the path extended by each relationship that the filter allows at its end."""
-    node = np.array(path.nodes[-1:], dtype=np.int64)
     # No path goes back at once by the relationship that it came by.
     taken = set(path.relationships[-1:])
     for step in wanted.steps_at(len(path.relationships)):
-        _, relationships, others = root.expand(node, step.direction, step.types)
-        for id, other in zip(relationships.tolist(), others.tolist(), strict=True):
+        relationships, others = expander(step.direction, step.types)(path.nodes[-1])
+        for id, other in zip(relationships, others, strict=True):
             if id not in taken:
                 taken.add(id)
                 yield PathRef((*path.nodes, other), (*path.relationships, id))

@@ -8,11 +8,12 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.traversal.layouts import Way
 from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Step", "ids_of", "neighbours", "nodes_of", "relationships_of", "steps_of"]
+__all__ = ["Step", "ids_of", "neighbours", "nodes_of", "relationships_of", "steps_of", "ways_of"]
 
 
 class Step(NamedTuple):
@@ -35,6 +36,11 @@ def steps_of(text: str | None) -> list[Step]:
         plain = part.strip().strip("<>: ").strip("`")
         found.append(Step(plain or None, direction))
     return found
+
+
+def ways_of(steps: list[Step]) -> tuple[Way, ...]:
+    """A relationship filter in the form that searches take."""
+    return tuple([Way(step.direction, step.types) for step in steps])
 
 
 def ids_of(entities: Any) -> IntArray:

@@ -7,7 +7,8 @@ from random import Random
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher.operators.paths import distances, histories
+from rayft.graph.cypher.operators.paths import histories
+from rayft.graph.traversal import distances
 from rayft.graph.values.references import PathRef
 
 pytestmark = pytest.mark.usefixtures("operators_only")

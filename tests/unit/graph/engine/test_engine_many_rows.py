@@ -15,11 +15,12 @@ import pytest
 from engine_support import Graph, answer_to, plain
 
 from rayft.graph.cypher.codegen import NEVER, Policy
-from rayft.graph.cypher.operators.paths import many, select, shortest
+from rayft.graph.cypher.operators.paths import select, shortest
 from rayft.graph.cypher.rules import row_order
 from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
+from rayft.graph.traversal import many
 from rayft.graph.values.nested import lazy_lists
 
 # No whole statement is generated, so that the operators run, and hand on pieces of their rows.

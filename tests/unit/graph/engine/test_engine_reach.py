@@ -9,8 +9,9 @@ from random import Random
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher.operators.paths import frontiers, reach
+from rayft.graph.cypher.operators.paths import reach
 from rayft.graph.engine import QueryLimits
+from rayft.graph.traversal import frontiers
 
 Edges = list[tuple[int, int, int]]  # source, target, weight
 Allowed = Callable[[int, int, int], bool]  # of a step: left node, right node, weight

@@ -23,14 +23,14 @@ _COMPACT = [
     (cheapest, "_NODES_AT_A_TIME", 2),
     (between, "_DEEP_STEPS", 1),
 ]
-_NO_SCIPY = [(SubgraphNetwork, "scipy_work", lambda *_: inf)]
+_NO_SCIPY = [(SubgraphNetwork, "scipy_work", lambda *_, **__: inf)]
 METHODS = {
     "python": _LOCAL,
     "arrays": _LOCAL + _WIDE,
     "arrays with sparse ids": [*_LOCAL, *_WIDE, (StoredNetwork, "dense_bound", lambda _: None)],
     "python in a subgraph": _COMPACT + _NO_SCIPY,
     "arrays in a subgraph": _COMPACT + _NO_SCIPY + _WIDE,
-    "scipy": [*_COMPACT, (SubgraphNetwork, "scipy_work", lambda *_: 1)],
+    "scipy": [*_COMPACT, (SubgraphNetwork, "scipy_work", lambda *_, **__: 1)],
 }
 
 

@@ -16,6 +16,8 @@ from rayft.graph.traversal.between import PairSearch
 from rayft.graph.traversal.breadth import growing_trees, reached_subgraph
 from rayft.graph.traversal.cheapest import CheapestPaths
 from rayft.graph.traversal.layouts import Way
+from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.numbering import NodeNumbers
 from rayft.graph.traversal.stored import StepRules, StoredNetwork
 from tests.unit.graph.engine.engine_support import Graph
 from tests.unit.graph.traversal.search_methods import METHODS, forced
@@ -94,6 +96,21 @@ def cost_of(path, steps):
 
 def all_paths(tree):
     return tree.paths(np.arange(len(tree.nodes))).references(0, len(tree.nodes))
+
+
+@pytest.mark.parametrize("bound", [None, 500, 20_000, 45_000, 100_000])
+def test_nodes_keep_their_numbers_whenever_they_move_to_a_table(bound):
+    network = Network(Budget(QueryLimits()))
+    network.dense_bound = lambda: bound
+    for rng in map(Random, range(10)):
+        numbers, expected = NodeNumbers(network), []
+        for _ in range(12):
+            nodes = np.array(rng.choices(range(100), k=rng.randint(1, 15)))
+            new = [node for node in dict.fromkeys(nodes.tolist()) if node not in expected]
+            few = rng.random() < 0.3
+            assert new == [*(numbers.add_few(nodes.tolist()) if few else nodes[numbers.add(nodes)])]
+            expected += new
+        assert numbers.find(np.array([100, *expected])).tolist() == [*range(-1, len(expected))]
 
 
 def test_breadth_first_search_has_the_order_and_the_paths_of_a_queue(cases):

@@ -13,19 +13,21 @@ Paths that differ only in parallel relationships are different paths, as they ar
 from __future__ import annotations
 
 import heapq
-from collections.abc import Collection, Iterator
-from itertools import accumulate, count, islice
-from typing import Any, NamedTuple
+from collections.abc import Iterator
+from itertools import accumulate, count
+from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.algorithms.paths import Paths
-from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, FloatArray, Graph, Options
-from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.errors import CypherArgumentError
+from rayft.graph.traversal.cheapest import CheapestPaths
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.network import SubgraphNetwork
+from rayft.graph.traversal.subgraph import FloatArray
+from rayft.graph.values.references import PathRef
+from rayft.graph.values.vector import IntArray
 
-__all__ = ["yens"]
+__all__ = ["cheapest_simple_paths"]
 
 
 # A step of a path as Python objects, and the branch that begins at it.
@@ -34,7 +36,7 @@ _STEP_BYTES = 400
 
 class _Path(NamedTuple):
     nodes: list[int]
-    steps: list[int]  # places in ``_Search.rows``
+    steps: list[int]  # entries of the subgraph
 
 
 class _Branch(NamedTuple):
@@ -49,53 +51,30 @@ class _Tree(NamedTuple):
     """For each node, its cost to the target and the next node on the way."""
 
     costs: FloatArray
-    following: npt.NDArray[Any]
+    following: IntArray
 
 
-def yens(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Return up to ``k`` paths, the cheapest first, with the cost up to each of their nodes.
-
-    Raises:
-        CypherArgumentError: the source or the target is not one node, or a weight is negative.
-    """
-    sources, targets = options["sources"], options["targets"]
-    if sources is None or targets is None or len(sources) != 1 or len(targets) != 1:
-        raise CypherArgumentError("Yen's algorithm takes one node as source and one as target.")
-    if graph.weights is not None and bool((graph.weights < 0).any()):
-        raise CypherArgumentError("Shortest paths take no negative weights.")
-    budget.charge(96 * len(graph.sources) + 48 * graph.count)
-    source, target = int(sources[0]), int(targets[0])
-    search = _Search(graph, options["direction"], target, budget)
-    found: list[_Path] = []
-    for path in islice(search.paths(source), options["k"]):
-        found.append(path)
-        budget.progress = len(found) / options["k"]
-    costs = [search.costs(path) for path in found]
-    edges = search.rows.edges[[step for path in found for step in path.steps]]
-    paths = Paths(
-        np.cumsum([len(path.nodes) for path in found], dtype=np.int64),
-        graph.ids[[node for path in found for node in path.nodes]],
-        edges.astype(np.int64) if graph.relationships is None else graph.relationships[edges],
-    )
-    return {
-        "index": np.arange(len(found)),
-        "source": np.full(len(found), graph.ids[source]),
-        "target": np.full(len(found), graph.ids[target]),
-        "cost": np.array([each[-1] for each in costs]),
-        "path": paths,
-        "costs": np.array([cost for each in costs for cost in each]),
-    }
+def cheapest_simple_paths(
+    network: SubgraphNetwork, source: int, target: int
+) -> Iterator[tuple[PathRef, list[float]]]:
+    """The paths between two positions in ids, the cheapest first, with the cost up to each node."""
+    search, subgraph = _YenSearch(network, target), network.subgraph
+    for path in search.paths(source):
+        nodes, ids = subgraph.nodes[path.nodes], subgraph.relationships[path.steps]
+        yield PathRef(tuple(nodes.tolist()), tuple(ids.tolist())), search.costs(path)
 
 
-class _Search:
+class _YenSearch:
     """The paths to one target, in the order of their costs."""
 
-    def __init__(self, graph: Graph, direction: str, target: int, budget: Budget) -> None:
-        self.rows = graph.rows(direction)
-        edges = self.rows.edges
-        self._weights = np.ones(len(edges)) if graph.weights is None else graph.weights[edges]
-        self._against = graph.matrix({OUT: IN, IN: OUT, BOTH: BOTH}[direction])
-        self._target, self._budget = target, budget
+    def __init__(self, network: SubgraphNetwork, target: int) -> None:
+        self._subgraph = subgraph = network.subgraph
+        weights = subgraph.weights
+        self._weights = np.ones(len(subgraph.targets)) if weights is None else weights
+        self._against = network.reversed()
+        self._target, self._budget = target, network.budget
+        self._held = HeldMemory(network.budget)
+        self._held.add(32 * len(subgraph.nodes))
         self._tree = self._tree_without([])
         # Entries are (cost or lower bound, sequence number, branch, its cheapest path if known).
         self._queue: list[tuple[float, int, _Branch, _Path | None]] = []
@@ -118,7 +97,7 @@ class _Search:
                 yield path
                 self._divide(branch, path)
             elif (path := self._cheapest(branch)) is not None:
-                self._budget.charge(_STEP_BYTES * len(path.nodes))
+                self._held.add(_STEP_BYTES * len(path.nodes))
                 self._push(self.costs(path)[-1], branch, path)
 
     def _push(self, cost: float, branch: _Branch, path: _Path | None) -> None:
@@ -144,14 +123,15 @@ class _Search:
     ) -> tuple[float, int]:
         """The least cost from where a branch begins to the target, and the step that has it."""
         node = branch.path.nodes[branch.length]
-        low, high = self.rows.starts[node : node + 2].tolist()
+        low, high = self._subgraph.offsets[node : node + 2].tolist()
         if low == high:
             return np.inf, -1
-        neighbours = self.rows.neighbours[low:high]
+        neighbours = self._subgraph.targets[low:high]
         costs = self._weights[low:high] + tree.costs[neighbours]
         costs[visited[neighbours]] = np.inf
         costs[[step - low for step in branch.banned]] = np.inf
-        best = int(costs.argmin())
+        # Of equally cheap steps, the one that ends nearest to the target is taken.
+        best = int(np.where(costs == costs.min(), tree.costs[neighbours], np.inf).argmin())
         return float(costs[best]), low + best
 
     def _cheapest(self, branch: _Branch) -> _Path | None:
@@ -172,24 +152,23 @@ class _Search:
             return None
         while True:
             self._budget.check()
-            node = int(self.rows.neighbours[step])
+            node = int(self._subgraph.targets[step])
             nodes.append(node)
             steps.append(step)
             if node == self._target:
                 return _Path(nodes, steps)
-            low, high = self.rows.starts[node : node + 2].tolist()
-            leads_on = self.rows.neighbours[low:high] == tree.following[node]
+            low, high = self._subgraph.offsets[node : node + 2].tolist()
+            leads_on = self._subgraph.targets[low:high] == tree.following[node]
             step = low + int(np.where(leads_on, self._weights[low:high], np.inf).argmin())
 
     def _tree_without(self, nodes: list[int]) -> _Tree:
         """Search backwards from the target, through all nodes but these."""
-        from scipy import sparse
-        from scipy.sparse import csgraph
-
-        matrix = self._against
+        network, size = self._against, len(self._subgraph.nodes)
         if nodes:
-            barred = np.zeros(matrix.shape[0], dtype=np.bool_)
-            barred[nodes] = True
-            weights = np.where(barred[matrix.indices], np.inf, matrix.data)
-            matrix = sparse.csr_array((weights, matrix.indices, matrix.indptr), shape=matrix.shape)
-        return _Tree(*csgraph.dijkstra(matrix, indices=self._target, return_predecessors=True))
+            is_open = np.ones(size, dtype=np.bool_)
+            is_open[nodes] = False
+            network = network.over(network.subgraph.where(is_open[network.subgraph.targets]))
+        tree = CheapestPaths(network).tree(self._target)
+        costs, following = np.full(size, np.inf), np.full(size, -1)
+        costs[tree.nodes], following[tree.nodes] = tree.costs, tree.nodes[tree.links.parents]
+        return _Tree(costs, following)

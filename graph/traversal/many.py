@@ -5,7 +5,7 @@ calls for all rows, and rows with the same node at one end share the search from
 fewer relationships takes the next step. So a thousand rows with one target cost about one search
 from that target.
 
-Each relationship costs more here than in a search for one row. Searches that grow large are
+Each relationship costs more here than in a search for one row. Searches that grow large or deep are
 therefore given up, and ``waiting`` says which rows are left.
 """
 
@@ -15,12 +15,11 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import arange
-from rayft.graph.cypher.operators.paths.breadth import pieces
-from rayft.graph.cypher.operators.paths.frontiers import Frontiers, Origins, Stepper
-from rayft.graph.cypher.operators.paths.walks import Walks
-from rayft.graph.storage.adjacency import spans
-from rayft.graph.storage.base.distinct import among
+from rayft.graph.storage.base.distinct import among, spans
+from rayft.graph.traversal.frontiers import BatchCost, Frontiers, Origins, Stepper
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.walks import Walks
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["ManySearches"]
@@ -45,8 +44,8 @@ class _Side(Frontiers):
     def __init__(
         self, stepper: Stepper, rows: IntArray, nodes: IntArray, *, backwards: bool, every: bool
     ) -> None:
-        self.of_row: IntArray = arange(len(rows))
-        if stepper.steps.alike:
+        self.of_row: IntArray = np.arange(len(rows))
+        if stepper.alike:
             nodes, first, self.of_row = np.unique(nodes, return_index=True, return_inverse=True)
             rows = rows[first]
         super().__init__(stepper, Origins.at(rows, nodes), nodes if backwards else None)
@@ -64,7 +63,7 @@ class _Side(Frontiers):
 
     def advance(self) -> None:
         stepper = self._stepper
-        origins, places = self._origins.take(self.searches), arange(len(self.nodes))
+        origins, places = self._origins.take(self.searches), np.arange(len(self.nodes))
         steps = stepper.follow(origins, places, self.nodes, backwards=self._backwards)
         places, relationships, nodes = map(np.concatenate, zip(*steps, strict=True))
         pairs = self.searches[places] * stepper.width + nodes
@@ -73,7 +72,7 @@ class _Side(Frontiers):
         first = order[_changes(pairs[order])]
         kept = order if self._every else first
         self.levels.append(np.stack((pairs[kept], relationships[kept], self.nodes[places[kept]])))
-        stepper.execution.budget.charge(self.levels[-1].nbytes)
+        self._held.add(self.levels[-1].nbytes)
         self.pairs, self.searches, self.nodes = (
             pairs[first],
             self.searches[places[first]],
@@ -91,12 +90,12 @@ class _Side(Frontiers):
     def reached(self, pairs: IntArray, rows: IntArray) -> Iterator[tuple[IntArray, IntArray]]:
         """Each row with each node that its search has among ascending ``pairs``, in pieces."""
         width = self._stepper.width
-        bounds = pairs.searchsorted(arange(len(self._origins.rows) + 1) * width)
+        bounds = pairs.searchsorted(np.arange(len(self._origins.rows) + 1) * width)
         starts, counts = bounds[self.of_row[rows]], np.diff(bounds)[self.of_row[rows]]
-        for begin, end in pieces(counts, _PROBES_MAX):
-            self._stepper.execution.budget.check()
-            index = spans(starts[begin:end], counts[begin:end])
-            yield rows[begin:end].repeat(counts[begin:end]), pairs[index] % width
+        for piece in pieces(counts, _PROBES_MAX):
+            self._stepper.budget.check()
+            index = spans(starts[piece], counts[piece])
+            yield rows[piece].repeat(counts[piece]), pairs[index] % width
 
     def back(self, rows: IntArray, walks: Walks, depth: int) -> Iterator[Found]:
         """The walks, which end at nodes of the level ``depth``, led on to this side's origins."""
@@ -115,7 +114,7 @@ class _Side(Frontiers):
     def _one_back(self, levels: list[IntArray], rows: IntArray, walks: Walks) -> Iterator[Found]:
         size = max(_PROBES_MAX // len(levels), 1)
         for start in range(0, len(rows), size):
-            self._stepper.execution.budget.check()
+            self._stepper.budget.check()
             some, begun = rows[start : start + size], walks.slice(start, start + size)
             nodes, relationships = list(begun.nodes.T), list(begun.relationships.T)
             for pairs, over, before in reversed(levels):
@@ -125,24 +124,20 @@ class _Side(Frontiers):
             yield some, Walks(np.stack(nodes, axis=1), np.stack(relationships, axis=1))
 
     def _all_before(self, level: IntArray, rows: IntArray, walks: Walks) -> Iterator[Found]:
-        budget = self._stepper.execution.budget
-        budget.charge(walks.nbytes)
+        budget = self._stepper.budget
+        held = HeldMemory(budget)
+        held.add(walks.nbytes)
         pairs, over, before = level
         last = self.pairs_of(rows, walks.nodes[:, -1])
         starts = pairs.searchsorted(last)
         counts = pairs.searchsorted(last, "right") - starts
         # The walks of all levels are held at one time, so long ones go in smaller pieces.
         length = len(self.levels) + walks.nodes.shape[1]
-        for begin, end in pieces(counts, min(_WALKS_MAX, _ENTRIES_MAX // length**2)):
+        for piece in pieces(counts, min(_WALKS_MAX, _ENTRIES_MAX // length**2)):
             budget.check()
-            index = spans(starts[begin:end], counts[begin:end])
-            places = np.arange(begin, end).repeat(counts[begin:end])
+            index = spans(starts[piece], counts[piece])
+            places = np.arange(piece.start, piece.stop).repeat(counts[piece])
             yield rows[places], walks.longer(places, over[index], before[index])
-        budget.release(walks.nbytes)
-
-    def close(self) -> None:
-        super().close()
-        self._stepper.execution.budget.release(sum(level.nbytes for level in self.levels))
 
 
 def _changes(values: IntArray) -> BoolArray:
@@ -159,61 +154,60 @@ class ManySearches:
         self._stepper = stepper
         self._rows = rows
         self._every = every
-        room = stepper.execution.budget.left_bytes // _ENTRY_BYTES
+        room = stepper.budget.left_bytes // _ENTRY_BYTES
         self._entries_left = min(_ROW_ENTRIES_MAX * len(rows), _ENTRIES_MAX, room)
+        self._cost = BatchCost()
         self.waiting = rows[:0]  # the rows that were given up; nothing has come for them
 
     def between(self, sources: IntArray, targets: IntArray) -> Iterator[Found]:
         """The paths from each source to its target, which is another node."""
-        steps = self._stepper.steps
+        stepper = self._stepper
         ahead, back = self._side(sources, backwards=False), self._side(targets, backwards=True)
-        going, length = arange(len(sources)), 0
-        while len(going) and length != steps.maximum:
+        going, length = np.arange(len(sources)), 0
+        while len(going) and length != stepper.maximum:
             costs = ahead.serve(going), back.serve(going)
             near = ahead if costs[0] <= costs[1] else back
             if not self._affords(min(costs), going):
                 break
             near.advance()
             length += 1
-            is_open = near.sizes(arange(len(sources))) > 0
+            is_open = near.sizes(np.arange(len(sources))) > 0
             for rows, nodes in self._meetings(ahead, back, going):
                 is_open[rows] = False
-                if length < steps.minimum:
+                if length < stepper.minimum:
                     continue
                 for some, half in ahead.back(rows, Walks.of_length_zero(nodes), len(ahead.levels)):
                     for owners, walks in back.back(some, half.turned(), len(back.levels)):
                         yield self._rows[owners], walks
             going = going[is_open[going]]
-        ahead.close()
-        back.close()
 
     def everywhere(self, origins: IntArray, *, backwards: bool) -> Iterator[Found]:
         """The paths between each origin and all nodes, as the pattern reads."""
-        steps, side = self._stepper.steps, self._side(origins, backwards=backwards)
-        rows = arange(len(origins))
-        while len(side.pairs) and len(side.levels) != steps.maximum:
+        stepper, side = self._stepper, self._side(origins, backwards=backwards)
+        rows = np.arange(len(origins))
+        while len(side.pairs) and len(side.levels) != stepper.maximum:
             if not self._affords(side.serve(rows), rows):
-                side.close()
                 return
             side.advance()
-        if steps.minimum == 0:
-            alive = self._stepper.execution.context.root.nodes_alive(origins)
+        if stepper.minimum == 0:
+            alive = self._stepper.root.nodes_alive(origins)
             yield self._rows[alive], Walks.of_length_zero(origins[alive])
-        for depth in range(max(steps.minimum, 1), len(side.levels) + 1):
+        for depth in range(max(stepper.minimum, 1), len(side.levels) + 1):
             pairs = side.levels[depth - 1][0]
             for some, nodes in side.reached(pairs[_changes(pairs)], rows):
                 for owners, walks in side.back(some, Walks.of_length_zero(nodes), depth):
                     yield self._rows[owners], walks if backwards else walks.turned()
-        side.close()
 
     def _side(self, nodes: IntArray, *, backwards: bool) -> _Side:
         return _Side(self._stepper, self._rows, nodes, backwards=backwards, every=self._every)
 
     def _affords(self, entries: int, going: IntArray) -> bool:
         self._entries_left -= entries
-        if self._entries_left < 0:
+        self._cost.add_level(entries, len(going))
+        if self._entries_left < 0 or self._cost.is_deep:
             self.waiting = self._rows[going]
-        return self._entries_left >= 0
+            return False
+        return True
 
     def _meetings(
         self, ahead: _Side, back: _Side, going: IntArray

@@ -1,0 +1,118 @@
+"""Runs an expansion that visits each node once as a search of ``graph/traversal``.
+
+Other expansions, such as sequences, have their paths listed by ``expansion.py``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+
+import numpy as np
+
+from rayft.graph.cypher.runtime.procedure import Call
+from rayft.graph.library.apoc.support.expansion import Expansion, expand
+from rayft.graph.library.apoc.support.selection import ids_of, ways_of
+from rayft.graph.storage.base.distinct import among, distinct, numbered
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.traversal.breadth import growing_trees
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.stored import StepRules, StoredNetwork
+from rayft.graph.traversal.tree import SearchTree
+from rayft.graph.values.arrays import pieces
+from rayft.graph.values.references import NodeRef, PathRef
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["expanded_nodes", "expanded_paths"]
+
+# Paths become objects in pieces of this many steps.
+_PIECE_STEPS_MAX = 1 << 14
+
+
+def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[PathRef]:
+    """The paths of an expansion, in its order."""
+    if not wanted.is_search:
+        yield from expand(call, start, wanted)
+        return
+    held = HeldMemory(call.budget)  # the caller collects the paths of a chunk
+    for tree, places in _search(call, start, wanted, with_paths=True):
+        for piece in pieces(tree.depths[places] + 1, _PIECE_STEPS_MAX):
+            paths = tree.paths(places[piece])
+            held.add(16 * len(paths.nodes))
+            yield from paths.references(0, len(paths.ends))
+
+
+def expanded_nodes(
+    call: Call, start: Sequence[NodeRef], wanted: Expansion
+) -> Iterator[tuple[IntArray, IntArray]]:
+    """The last nodes and the lengths of an expansion's paths, in pieces that are not empty."""
+    if wanted.is_search:
+        for tree, places in _search(call, start, wanted, with_paths=False):
+            yield tree.nodes.take(places), tree.depths.take(places)
+        return
+    paths, size = expand(call, start, wanted), 1
+    while ends := [(path.nodes[-1], len(path.relationships)) for path in islice(paths, size)]:
+        nodes, lengths = np.array(ends, dtype=np.int64).T.copy()
+        yield nodes, lengths
+        size = min(4 * size, _PIECE_STEPS_MAX)
+
+
+def _search(
+    call: Call, start: Sequence[NodeRef], wanted: Expansion, *, with_paths: bool
+) -> Iterator[tuple[SearchTree, IntArray]]:
+    """Trees, each with the places of further results."""
+    starts, ways, left = ids_of(start), ways_of(wanted.steps[0]), wanted.limit
+    filters = None
+    if wanted.has_label_filter or wanted.listed_nodes:
+        filters = _NodeFilters(call.root, wanted, starts)
+    rules = None if filters is None else StepRules(filters.allows)
+    network = StoredNetwork(call.root, call.budget, ways, rules)
+    lazy = left is not None or call.execution is None or call.execution.soon > 0
+    for tree, first in growing_trees(
+        network, starts, wanted.max_level, with_paths=with_paths, lazy=lazy
+    ):
+        places = np.arange(
+            max(first, int(tree.depths.searchsorted(wanted.min_level))), len(tree.nodes)
+        )
+        if filters is not None and len(places):
+            places = places[filters.verdicts(tree.nodes[places])[:, 0]]
+        if len(places := places[:left]):
+            yield tree, places
+        if left is not None and (left := left - len(places)) == 0:
+            return
+
+
+class _NodeFilters:
+    """The filters of an expansion, for arrays of nodes."""
+
+    def __init__(self, root: GraphReads, wanted: Expansion, starts: IntArray) -> None:
+        self._root, self._wanted, self._starts = root, wanted, distinct(starts)
+        self._listed = np.array(sorted(wanted.listed_nodes), dtype=np.int64)
+
+    def allows(self, here: IntArray, ids: IntArray, there: IntArray) -> BoolArray:
+        """A step needs a node that paths go on from, and one that is not pruned."""
+        verdicts = self.verdicts(np.concatenate((here, there)))
+        left, reached = verdicts[: len(ids)], verdicts[len(ids) :]
+        return left[:, 1] & (reached[:, 0] | reached[:, 1])
+
+    def verdicts(self, nodes: IntArray) -> BoolArray:
+        """A row for each node: whether a path to it is a result, and whether it goes on."""
+        verdicts = self._at_depth(nodes, max(self._wanted.min_level, 1))
+        if (is_start := among(nodes, self._starts)).any():
+            verdicts[is_start] = self._at_depth(nodes[is_start], 0)
+        return verdicts
+
+    def _at_depth(self, nodes: IntArray, depth: int) -> BoolArray:
+        wanted = self._wanted
+        verdicts: BoolArray = np.tile(wanted.by_nodes(-1, depth), (len(nodes), 1))
+        if (is_listed := among(nodes, self._listed)).any():
+            listed, numbers = numbered(nodes[is_listed])
+            verdicts[is_listed] = np.array([wanted.by_nodes(n, depth) for n in listed.tolist()])[
+                numbers
+            ]
+        if wanted.has_label_filter:
+            numbers, sets = self._root.label_sets(nodes)
+            verdicts &= np.array([wanted.by_labels(labels, depth) for labels in sets]).take(
+                numbers, 0
+            )
+        return verdicts

@@ -1,0 +1,344 @@
+"""Many breadth-first searches at once, each of which begins at the end of a trail.
+
+A search and a node that it has reached are one integer, ``search * width + node``. So the frontiers
+of all searches are one sorted array, and a level takes the same few NumPy calls for one search as
+for a thousand. That suits many small searches. Those that turn out deep or large start again one by
+one (``breadth.py``, ``between.py``), where a level and a node cost less.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import pairwise
+
+import numpy as np
+
+from rayft.graph.storage.adjacency import Edges
+from rayft.graph.storage.base.distinct import among, distinct, numbered
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.traversal.between import PairSearch
+from rayft.graph.traversal.breadth import growing_trees
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.stored import StoredNetwork
+from rayft.graph.traversal.walks import Matrix
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = [
+    "NO_PAIRS",
+    "BatchCost",
+    "Frontiers",
+    "Origins",
+    "Stepper",
+    "distances_between",
+    "searches_max",
+]
+
+NO_PAIRS: IntArray = np.zeros(0, dtype=np.int64)
+# The pairs of the latest levels are kept apart until they are so many. Otherwise a search along a
+# chain would copy all that it has seen for every step.
+_RECENT_PAIRS_MAX = 4_096
+# A search that waits for a level counts as so many relationships.
+_WAITING_COST = 1 / 8
+# Work is counted in pairs here, and a level costs this many besides its own.
+_LEVEL_PAIRS = 512
+# Searches go on one by one once each has cost this much, or a quarter of it if they are deep.
+_ALONE_PAIRS, _DEEP_LEVELS = 8_192, 10
+
+# Takes the rows that some steps belong to, the nodes left, the relationships and the nodes reached.
+RowTest = Callable[[IntArray, IntArray, IntArray, IntArray], BoolArray | None]
+
+
+def searches_max(root: GraphReads) -> int:
+    """The number of rows that can search together without an overflow of their pairs."""
+    return max((1 << 60) // max(root.next_node_id, 1), 1)
+
+
+@dataclass(frozen=True, slots=True)
+class Origins:
+    """Where searches begin: trails of equal length, whose relationships they must not use."""
+
+    rows: IntArray  # of the chunk
+    nodes: IntArray  # at which the trails end
+    used: Matrix
+
+    @staticmethod
+    def at(rows: IntArray, nodes: IntArray) -> Origins:
+        """Make origins that are trails of length zero at ``nodes``."""
+        return Origins(rows, nodes, np.zeros((len(rows), 0), dtype=np.int64))
+
+    @property
+    def length(self) -> int:
+        return int(self.used.shape[1])
+
+    def take(self, places: IntArray) -> Origins:
+        return Origins(self.rows[places], self.nodes[places], self.used[places])
+
+    def longer(self, places: IntArray, relationships: IntArray, nodes: IntArray) -> Origins:
+        """The trails at ``places``, each with one more step."""
+        used = np.concatenate((self.used[places], relationships[:, None]), axis=1)
+        return Origins(self.rows[places], nodes, used)
+
+
+class Stepper:
+    """Takes steps for many rows, on paths of ``minimum`` to ``maximum`` steps.
+
+    ``network_of`` gives the network of one row. If the rows' networks differ, ``row_test`` applies
+    the rules of many rows at once. ``visited`` counts the pairs that all searches have reached.
+    """
+
+    def __init__(
+        self,
+        network_of: Callable[[int], StoredNetwork],
+        row_test: RowTest | None,
+        minimum: int,
+        maximum: int | None,
+    ) -> None:
+        self._network_of, self._row_test = network_of, row_test
+        self._first = network_of(0)
+        self.root, self.budget = self._first.root, self._first.budget
+        self.minimum, self.maximum = minimum, maximum
+        self.alike = row_test is None
+        self.width = max(self.root.next_node_id, 1)
+        self.visited = 0
+
+    def network(self, row: int) -> StoredNetwork:
+        return self._first if self.alike else self._network_of(row)
+
+    def network_after(self, origins: Origins, search: int) -> StoredNetwork:
+        """The network of one search, without the relationships of the trail before it."""
+        return self.network(origins.rows.item(search)).without(origins.used[search])
+
+    def follow(
+        self, origins: Origins, searches: IntArray, nodes: IntArray, *, backwards: bool = False
+    ) -> Iterator[Edges]:
+        """The steps from ``nodes``, in pieces: searches, relationships and neighbours."""
+        network = self._first.reversed() if backwards else self._first
+        expand = network.expand if self.alike else network.unfiltered
+        for places, relationships, neighbours in expand(nodes):
+            owners = searches.take(places)
+            allowed: BoolArray | None = None
+            if self._row_test is not None:
+                self.budget.check()
+                here = nodes.take(places)
+                left, right = (neighbours, here) if network.backwards else (here, neighbours)
+                allowed = self._row_test(origins.rows[owners], left, relationships, right)
+            for used in origins.used.T:
+                unused = used[owners] != relationships
+                allowed = unused if allowed is None else allowed & unused
+            if allowed is None:
+                yield owners, relationships, neighbours
+            else:
+                yield owners[allowed], relationships[allowed], neighbours[allowed]
+
+    def degree(self, nodes: IntArray, *, backwards: bool) -> int:
+        """The number of relationships that a step from all of ``nodes`` looks at."""
+        network = self._first.reversed() if backwards else self._first
+        return sum([int(self.root.degree(nodes, *way).sum()) for way in network.ways])
+
+
+class BatchCost:
+    """Tells when searches that run together had better run one by one."""
+
+    __slots__ = ("_levels", "_pairs")
+
+    def __init__(self) -> None:
+        self._levels, self._pairs = 0, 0.0
+
+    def add_level(self, pairs: int, searches: int) -> None:
+        """Count a level, for which ``searches`` separate searches would have to run otherwise."""
+        self._levels += 1
+        self._pairs += (_LEVEL_PAIRS + pairs) / max(searches, 1)
+
+    @property
+    def is_deep(self) -> bool:
+        return self._levels >= _DEEP_LEVELS and 4 * self._pairs >= _ALONE_PAIRS
+
+    @property
+    def is_large(self) -> bool:
+        return self._pairs >= _ALONE_PAIRS
+
+
+class Frontiers:
+    """The latest level of each search: ``pairs``, ascending, and their two parts."""
+
+    __slots__ = (
+        "_backwards",
+        "_held",
+        "_older",
+        "_origins",
+        "_recent",
+        "_stepper",
+        "_wanted",
+        "nodes",
+        "pairs",
+        "searches",
+    )
+
+    def __init__(self, stepper: Stepper, origins: Origins, targets: IntArray | None = None) -> None:
+        """Start the searches at their origins, or backwards from ``targets`` if given."""
+        self._stepper = stepper
+        self._origins = origins
+        self._backwards = targets is not None
+        self._older = self._recent = NO_PAIRS
+        self.searches = np.arange(len(origins.rows))
+        self._held = HeldMemory(stepper.budget)
+        self._wanted: BoolArray | None = None
+        self.nodes = origins.nodes if targets is None else targets
+        self.pairs = self.searches * stepper.width + self.nodes
+
+    def remember(self) -> None:
+        """Keep later levels from coming back to the pairs of this one."""
+        self._held.add(self.pairs.nbytes)
+        self._recent = _merged(self._recent, self.pairs)
+        if len(self._recent) > _RECENT_PAIRS_MAX:
+            self._older, self._recent = _merged(self._older, self._recent), NO_PAIRS
+
+    def seen(self, pairs: IntArray) -> BoolArray:
+        """Which of ``pairs`` are remembered."""
+        found = among(pairs, self._recent)
+        return found | among(pairs, self._older) if len(self._older) else found
+
+    def advance(self) -> None:
+        """Go on to the next level. There must be a pair to go on from."""
+        stepper = self._stepper
+        steps = stepper.follow(self._origins, self.searches, self.nodes, backwards=self._backwards)
+        parts = [distinct(searches * stepper.width + nodes) for searches, _, nodes in steps]
+        pairs = parts[0] if len(parts) == 1 else distinct(np.concatenate(parts))
+        self.pairs = pairs[~self.seen(pairs)]
+        self.searches, self.nodes = np.divmod(self.pairs, stepper.width)
+        stepper.visited += len(pairs)
+
+    def keep(self, searches: BoolArray) -> None:
+        """End the searches for which the mask is false."""
+        self._wanted = searches
+        kept = searches[self.searches]
+        if not kept.all():
+            self.pairs = self.pairs[kept]
+            self.searches, self.nodes = self.searches[kept], self.nodes[kept]
+
+    @property
+    def search_count(self) -> int:
+        """The number of searches that still have a frontier, or 1 if none has."""
+        return 1 + int(np.count_nonzero(self.searches[1:] != self.searches[:-1]))
+
+    def spread(self, depth_max: int | None, *, lazy: bool) -> Iterator[Edges]:
+        """Search forwards from the present level, which has the depth 0.
+
+        Yields searches, nodes and depths. The nodes of one search come once, by ascending depth.
+        ``lazy``: the caller may not need all of them.
+        """
+        searches, starts = self.searches, self.nodes
+        depth, batch, is_batch = -1, BatchCost(), len(self._origins.rows) > 1
+        while is_batch and len(self.pairs) and not (batch.is_deep or batch.is_large):
+            if (depth := depth + 1) > 0:
+                self.advance()
+            self.remember()
+            yield self.searches, self.nodes, np.full(len(self.nodes), depth)
+            if depth == depth_max:
+                return
+            batch.add_level(len(self.pairs), self.search_count)
+        for search in distinct(self.searches).tolist():
+            network = self._stepper.network_after(self._origins, search)
+            own = starts[slice(*searches.searchsorted([search, search + 1]))]
+            for tree, first in growing_trees(network, own, depth_max, lazy=lazy):
+                first = max(first, int(tree.depths.searchsorted(depth, "right")))
+                nodes = tree.nodes[first:]
+                yield np.full(len(nodes), search), nodes, tree.depths[first:]
+                if self._wanted is not None and not self._wanted[search]:
+                    break
+
+
+def _merged(pairs: IntArray, others: IntArray) -> IntArray:
+    """Two ascending arrays as one. The stable sort merges sorted runs in linear time."""
+    return np.sort(np.concatenate((pairs, others)), kind="stable") if len(pairs) else others
+
+
+def distances_between(
+    stepper: Stepper, origins: Origins, targets: IntArray, limits: IntArray
+) -> IntArray:
+    """The fewest steps from each origin to its target, or -1 if that is more than its limit.
+
+    The searches go from both ends, and the side with fewer relationships takes the next step. A
+    search ends when its sides meet, or when one of them has nowhere to go. Searches share their
+    frontier on the side that has fewer distinct nodes, unless their steps depend on the row.
+    """
+    found = np.where(origins.nodes == targets, 0, -1)
+    going = (found < 0) & (limits > 0)
+    if len(found) == 1:
+        return _distances_alone(stepper, origins, targets, limits * going, found)
+    sides = [Frontiers(stepper, origins), Frontiers(stepper, origins, targets)]
+    common, owners = 1, np.arange(len(found))  # that side, and the search of each origin in it
+    if not origins.length and stepper.alike:
+        starts, ends = distinct(origins.nodes), distinct(targets)
+        common, nodes = (0, starts) if len(starts) < len(ends) else (1, ends)
+        owners = nodes.searchsorted(sides[common].nodes)
+        some = Origins.at(origins.rows[: len(nodes)], nodes)
+        sides[common] = Frontiers(stepper, some, nodes if common else None)
+    shared, own = sides[common], sides[1 - common]
+    # The shared side has few relationships, but each of its steps keeps all searches waiting. That
+    # counts against it, so that the other side gets its turn, and finds its dead ends.
+    waiting, waited = (len(found) - len(shared.nodes)) * _WAITING_COST, [0.0, 0.0]
+    start_count = len(sides[0].nodes)
+    for side in sides:
+        side.remember()
+    distance, batch = 0, BatchCost()
+    while going.any() and not batch.is_deep:
+        own.keep(going)
+        shared.keep(_marked(owners[going], len(found)))
+        near, far = sides
+        cost = stepper.degree(near.nodes, backwards=False) + waited[0]
+        if cost > start_count and stepper.degree(far.nodes, backwards=True) + waited[1] < cost:
+            near = far
+        waited[common] = waited[common] + waiting if near is shared else 0
+        near.advance()
+        near.remember()
+        distance += 1
+        batch.add_level(len(near.pairs), shared.search_count)
+        meets = among(owners[own.searches] * stepper.width + own.nodes, shared.pairs)
+        found[own.searches[meets]] = distance
+        going = _marked(own.searches, len(found)) & _marked(shared.searches, len(found))[owners]
+        going &= (found < 0) & (limits > distance)
+    return _distances_alone(stepper, origins, targets, limits * going, found)
+
+
+def _distances_alone(
+    stepper: Stepper, origins: Origins, targets: IntArray, limits: IntArray, found: IntArray
+) -> IntArray:
+    """Complete ``found`` where the limit is positive, with one search for each distinct end."""
+    searches = keys = (limits > 0).nonzero()[0]
+    near, far = origins.nodes, targets
+    if len(searches) > 1 and stepper.alike and not origins.length:
+        if len(distinct(far[searches])) < len(distinct(near[searches])):
+            near, far = far, near
+        searches = searches[near[searches].argsort(kind="stable")]
+        keys = near[searches]
+    for run in _runs(keys):
+        group = searches[run]
+        network, limit = stepper.network_after(origins, group.item(0)), int(limits[group].max())
+        if len(group) == 1:
+            search = PairSearch(network, network.reversed(), limit)
+            found[group] = search.distance(origins.nodes[group].item(), targets[group].item())
+            continue
+        network = network.reversed() if near is targets else network
+        goals, numbers = numbered(far[group])
+        depths = np.full(len(goals), -1)
+        for tree, first in growing_trees(network, near[group[:1]], limit):
+            hits = first + among(tree.nodes[first:], goals).nonzero()[0]
+            depths[goals.searchsorted(tree.nodes[hits])] = tree.depths[hits]
+            if depths.min() >= 0:
+                break
+        found[group] = np.where(depths[numbers] <= limits[group], depths[numbers], -1)
+    return found
+
+
+def _runs(keys: IntArray) -> list[slice]:
+    """The stretches of equal keys."""
+    cuts = ((keys[1:] != keys[:-1]).nonzero()[0] + 1).tolist()
+    return [slice(*ends) for ends in pairwise([0, *cuts, len(keys)])] if len(keys) else []
+
+
+def _marked(places: IntArray, count: int) -> BoolArray:
+    marks = np.zeros(count, dtype=np.bool_)
+    marks[places] = True
+    return marks

@@ -1,0 +1,176 @@
+"""Lists paths one step at a time, in plain Python.
+
+A level of trails costs dozens of NumPy calls, however few they are. Along a chain, that is all of
+the time. ``NarrowTrails`` therefore takes over from the operators while the trails are few.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+import numpy as np
+
+from rayft.graph.storage.adjacency import Incident
+from rayft.graph.traversal.breadth import (
+    reachable,
+    reached_subgraph,
+)
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.network import Network, SubgraphNetwork
+from rayft.graph.traversal.subgraph import NO_IDS
+from rayft.graph.traversal.walks import Matrix
+from rayft.graph.values.references import PathRef
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["NarrowTrails", "simple_paths_between"]
+
+
+# With more trails of one length, arrays are faster.
+_TRAILS_MAX = 96
+_LOOKBACK_MAX = 512
+_TRAIL_BYTES, _EARLIER_STEP_BYTES = 200, 80
+
+
+class NarrowTrails:
+    """Extends a few trails of one length level by level, until they end or become many.
+
+    The trails have the relationships ``earlier``, and end at ``nodes``. They have the first
+    *places*, and each longer trail gets the next one. ``repeats``: they are walks, which may use a
+    relationship again.
+    """
+
+    def __init__(
+        self, network: Network, earlier: Matrix, nodes: IntArray, *, repeats: bool
+    ) -> None:
+        self._network, self._earlier, self._repeats = network, earlier, repeats
+        self._held = HeldMemory(network.budget)
+        self._held.add(_EARLIER_STEP_BYTES * earlier.size)
+        self._earlier_sets = [set(trail) for trail in earlier.tolist()]
+        # For each relationship in any trail, the first place that has it.
+        self._first_use: dict[int, int] = dict.fromkeys(earlier.ravel().tolist(), 0)
+        # For each place: the trail that it extends, its last relationship, and its first place.
+        self._parents, self._relationships = [-1] * len(nodes), [-1] * len(nodes)
+        self._origins = [*range(len(nodes))]
+        self.frontier = nodes  # where the longest trails end; they have the last places
+        self.length = int(earlier.shape[1])
+        self.is_wide = False
+
+    @property
+    def count(self) -> int:
+        return len(self._parents)
+
+    def origins(self, first: int) -> IntArray:
+        """For the places from ``first`` on, the given trail that each begins with."""
+        return np.array(self._origins[first:], dtype=np.int64)
+
+    def advance(self, trails_min: int, length_max: int | None) -> tuple[IntArray, IntArray]:
+        """Add whole levels with about ``trails_min`` trails, and return their ends and lengths."""
+        network, compact, first_length = self._network, self._network.compact(), self.length + 1
+        start = NO_IDS if compact is None else compact.subgraph.positions(self.frontier)
+        if compact is None or (start < 0).any():
+            nodes, sizes = self._levels(network.incident, self.frontier, trails_min, length_max)
+        else:
+            nodes, sizes = self._levels(compact.incident_ids, start, trails_min, length_max)
+            nodes = compact.subgraph.nodes.take(nodes)
+        network.count_narrow_step(len(nodes), len(nodes))
+        self._held.add(_TRAIL_BYTES * len(nodes))
+        if sizes:
+            self.frontier = nodes[len(nodes) - sizes[-1] :]
+        self.length += len(sizes)
+        return nodes, np.arange(first_length, self.length + 1).repeat(sizes)
+
+    def _levels(
+        self,
+        incident: Callable[[int], Incident],
+        frontier: IntArray,
+        trails_min: int,
+        length_max: int | None,
+    ) -> tuple[IntArray, list[int]]:
+        """The ends of the next levels' trails, and the size of each level."""
+        parents, relationships, origins = self._parents, self._relationships, self._origins
+        first_use, queue = self._first_use, frontier.tolist()
+        count = level_end = len(parents)
+        first, enough = count - len(queue), count + trails_min
+        levels_max = None if length_max is None else length_max - self.length
+        sizes: list[int] = []
+        for place, node in enumerate(queue, first):  # the queue grows meanwhile
+            ids, ends = incident(node)
+            if count + len(ends) - level_end > _TRAILS_MAX:
+                del parents[level_end:], relationships[level_end:], origins[level_end:]
+                self.is_wide = True
+                break
+            for step, id in enumerate(ids):
+                if id not in first_use:
+                    first_use[id] = count
+                elif self._has(place, id):
+                    continue
+                queue.append(ends[step])
+                parents.append(place)
+                relationships.append(id)
+                origins.append(origins[place])
+                count += 1
+            if place + 1 == level_end:
+                sizes.append(count - level_end)
+                level_end = count
+                if count >= enough or len(sizes) == levels_max or self.is_wide:
+                    break
+        return np.array(queue[len(frontier) : level_end - first], dtype=np.int64), sizes
+
+    def _has(self, place: int, relationship: int) -> bool:
+        """Whether the trail at a place has a relationship, and so must not take it again."""
+        if self._repeats:
+            return False
+        if relationship in self._earlier_sets[self._origins[place]]:
+            return True
+        first, steps = self._first_use[relationship], 0
+        while place >= first and self._relationships[place] != relationship:
+            place, steps = self._parents[place], steps + 1
+        if steps > _LOOKBACK_MAX:  # arrays compare long trails faster
+            self.is_wide = True
+            self._network.budget.check()
+        return place >= first
+
+    def relationships_of(self, places: IntArray) -> list[IntArray]:
+        """All relationships of the trails at some places."""
+        known: dict[int, IntArray] = dict(enumerate(self._earlier))
+        for wanted in sorted(places.tolist()):
+            place, newer = wanted, []
+            while place not in known:
+                newer.append(self._relationships[place])
+                place = self._parents[place]
+            known[wanted] = np.concatenate((known[place], np.array(newer[::-1], dtype=np.int64)))
+        return [known[place] for place in places.tolist()]
+
+
+def simple_paths_between(
+    network: Network, source: int, target: int, length_max: int
+) -> Iterator[PathRef]:
+    """All paths without a repeated node, depth first, with the last step of a node first.
+
+    A step is taken only if the target can still be reached in time.
+    """
+    if source == target:
+        yield PathRef((source,), ())
+        return
+    part = reached_subgraph(network, np.array([source]), length_max)
+    if (goal := part.position(target)) < 0:
+        return
+    compact = SubgraphNetwork(part, network.budget)
+    compact.held.add(2 * part.size_bytes)
+    length_max = min(length_max, len(part.nodes))
+    distances = np.full(len(part.nodes), length_max)
+    distances.put(*reachable(compact.reversed(), np.array([goal]), length_max))
+    left, targets, start = distances.data, part.targets.data, part.position(source)
+    path = {start: -1}  # each position with the entry that leads to it
+    stack = [reversed(compact.incident(start)[0])]
+    while stack:
+        compact.count_narrow_step(0, 1)
+        if (entry := next(stack[-1], None)) is None:
+            stack.pop()
+            path.popitem()
+        elif (node := targets[entry]) == goal:
+            nodes, ids = part.nodes[[*path, goal]], part.relationships[[*path.values(), entry][1:]]
+            yield PathRef(tuple(nodes.tolist()), tuple(ids.tolist()))
+        elif node not in path and len(path) + left[node] <= length_max:
+            path[node] = entry
+            stack.append(reversed(compact.incident(node)[0]))

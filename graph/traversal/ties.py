@@ -1,0 +1,138 @@
+"""Lists all shortest or all cheapest paths, from the distances that a search has found.
+
+A step lies on such a path if the distance of the node before it and its own weight add up to the
+distance of the node after it. The paths are read off backwards from their ends, in blocks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import among, numbered
+from rayft.graph.traversal.breadth import (
+    BreadthFirst,
+    steps_within,
+)
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
+from rayft.graph.traversal.tree import SearchTree
+from rayft.graph.traversal.walks import Walks
+from rayft.graph.values.arrays import pieces
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["TOLERANCE", "ShortestSteps", "all_between", "all_cheapest"]
+
+# Two sums of weights are equal if they differ by less than this fraction.
+TOLERANCE = 1e-9
+_BLOCK_ROWS = 8_192
+# A block of long walks has fewer rows, because blocks of all lengths wait at one time.
+_WAITING_STEPS_MAX = 1 << 22
+
+
+class ShortestSteps:
+    """The steps from each level of a breadth-first tree to the next."""
+
+    def __init__(self, network: Network, tree: SearchTree) -> None:
+        self._budget, self._held = network.budget, HeldMemory(network.budget)
+        parts = [(NO_IDS, NO_IDS, NO_IDS)]
+        for here, ids, there in steps_within(network, tree, tree.depths.item(-1)):
+            on = (tree.depths.take(there) > tree.depths.take(here)).nonzero()[0]
+            self._held.add(32 * len(on))
+            parts.append((tree.nodes[there[on]], ids[on], tree.nodes[here[on]]))
+        self._back = Subgraph.of_steps(*map(np.concatenate, zip(*parts, strict=True)), tree.nodes)
+
+    def back(self, walks: Walks, depth: int) -> Iterator[Walks]:
+        """Extend walks that end at nodes of one ``depth`` to the start, in all shortest ways."""
+        rows_max = min(_BLOCK_ROWS, _WAITING_STEPS_MAX // (depth + walks.nodes.shape[1]) ** 2)
+        back, held, stack = self._back, HeldMemory(self._budget), [(depth, walks)]
+        held.add(walks.nbytes)
+        while stack:
+            self._budget.check()
+            depth, walks = stack.pop()
+            held.add(-walks.nbytes)
+            if depth == 0:
+                yield walks
+                continue
+            last = back.nodes.searchsorted(walks.nodes[:, -1])
+            for piece in pieces(back.offsets[last + 1] - back.offsets[last], max(rows_max, 16)):
+                rows, entries = back.entries_of(last[piece])
+                nodes = back.nodes.take(back.targets.take(entries))
+                longer = walks.longer(rows + piece.start, back.relationships.take(entries), nodes)
+                held.add(longer.nbytes)
+                stack.append((depth - 1, longer))
+
+
+def all_between(
+    network: Network, source: int, target: int, minimum: int, maximum: int | None
+) -> Iterator[Walks]:
+    """All shortest paths between two different nodes, if their length is allowed."""
+    ahead, back = BreadthFirst(network, [source]), BreadthFirst(network.reversed(), [target])
+    meeting = NO_IDS
+    while not len(meeting):
+        near, far = (back, ahead) if len(back.frontier) < len(ahead.frontier) else (ahead, back)
+        if not len(near.frontier) or ahead.depth + back.depth == maximum:
+            return
+        near.advance()
+        frontier = np.asarray(near.frontier, dtype=np.int64)
+        meeting = frontier[far.numbers.find(frontier) >= 0]
+    if ahead.depth + back.depth >= minimum:
+        first, second = (ShortestSteps(side.network, side.tree()) for side in (ahead, back))
+        for walks in first.back(Walks.of_length_zero(np.sort(meeting)), ahead.depth):
+            yield from second.back(walks.turned(), back.depth)
+
+
+def all_cheapest(
+    network: Network, origin: int, tree: SearchTree, places: IntArray, maximum: int | None
+) -> Iterator[tuple[Walks, FloatArray]]:
+    """All cheapest paths without a repeated node to some ``places`` of a tree, with their costs.
+
+    If paths have at most ``maximum`` steps, the tree has all labels of a relaxation by length.
+    """
+    least, back, held = _LeastCosts(tree), network.reversed(), HeldMemory(network.budget)
+    stack = [
+        (Walks.of_length_zero(tree.nodes[part]), tree.costs[part], tree.costs[part])
+        for part in np.array_split(places, max(len(places) // _BLOCK_ROWS, 1))
+    ]
+    held.add(places.nbytes)
+    while stack:
+        walks, totals, here = stack.pop()
+        held.add(-walks.nbytes)
+        left = None if maximum is None else maximum - walks.relationships.shape[1]
+        if left == 0 or not len(walks):
+            continue
+        last = walks.nodes[:, -1]
+        for rows, ids, nodes in back.expand(last):
+            before = least.of(nodes, None if left is None else left - 1)
+            gap = np.abs(before + back.weights(last[rows], ids, nodes) - here[rows])
+            steps = (gap <= TOLERANCE * np.maximum(here[rows], 1.0)).nonzero()[0]
+            steps = steps[(walks.nodes[rows[steps]] != nodes[steps, None]).all(axis=1)]
+            for start in range(0, len(steps), _BLOCK_ROWS):
+                part = steps[start : start + _BLOCK_ROWS]
+                longer, sums = walks.longer(rows[part], ids[part], nodes[part]), totals[rows[part]]
+                done = nodes[part] == origin
+                if done.any():
+                    yield longer.take(done).turned(), sums[done]
+                stack.append((longer.take(~done), sums[~done], before[part][~done]))
+                held.add(stack[-1][0].nbytes)
+
+
+class _LeastCosts:
+    """The least cost of each node in a tree of labels, by the number of steps allowed."""
+
+    def __init__(self, tree: SearchTree) -> None:
+        self._nodes, numbers = numbered(tree.nodes)
+        self._width = int(tree.depths.max()) + 1
+        keys = numbers * self._width + tree.depths
+        order = keys.argsort(kind="stable")  # a later label of a node is cheaper
+        self._keys, self._costs = keys[order], tree.costs[order]
+
+    def of(self, nodes: IntArray, steps_max: int | None) -> FloatArray:
+        """The costs of some nodes; infinite where no path is known."""
+        firsts = self._nodes.searchsorted(nodes) * self._width
+        depth = self._width - 1 if steps_max is None else min(steps_max, self._width - 1)
+        places = self._keys.searchsorted(firsts + depth, "right") - 1
+        known = among(nodes, self._nodes) & (places >= 0) & (self._keys[places] >= firsts)
+        return np.where(known, self._costs[places], np.inf)

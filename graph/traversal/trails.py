@@ -1,0 +1,148 @@
+"""The k shortest trails between two nodes, by length, and ways round from a node to itself.
+
+Trails are enumerated from the source, depth first in blocks, with a limit on their length: a
+partial trail that cannot reach the target within the limit is not followed (``distances.py``). If
+more trails are wanted than were found, the limit goes up to the least length that was turned away
+(iterative deepening A*, Korf 1985). So the first trails cost little more than a shortest path.
+
+Without directions the distance says little of ways round: the shortest way back is the way come.
+``shortest_cycle`` finds the length of the shortest way round that uses no relationship twice. It
+labels each node with the relationship by which the search left the origin. A relationship between
+nodes with different labels closes a way round.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import among
+from rayft.graph.traversal.breadth import (
+    growing_trees,
+    steps_within,
+)
+from rayft.graph.traversal.distances import FAR, Distances, behind_bridges, step_work
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.stored import StoredNetwork
+from rayft.graph.traversal.tree import SearchTree
+from rayft.graph.traversal.walks import Walks
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["shortest_cycle", "shortest_trails"]
+
+_BLOCK_ROWS = 8192
+
+
+def shortest_trails(
+    network: StoredNetwork,
+    origin: int,
+    distances: Distances,
+    minimum: int,
+    maximum: int | None,
+    count: int,
+    *,
+    groups: bool,
+) -> Iterator[Walks]:
+    """Trails from the origin to the target of ``distances``.
+
+    They are the ``count`` shortest, or all of the ``count`` smallest lengths.
+    """
+    search = _Enumeration(network, origin, distances)
+    limit = minimum
+    distances.spend(0)
+    while count > 0:
+        limit = max(limit, distances.at_least(np.array([origin])).item())
+        if limit >= FAR or (maximum is not None and limit > maximum):
+            return
+        found = 0
+        for walks in search.of_length(limit):
+            if not groups:
+                walks = walks.slice(0, count - found)
+            found += len(walks)
+            yield walks
+            if not groups and found == count:
+                return
+        count -= (found > 0) if groups else found
+        limit = search.following
+
+
+class _Enumeration:
+    """The trails between two nodes. ``following`` is the least length that was turned away."""
+
+    __slots__ = ("_behind", "_distances", "_network", "_origin", "_work", "following")
+
+    def __init__(self, network: StoredNetwork, origin: int, distances: Distances) -> None:
+        self._network, self._origin, self._distances = network, origin, distances
+        self._behind: IntArray | None = None
+        self._work, self.following = 0, FAR
+
+    def of_length(self, length: int) -> Iterator[Walks]:
+        """All trails of one length."""
+        network, budget = self._network, self._network.budget
+        stack = [Walks.of_length_zero(np.array([self._origin], dtype=np.int64))]
+        self.following, held = FAR, HeldMemory(budget)
+        while stack:
+            budget.check()
+            walks = stack.pop()
+            depth = walks.relationships.shape[1]
+            held.add(-walks.nbytes if depth else 0)
+            if depth == length:
+                yield from filter(len, [walks.take(walks.nodes[:, -1] == self._distances.target)])
+            self._spend(step_work(network, walks.nodes[:, -1]))
+            # The distances may have become better since these trails were made.
+            walks = walks.take(self._in_time(walks.nodes[:, -1], depth, length))
+            for positions, relationships, nodes in network.expand(walks.nodes[:, -1]):
+                fresh = ~(walks.relationships[positions] == relationships[:, None]).any(axis=1)
+                rows = np.flatnonzero(fresh)
+                rows = rows[self._in_time(nodes[rows], depth + 1, length)]
+                for start in range(0, len(rows), _BLOCK_ROWS):
+                    part = rows[start : start + _BLOCK_ROWS]
+                    longer = walks.longer(positions[part], relationships[part], nodes[part])
+                    held.add(longer.nbytes)
+                    stack.append(longer)
+
+    def _spend(self, work: int) -> None:
+        self._work += work
+        self._distances.spend(work)
+        # Without directions, a trail may be near the target and have used the only way there.
+        is_undirected = self._network.is_undirected
+        if self._behind is None and is_undirected and self._distances.is_outworked(self._work):
+            self._behind = behind_bridges(self._network, self._origin, self._distances.target)
+
+    def _in_time(self, nodes: IntArray, depth: int, length: int) -> BoolArray:
+        """Which trails of ``depth`` steps to some nodes may reach the target in ``length``."""
+        needed = depth + self._distances.at_least(nodes)
+        if self._behind is not None:
+            needed[among(nodes, self._behind)] = FAR
+        in_time: BoolArray = needed <= length
+        if not in_time.all():
+            self.following = min(self.following, int(needed[~in_time].min()))
+        return in_time
+
+
+def shortest_cycle(network: Network, origin: int) -> int:
+    """The length of the shortest trail from a node to itself, or ``FAR``.
+
+    The network must allow each step in both directions, or in neither.
+    """
+    for tree, _ in growing_trees(network, np.array([origin]), with_paths=True):
+        if (length := _cycle_within(network, tree, tree.depths.item(-1))) < FAR:
+            return length
+    return _cycle_within(network, tree, FAR)
+
+
+def _cycle_within(network: Network, tree: SearchTree, depth: int) -> int:
+    """The shortest way round that a step from the levels above ``depth`` closes, or ``FAR``."""
+    parents, relationships_at = tree.links
+    branches = np.where(parents > 0, parents, np.arange(len(parents)))
+    for _ in range(tree.depths.item(-1).bit_length()):
+        branches = branches.take(branches)
+    labels, best = np.append(-1, relationships_at(branches[1:])), FAR
+    for here, relationships, there in steps_within(network, tree, depth):
+        label = np.where(here == 0, relationships, labels[here])
+        closes = np.where(there == 0, here == 0, label != labels[there])
+        lengths = tree.depths[here[closes]] + 1 + tree.depths[there[closes]]
+        best = int(lengths.min(initial=best))
+    return best

@@ -1,0 +1,53 @@
+"""Walks as matrices: many walks of one length, with a row for each."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Matrix", "Walks"]
+
+Matrix = npt.NDArray[np.int64]
+
+
+@dataclass(slots=True)
+class Walks:
+    """Ways of equal length; column 0 of ``nodes`` is where they begin."""
+
+    nodes: Matrix  # one column more than relationships
+    relationships: Matrix
+
+    def __len__(self) -> int:
+        return len(self.nodes)
+
+    @property
+    def nbytes(self) -> int:
+        return self.nodes.nbytes + self.relationships.nbytes
+
+    def turned(self) -> Walks:
+        """Return the same walks reversed."""
+        return Walks(self.nodes[:, ::-1], self.relationships[:, ::-1])
+
+    def take(self, rows: npt.NDArray[Any]) -> Walks:
+        """Return the walks at ``rows``, which are positions or a mask."""
+        return Walks(self.nodes[rows], self.relationships[rows])
+
+    def slice(self, start: int, stop: int) -> Walks:
+        return Walks(self.nodes[start:stop], self.relationships[start:stop])
+
+    @staticmethod
+    def of_length_zero(nodes: IntArray) -> Walks:
+        """Make a walk of length zero at each of ``nodes``."""
+        return Walks(nodes[:, None], np.zeros((len(nodes), 0), dtype=np.int64))
+
+    def longer(self, rows: IntArray, relationships: IntArray, nodes: IntArray) -> Walks:
+        """The ways at ``rows``, each with one more step."""
+        return Walks(
+            np.concatenate((self.nodes[rows], nodes[:, None]), axis=1),
+            np.concatenate((self.relationships[rows], relationships[:, None]), axis=1),
+        )
