@@ -27,6 +27,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import asdict
 
 from rayft.graph.cypher.algebra.effects import writes
+from rayft.graph.cypher.binder.clauses import BoundQuery, bind
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
@@ -74,16 +75,16 @@ class PieceExecutable(Executable):
 class PieceShape(Shape):
     """A piece of a statement, planned for a root as statements are."""
 
-    __slots__ = ("_number", "_pieces", "piece")
+    __slots__ = ("_number", "_query", "piece")
 
-    def __init__(self, whole: Shape, pieces: tuple[Piece, ...], number: int) -> None:
+    def __init__(self, whole: Shape, query: BoundQuery, number: int, piece: Piece) -> None:
         super().__init__(whole.analysed, whole.procedures, whole.functions)
-        self.piece = pieces[number]
-        self._pieces = pieces
+        self.piece = piece
+        self._query = query
         self._number = number
 
     def _plan(self, root: GraphReads) -> Executable:
-        planned = plan_pieces(self._pieces, statistics_of(root), self.procedures)[self._number]
+        planned = plan_pieces(self._query, statistics_of(root), self.procedures)[self._number]
         plan = planned.plan
         operator = compile_plan(plan, self.procedures, self.functions, planned.columns)
         return PieceExecutable(plan, operator, planned.fields, nulls=planned.nulls)
@@ -92,8 +93,9 @@ class PieceShape(Shape):
 def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
     """The pieces of a statement with CALL { ... } IN TRANSACTIONS."""
     assert isinstance(shape.statement, Query)
-    pieces = cut(with_call_pieces(shape.statement))
-    return tuple(PieceShape(shape, pieces, number) for number in range(len(pieces)))
+    (part,) = with_call_pieces(shape.statement).parts
+    query = bind(part, shape.procedures)
+    return tuple(PieceShape(shape, query, *each) for each in enumerate(cut(query)))
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,8 @@ from unittest.mock import patch
 
 from neo4j.time import DateTime
 
+from rayft.graph.cypher.binder import expressions as bound_expressions
+from rayft.graph.cypher.binder.canonical import Canonicalizer
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.operators import memoize as memo_operator
 from rayft.graph.cypher.operators.counting import cycles, loading, operator, room
@@ -41,6 +43,7 @@ from rayft.graph.cypher.rules import (
 )
 from rayft.graph.cypher.statements import prepared
 from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import joined_by
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import topology
@@ -119,7 +122,11 @@ _WAYS = (
 
 # The planner's own rewrites, each with what stands in for it in a literal way.
 _LITERAL: tuple[tuple[object, str, Callable[..., object]], ...] = (
-    (planner, "normal_form", lambda clauses, *_: clauses),
+    (planner, "optimized", lambda operators, *_: [*operators]),
+    (Canonicalizer, "of", lambda self, node: node),
+    (Canonicalizer, "condition", lambda self, node: node),
+    (Canonicalizer, "junction", lambda self, operator, operands: joined_by(operator, operands)),
+    (bound_expressions, "unrolled", lambda path: path),
     (patterns, "factors", conjuncts),
     (patterns, "move_into_steps", lambda *_: None),
     (patterns, "length_bound", lambda *_: None),

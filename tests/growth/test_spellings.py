@@ -150,6 +150,15 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             "MATCH (a:P)-[:K*3]->(b) WITH a, collect(b) AS l UNWIND l AS c RETURN sum(c.age)",
         ),
         (
+            "MATCH (a:P)-[:K]->() MATCH (a)-[:K]->()-[:IN]->(b) RETURN max(b.id)",
+            "MATCH (a:P)-[:K]->() MATCH (a)-[:K]->()-[:IN]->(b) WITH a, collect(b) AS b"
+            " UNWIND b AS c RETURN max(c.id)",
+        ),
+        (
+            "MATCH (a:P)-[:K*3]->(c) WITH a, count(c) AS n RETURN max(n)",
+            "MATCH (a:P)-[:K*3]->(c) WITH a, collect(c) AS c RETURN max(size(c))",
+        ),
+        (
             "RETURN COUNT { (:P)-[:K*2]->() } + COUNT { (:P)-[:K*3]->() }",
             "MATCH (:P)-[:K*2..3]->(b) RETURN count(b)",
         ),
@@ -161,6 +170,10 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             for path in (
                 "(:P {id: 3})-[s:K*5]->()"
                 " WHERE all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)",
+                "(:P {id: 3})-[s:K*5]->()"
+                " WHERE all(i IN range(0, size(s) - 2) WHERE s[1 + i].at > s[i].at)",
+                "(:P {id: 3})-[s:K*5]->()"
+                " WHERE NOT any(i IN range(0, size(s) - 2) WHERE s[i].at >= s[i + 1].at)",
                 "()<-[:K*5]-(:P {id: 3}) WITH p, [r IN relationships(p) | r.at] AS t"
                 " WHERE none(i IN range(1, length(p) - 1) WHERE t[i - 1] <= t[i])",
             )

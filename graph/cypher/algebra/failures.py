@@ -150,18 +150,3 @@ class _Totality(NamedTuple):
         if part.test or not self.of_predicate(part.where):
             return False
         return part.properties is None or self._of_compared(nodes_below(part.properties))
-
-
-def type_of(value: s.Expression, types: Types) -> str | None:
-    """The kind of an expression that no row can make fail; None for any other."""
-    return None if can_fail(value, types, by_row=True) else kind_of(value, types)
-
-
-def is_condition(test: s.Expression | None, types: Types) -> bool:
-    return not predicate_can_fail(test, types, by_row=True)
-
-
-def is_total_match(
-    patterns: tuple[s.PathPattern, ...], where: s.Expression | None, types: Types
-) -> bool:
-    return not match_can_fail(patterns, where, types, by_row=True)

@@ -74,6 +74,7 @@ from rayft.graph.cypher.syntax.trees import (
     variables_in,
     walk,
 )
+from rayft.graph.cypher.syntax.variables import written_name
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.values.vector import Kind
 
@@ -139,7 +140,7 @@ def _parameter(expression: syntax.Parameter, scope: Scope) -> Compiled:
 def _variable(expression: syntax.Variable, scope: Scope) -> Compiled:
     if expression.name not in scope:
         raise CypherSemanticError(
-            f"Variable `{expression.name}` not defined", detail="UndefinedVariable"
+            f"Variable `{written_name(expression.name)}` not defined", detail="UndefinedVariable"
         )
     return VariableNode(expression.name)
 

@@ -69,7 +69,8 @@ _LIFTS_AFTER: Final = {
 # Of these, the words that are names unless a parenthesis follows.
 _NAMES: Final = frozenset({"FOREACH", "INSERT"})
 _PARENTHESIS: Final = re.compile(r"\s*\(")
-_COUNT_COMPARED: Final = re.compile(r"(\}|\]\s*\))\s*(>=?|=|<>)\s*$")
+_COUNT_COMPARED: Final = re.compile(r"(\}|\]\s*\))\s*([<>]=?|=|<>)\s*$")
+_COUNT_FOLLOWS: Final = re.compile(r"(?i)\s*+([<>]=?|=|<>)\s*+(count\s*+\{|size\(\s*+\[)")
 _OVER_PLACES: Final = re.compile(r"\((?i:(?<!each\()(?<!each \()\s*\w++\s+in\s+range)")
 _TYPE_BEFORE: Final = re.compile(r"\((?i:(?<=\btype\()\w++\)\s*+(=\s*+|in\s*+\[[^\]]*+))$")
 _NAMES_AFTER: Final = re.compile(r"(?i)\s*+(=\s*+type|in\s++labels)\(")
@@ -207,6 +208,8 @@ def _shapes_plan(written: str, text: str, start: int) -> bool:
     if text.endswith("..-", 0, start):
         return True
     if written != "2" and _COUNT_COMPARED.search(text, max(start - 16, 0), start):
+        return True
+    if written != "2" and _COUNT_FOLLOWS.match(text, start + 1):
         return True
     return _OVER_PLACES.search(text, max(start - 256, 0), start) is not None
 

@@ -10,14 +10,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import NamedTuple, TypeVar
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.algebra.types import ANY, NODE, RELATIONSHIP, Types
+from rayft.graph.cypher.binder.clauses import BoundQuery
+from rayft.graph.cypher.functions.signatures import signature_of
 from rayft.graph.cypher.planner.logical.arguments import by_values
-from rayft.graph.cypher.planner.logical.names import mentioned
+from rayft.graph.cypher.planner.logical.building import pipeline_of
+from rayft.graph.cypher.planner.logical.operators import Pipeline
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables
 from rayft.graph.cypher.syntax.variables import (
@@ -25,10 +28,10 @@ from rayft.graph.cypher.syntax.variables import (
     descendants,
     free_variables,
     has_pattern,
+    mentioned,
     nodes_below,
-    rename_variables,
     rewrite,
-    takes_all,
+    written_name,
 )
 from rayft.graph.errors import CypherSyntaxError
 from rayft.graph.values.vector import Kind
@@ -43,11 +46,9 @@ __all__ = [
     "Scope",
     "Statistics",
     "Way",
-    "as_existence",
     "is_plain",
     "named_in_patterns",
     "united",
-    "visible",
 ]
 
 # What a variable holds: NODE, RELATIONSHIP, OBJECT (a path or a list of relationships), PLAIN, or
@@ -60,12 +61,16 @@ Patterns = tuple[s.PathPattern, ...]
 Way = tuple[str | None, tuple[str, ...], str]
 # A value with no node or relationship anywhere in it. The planner needs no finer kinds of these.
 PLAIN = Kind.STRING
-# Functions whose value holds no entity although their argument may be one.
-_PLAIN_FUNCTIONS = frozenset(
-    ("id", "elementid", "type", "labels", "keys", "size", "length", "count")
-)
 
 _Tree = TypeVar("_Tree")
+_Subquery = (
+    s.CollectSubquery
+    | s.CountSubquery
+    | s.ExistsSubquery
+    | s.PatternComprehension
+    | s.PatternCount
+    | s.PatternPredicate
+)
 # Among fewer rows, values do not repeat enough to be worth a column.
 _MANY_ROWS = 100
 _TYPES: dict[Kind | None, str] = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
@@ -131,14 +136,14 @@ class PlannedQuery(NamedTuple):
     scope: Scope
 
 
-def united(query: s.Query, parts: list[PlannedQuery], *, in_order: bool = False) -> PlannedQuery:
-    """The UNION of a query's parts. ``in_order``: its rows follow those around a subquery."""
+def united(parts: list[PlannedQuery], *, distinct: bool, in_order: bool = False) -> PlannedQuery:
+    """The UNION of some parts. ``in_order``: its rows follow those around a subquery."""
     if len(parts) == 1:
         return parts[0]
     (_, names, kinds), rows = parts[0], sum(part.plan.rows for part in parts)
     plan: p.Plan = p.Union(tuple(part.plan for part in parts), names, rows=rows)
     plan = p.RowOrder(plan, rows=rows) if in_order else plan
-    if not query.union_all[0] and names:  # analysis refuses UNION beside UNION ALL
+    if distinct and names:
         plan = p.Distinct(plan, names, rows=rows)
     # Of a column it is known what all parts agree on.
     scope = {n: kinds[n] if all(o.scope.get(n) is kinds[n] for o in parts) else None for n in names}
@@ -149,15 +154,16 @@ def united(query: s.Query, parts: list[PlannedQuery], *, in_order: bool = False)
 class PlannerContext:
     """One planning run: statistics and a source of fresh hidden names.
 
-    ``plan_pattern`` and ``plan_clauses`` are the functions of these names. They and the lifting of
+    ``plan_pattern`` and ``plan_pipeline`` are the functions of these names. They and the lifting of
     patterns need one another.
     """
 
     statistics: Statistics
     procedures: Procedures
     plan_pattern: Callable[[PlannerContext, p.Plan, Patterns, s.Expression | None, Scope], Planned]
-    plan_clauses: Callable[[PlannerContext, tuple[s.Clause, ...], Scope, Scope], PlannedQuery]
-    # What clauses before have said of variables: for estimates, as a name may be used again.
+    plan_pipeline: Callable[[PlannerContext, Pipeline, Scope, Scope, Names], PlannedQuery]
+    query: BoundQuery
+    # The labels that earlier clauses have required of variables, for estimates.
     labels: dict[str, set[str]] = field(default_factory=dict)
     # Whether a pattern is being planned as a way to one of its nodes (``matching/semi_joins.py``).
     in_semi_join: bool = False
@@ -171,10 +177,16 @@ class PlannerContext:
         self._counter += 1
         return f"{p.HIDDEN}{prefix}{self._counter}"
 
-    def fresh_variable(self, name: str) -> s.Variable:
-        """A variable in place of ``name``. Unlike a hidden column, it is a part of ``WITH *``."""
-        self._counter += 1
-        return s.Variable(f" {name}{p.HIDDEN}{self._counter}")
+    def plan_clauses(
+        self,
+        clauses: tuple[s.Clause, ...],
+        scope: Scope,
+        imported: Scope,
+        kept: Names = frozenset(),
+    ) -> PlannedQuery:
+        """The plan of bound clauses. See ``planner.plan_pipeline`` for the other arguments."""
+        pipeline = pipeline_of(clauses, scope, imported, self.fresh)
+        return self.plan_pipeline(self, pipeline, scope, imported, kept)
 
     def named(self, path: s.PathPattern) -> s.PathPattern:
         """A path of single relationships with a name for each of these and of its nodes."""
@@ -183,8 +195,11 @@ class PlannerContext:
         return replace(path, nodes=nodes, relationships=steps)
 
     def types_of(self, scope: Scope) -> Types:
-        known = {} if self.has_deleted else _TYPES
-        return {name: known.get(kind, ANY) for name, kind in scope.items()}
+        """The types of the variables in a scope, the planner's own included."""
+        if self.has_deleted:
+            return {name: self.query.surviving_types.get(name, ANY) for name in scope}
+        declared = self.query.types
+        return {name: _TYPES.get(kind) or declared.get(name, ANY) for name, kind in scope.items()}
 
     # ----------------------------------------------------------------- lifting of patterns
 
@@ -199,11 +214,8 @@ class PlannerContext:
         if not has_pattern(tree):
             return plan, tree
 
-        def visit(node: Any) -> Any:
+        def visit(node: object) -> s.Expression | None:
             nonlocal plan
-            node = as_existence(node)
-            if isinstance(node, s.Unary):
-                return replace(node, operand=rewrite(node.operand, visit))
             if isinstance(node, PATTERNS):
                 plan, column = self._computed(plan, node, scope)
                 return column
@@ -213,42 +225,42 @@ class PlannerContext:
             if isinstance(node, s.Quantifier) and has_pattern(node.predicate):
                 values = s.ListComprehension(node.variable, node.source, None, node.predicate)
                 name = self.fresh("x")
-                return s.Quantifier(node.quantifier, name, visit(values), s.Variable(name))
+                return s.Quantifier(node.quantifier, name, rewrite(values, visit), s.Variable(name))
             if isinstance(node, s.Reduce) and has_pattern(node.body):
-                plain = _without_patterns(node, self.fresh("x"), s.Variable(self.fresh("l")))
+                plain = _without_patterns(node, s.Variable(self.fresh("l")))
                 return rewrite(plain, visit)
             return None
 
         lifted = rewrite(tree, visit)
         return plan, lifted
 
-    def _computed(self, plan: p.Plan, node: Any, scope: Scope) -> tuple[p.Plan, s.Expression]:
+    def _computed(self, plan: p.Plan, node: _Subquery, scope: Scope) -> tuple[p.Plan, s.Expression]:
         """The plan with a column for a pattern; one that needs no variable is computed once."""
-        if not scope or not scope.keys().isdisjoint(free_variables(node)) or takes_all(node):
+        if not scope or not scope.keys().isdisjoint(free_variables(node)):
             plan, node, values = self.with_values(plan, node, scope)
             return self._roll_up(plan, node, scope | values)
         inner, column = self._roll_up(p.Argument(), node, {})
         names = ((column.name, int(Kind.OBJECT)),)
         return p.Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
 
-    def with_values(self, plan: p.Plan, tree: Any, seen: Scope) -> tuple[p.Plan, Any, Scope]:
+    def with_values(self, plan: p.Plan, tree: _Tree, seen: Scope) -> tuple[p.Plan, _Tree, Scope]:
         """The plan with columns for ``logical/arguments.py``, the subquery, and those columns."""
         if plan.rows < _MANY_ROWS:
             return plan, tree, {}
-        tree, items = by_values(tree, self.types_of(seen), lambda _: s.Variable(self.fresh("v")))
+        tree, items = by_values(tree, self.types_of(seen), self.fresh)
         return extended(plan, items), tree, dict.fromkeys(items, PLAIN)
 
-    def _roll_up(self, plan: p.Plan, node: Any, scope: Scope) -> tuple[p.Plan, s.Variable]:
+    def _roll_up(self, plan: p.Plan, node: _Subquery, scope: Scope) -> tuple[p.Plan, s.Variable]:
         if isinstance(node, s.PatternComprehension):
             found = self.plan_pattern(self, p.Argument(), (node.pattern,), node.predicate, scope)
             return self._collected(plan, found, node.projection)
         if isinstance(node, (s.PatternCount, s.PatternPredicate)):
             inner, _ = self.plan_pattern(self, p.Argument(), node.patterns, node.where, scope)
         else:
-            read = mentioned(node.query).union(visible(scope) if takes_all(node.query) else ())
+            read = mentioned(node.query)
             seen = {name: kind for name, kind in scope.items() if name in read}
-            parts = [self.plan_clauses(self, part.clauses, seen, seen) for part in node.query.parts]
-            inner, columns, _ = united(node.query, parts)
+            parts = [self.plan_clauses(part.clauses, seen, seen) for part in node.query.parts]
+            inner, columns, _ = united(parts, distinct=not all(node.query.union_all))
         if isinstance(node, s.CollectSubquery):
             return self._column(plan, inner, "collect", columns[0])
         is_test = isinstance(node, (s.ExistsSubquery, s.PatternPredicate))
@@ -269,8 +281,8 @@ class PlannerContext:
     ) -> tuple[p.Plan, s.Case]:
         """A list comprehension with a pattern inside: unwind, filter, and collect again."""
         plan, source = self.lift(plan, node.source, scope)
-        item, held = self.fresh("x"), s.Variable(self.fresh("l"))
-        test, value = rename_variables((node.predicate, node.projection), {node.variable: item})
+        item, held = node.variable, s.Variable(self.fresh("l"))
+        test, value = node.predicate, node.projection
         inner: p.Plan = p.Unwind(p.Argument(), held, item, rows=10.0)
         plan, scope = extended(plan, {held.name: source}), {**scope, item: None}
         inner = p.Filter(*self.lift(inner, test, scope), rows=5.0) if test else inner
@@ -278,58 +290,48 @@ class PlannerContext:
         return plan, s.Case(None, ((s.IsNull(held, False), s.Literal(None)),), listed)
 
 
-def as_existence(node: Any) -> Any:
-    """``COUNT { pattern } > 0`` and its like as EXISTS, which ends at the first match."""
-    match node:
-        case s.Binary(operator, s.PatternCount(patterns, where), s.Literal(bound)) if (
-            type(bound) is int
-        ):
-            exists = s.PatternPredicate(patterns, where, "subquery")
-            if (operator, bound) in ((">", 0), (">=", 1), ("<>", 0), ("=", 0)):
-                return s.Unary("NOT", exists) if operator == "=" else exists
-    return node
-
-
-def _without_patterns(node: s.Reduce, name: str, pair: s.Variable) -> s.Reduce:
+def _without_patterns(node: s.Reduce, pair: s.Variable) -> s.Reduce:
     """Rewrite a ``reduce`` so that the patterns of its body are computed in its list.
 
     Args:
-        name, pair: fresh variables: for an element, and for it with its patterns.
+        pair: a fresh variable for an element together with the values of its patterns.
 
     Raises:
         CypherSyntaxError: a pattern depends on what has been reduced so far.
     """
-    found: list[s.Expression] = [s.Variable(name)]
-    body = rename_variables(node.body, {node.variable: name})
+    found: list[s.Expression] = [s.Variable(node.variable)]
 
-    def move(part: Any) -> Any:
+    def move(part: object) -> s.Expression | None:
+        if not isinstance(part, s.Expression):
+            return None
         own = {*bound_variables(part)}
         if not isinstance(part, PATTERNS) and not (own and own & named_in_patterns(part)):
             return s.Index(pair, s.Literal(0)) if part == found[0] else None
         if node.accumulator in free_variables(part):
             raise CypherSyntaxError(
-                f"A pattern or subquery in reduce() can use {node.variable}, but not"
-                f" {node.accumulator}: compute it before, for each element of the list."
+                f"A pattern or subquery in reduce() can use {written_name(node.variable)}, but not"
+                f" {written_name(node.accumulator)}: compute it before, for each element of the"
+                " list."
             )
-        found.append(cast(s.Expression, part))
+        found.append(part)
         return s.Index(pair, s.Literal(len(found) - 1))
 
-    body = rewrite(body, move)
-    listed = s.ListComprehension(name, node.source, None, s.ListLiteral(tuple(found)))
+    body = rewrite(node.body, move)
+    listed = s.ListComprehension(node.variable, node.source, None, s.ListLiteral(tuple(found)))
     return s.Reduce(node.accumulator, node.initial, pair.name, listed, body)
 
 
-def named_in_patterns(tree: Any) -> Names:
+def named_in_patterns(tree: object) -> Names:
     """The variables of the patterns and subqueries within a tree."""
     return free_variables(tuple(part for part in descendants(tree) if isinstance(part, PATTERNS)))
 
 
-def is_plain(expression: Any, scope: Scope) -> bool:
+def is_plain(expression: s.Expression, scope: Scope) -> bool:
     """Whether a value certainly holds no node or relationship."""
     if isinstance(expression, s.Property) and isinstance(expression.subject, s.Variable):
         known = scope.get(expression.subject.name)
         return known is PLAIN or known is Kind.NODE or known is Kind.RELATIONSHIP
-    if isinstance(expression, s.FunctionCall) and expression.name in _PLAIN_FUNCTIONS:
+    if isinstance(expression, s.FunctionCall) and signature_of(expression.name).is_plain:
         return True
     if isinstance(expression, s.Variable):
         return scope.get(expression.name) is PLAIN
@@ -338,8 +340,3 @@ def is_plain(expression: Any, scope: Scope) -> bool:
     if isinstance(expression, (s.ListComprehension, s.Quantifier, s.Reduce)):
         return all(scope.get(name) is PLAIN for name in free_variables(expression))
     return all(is_plain(part, scope) for part in nodes_below(expression))
-
-
-def visible(scope: Scope) -> list[str]:
-    """The variables that ``*`` means."""
-    return [name for name in scope if not name.startswith(p.HIDDEN)]

@@ -1,22 +1,19 @@
-"""From a syntax tree to a plan: each clause on top of the plan before it.
+"""From a query to a physical plan: bind it, rewrite its logical plan, and choose steps for that.
 
 The planner keeps a scope (what is bound, and what it is known to hold) beside the growing plan.
-Clauses read what the clauses before them did, the whole of it: write operators consume their
-input before they write, so a plan never sees half of an earlier clause's effects.
+Steps that write consume their input first, so a plan never sees half of a clause's effects.
 
 Planning needs statistics and the list of indexes, so a plan belongs to a root's schema; the
-engine plans again when that changes. Rewrites that look at whole plans are in ``rules/``.
+engine plans again when that changes. Rewrites of whole physical plans are in ``rules/``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.relations import Relation
+from rayft.graph.cypher.binder.clauses import BoundQuery, bind
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     Planned,
@@ -27,63 +24,119 @@ from rayft.graph.cypher.planner.context import (
     is_plain,
     united,
 )
-from rayft.graph.cypher.planner.logical.normal_form import normal_form
-from rayft.graph.cypher.planner.matching.matches import apart_from_rows, together
+from rayft.graph.cypher.planner.logical import operators as logical
+from rayft.graph.cypher.planner.logical.joins import whole_patterns
+from rayft.graph.cypher.planner.logical.optimizer import optimized
+from rayft.graph.cypher.planner.matching.matches import apart_from_rows
 from rayft.graph.cypher.planner.matching.patterns import PatternSolver, plan_pattern
-from rayft.graph.cypher.planner.projection import plan_projection, projected
+from rayft.graph.cypher.planner.projection import plan_projection, plan_rows
 from rayft.graph.cypher.planner.subqueries import applied, plan_call, plan_foreach
 from rayft.graph.cypher.planner.writes import plan_create, plan_delete, plan_merge, plan_update
 from rayft.graph.cypher.runtime.procedure import Procedures, find_procedure
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import all_of
+from rayft.graph.cypher.syntax.variables import Names, all_of, descendants
 from rayft.graph.values.vector import Kind
 
-__all__ = ["context_of", "plan_clauses", "plan_query"]
-
+__all__ = ["context_of", "plan_query"]
 
 _UNWIND_ROWS = 10.0
 
 
 def plan_query(query: s.Query, statistics: Statistics, procedures: Procedures) -> PlannedQuery:
-    """The plan of an analysed query, before rewrites."""
-    context = context_of(statistics, procedures)
-    return united(query, [plan_clauses(context, part.clauses, {}, {}) for part in query.parts])
+    """The plan of an analysed query, before the rules."""
+    first, *others = [bind(part, procedures) for part in query.parts]
+    context = context_of(first, statistics, procedures)
+    parts = [context.plan_clauses(first.clauses, {}, {})]
+    for branch in others:  # it has its own variables
+        context = replace(context, query=branch, labels={}, reached={})
+        parts.append(context.plan_clauses(branch.clauses, {}, {}))
+    return united(parts, distinct=not all(query.union_all))
 
 
-def context_of(statistics: Statistics, procedures: Procedures, **state: Any) -> PlannerContext:
-    return PlannerContext(statistics, procedures, plan_pattern, plan_clauses, **state)
+def context_of(query: BoundQuery, statistics: Statistics, procedures: Procedures) -> PlannerContext:
+    return PlannerContext(statistics, procedures, plan_pattern, plan_pipeline, query)
 
 
-def plan_clauses(
-    context: PlannerContext, clauses: tuple[s.Clause, ...], scope: Scope, imported: Scope
+def plan_pipeline(
+    context: PlannerContext, pipeline: logical.Pipeline, scope: Scope, imported: Scope, kept: Names
 ) -> PlannedQuery:
-    """The plan of clauses that go on from rows with the variables ``scope``.
+    """The physical plan for rows with the variables ``scope``.
 
-    Those that are ``imported`` from around a subquery stay in scope whatever WITH projects.
+    Args:
+        imported: the variables from around a subquery, which any of its operators can read.
+        kept: the variables that the caller reads of a pipeline without RETURN.
     """
-    given = Relation(context.types_of(scope), context.types_of(imported), {})
-    groups = together(normal_form(clauses, given, context.fresh_variable))
+    columns = pipeline.columns
+    needed = kept.union(columns or ())
+    operators = whole_patterns(_rewritten(context, pipeline.operators, needed))
+    # Nothing is dropped before the second operator, so the reads of the first do not matter.
+    last_reads = {name: at for at, each in enumerate(operators) if at for name in each.reads}
+    last_reads.update(dict.fromkeys(needed, len(operators)))
     plan: p.Plan = p.Argument()
-    for clause, *others in groups:
-        if others:
-            plan, scope = PatternSolver(context, plan, scope).solve(clause, *others)
-        elif isinstance(clause, (s.Return, s.With)):
-            plan, scope = plan_projection(context, plan, clause, scope, imported)
-        elif isinstance(clause, s.CallProcedure) and len(clauses) == 1:
-            # A standalone CALL gives its columns as the result, and without YIELD all of them.
-            plan, found = _call(context, plan, replace(clause, all_columns=True), scope)
-            names = tuple(name for name in found if name not in scope)
-            return PlannedQuery(projected(plan, names), names, found)
-        elif not isinstance(clause, s.Finish):
-            plan, scope = _CLAUSES[type(clause)](context, plan, clause, scope)
-    returns = clauses and isinstance(clauses[-1], s.Return)
-    return PlannedQuery(plan, tuple(scope) if returns else (), scope)
+    for at, operator in enumerate(operators):
+        lost = {n: k for n, k in imported.items() if n not in scope and last_reads.get(n, 0) >= at}
+        is_join = isinstance(operator, (logical.MultiJoin, logical.PatternJoin))
+        if lost and (is_join or not operator.reads.isdisjoint(lost)):
+            plan, scope = p.Recall(plan, tuple(lost), rows=plan.rows), lost | scope
+        if isinstance(operator, logical.Projecting):
+            live = tuple([name for name in scope if last_reads.get(name, 0) > at])
+            plan, scope = plan_projection(context, plan, operator.items, live, scope)
+        else:
+            plan, scope = _plan_operator(context, plan, operator, scope)
+    if columns is not None and scope.keys() != {*columns}:
+        plan, scope = plan_projection(context, plan, (), columns, scope)
+    return PlannedQuery(plan, columns or (), scope)
 
 
-def _match(context: PlannerContext, plan: p.Plan, clause: s.Match, before: Scope) -> Planned:
+def _rewritten(
+    context: PlannerContext, operators: tuple[logical.LogicalOperator, ...], needed: Names
+) -> list[logical.LogicalOperator]:
+    """Apply the logical rewrites, with the types that hold before and after the first deletion."""
+    _, types, surviving = context.query
+    if context.has_deleted or types == surviving:
+        return optimized(operators, needed, surviving)
+    deleting = (at for at, each in enumerate(operators) if _may_delete(context, each))
+    first = next(deleting, len(operators))
+    later = optimized(operators[first:], needed, surviving)
+    needed = needed.union(*[operator.reads for operator in later])
+    return optimized(operators[:first], needed, types) + later
+
+
+def _may_delete(context: PlannerContext, operator: logical.LogicalOperator) -> bool:
+    return operator.has_effects and any(
+        find_procedure(context.procedures, node.name).writes
+        if isinstance(node, s.CallProcedure)
+        else isinstance(node, (s.Delete, s.InTransactions))
+        for node in descendants(operator)
+    )
+
+
+def _plan_operator(
+    context: PlannerContext, plan: p.Plan, operator: logical.LogicalOperator, scope: Scope
+) -> Planned:
+    match operator:
+        case logical.PatternJoin():
+            return _join(context, plan, operator, scope)
+        case logical.MultiJoin(parts):
+            return PatternSolver(context, plan, scope).solve(*[part.match for part in parts])
+        case logical.Mutation():
+            return _mutation(context, plan, operator, scope)
+        case logical.Unnest(source, variable):
+            return _unwind(context, plan, source, variable, scope)
+        case logical.DependentJoin():
+            return plan_call(context, plan, operator, scope)
+        case logical.ProcedureJoin(call):
+            return _call(context, plan, call, scope)
+    return plan_rows(context, plan, operator, scope)
+
+
+def _join(
+    context: PlannerContext, plan: p.Plan, join: logical.PatternJoin, before: Scope
+) -> Planned:
+    clause, is_recursive = join.match, isinstance(join, logical.RecursiveJoin)
     row = context.fresh("row") if clause.optional else None
     inner, scope = (p.Argument(), {**before, row: None}) if row else (plan, before)
-    if before and (apart := apart_from_rows(clause, before.keys(), plan.rows)):
+    if before and is_recursive and (apart := apart_from_rows(clause, before.keys(), plan.rows)):
         own, later = apart
         paths, found = plan_pattern(context, p.Argument(), clause.patterns, all_of(own), {})
         # Without imports, its rows are found once, unless they are too many to be held.
@@ -98,41 +151,36 @@ def _match(context: PlannerContext, plan: p.Plan, clause: s.Match, before: Scope
     return p.Optional(plan, inner, row, nulls, rows=plan.rows * max(inner.rows, 1.0)), before | new
 
 
-def _unwind(context: PlannerContext, plan: p.Plan, clause: s.Unwind, scope: Scope) -> Planned:
-    plan, source = context.lift(plan, clause.source, scope)
-    plan = p.Unwind(plan, source, clause.variable, rows=plan.rows * _UNWIND_ROWS)
-    return plan, {**scope, clause.variable: PLAIN if is_plain(clause.source, scope) else None}
+def _unwind(
+    context: PlannerContext, plan: p.Plan, source: s.Expression, variable: str, scope: Scope
+) -> Planned:
+    plan, lifted = context.lift(plan, source, scope)
+    plan = p.Unwind(plan, lifted, variable, rows=plan.rows * _UNWIND_ROWS)
+    return plan, {**scope, variable: PLAIN if is_plain(source, scope) else None}
 
 
-def _foreach(context: PlannerContext, plan: p.Plan, clause: s.Foreach, scope: Scope) -> Planned:
-    elements = _unwind(context, p.Argument(), s.Unwind(clause.source, clause.variable), scope)
-    return plan_foreach(context, (plan, scope), elements, clause.clauses), scope
+def _mutation(
+    context: PlannerContext, plan: p.Plan, mutation: logical.Mutation, scope: Scope
+) -> Planned:
+    match clause := mutation.clause:
+        case s.Create():
+            return plan_create(context, plan, clause, scope)
+        case s.Merge():
+            return plan_merge(context, plan, clause, scope)
+        case s.Delete():
+            return plan_delete(context, plan, clause, scope)
+        case s.Foreach(variable, source, body):
+            elements = _unwind(context, p.Argument(), source, variable, scope)
+            return plan_foreach(context, (plan, scope), elements, body), scope
+        case s.Set() | s.Remove():
+            return plan_update(context, plan, clause, scope)
 
 
-def _call(context: PlannerContext, plan: p.Plan, clause: s.CallProcedure, scope: Scope) -> Planned:
-    procedure = find_procedure(context.procedures, clause.name)
-    arguments, yields = clause.arguments, clause.yields
-    if arguments is None:  # a standalone CALL then takes parameters by name
-        arguments = tuple(s.Parameter(name) for name, _ in procedure.required)
-    if yields is None:
-        yields = tuple((column, column) for column in procedure.columns if clause.all_columns)
-    plan, arguments = context.lift(plan, arguments, scope)
+def _call(context: PlannerContext, plan: p.Plan, call: s.CallProcedure, scope: Scope) -> Planned:
+    procedure, yields = find_procedure(context.procedures, call.name), call.yields or ()
+    plan, arguments = context.lift(plan, call.arguments or (), scope)
     context.has_deleted |= procedure.writes
     step = p.WritingCall if procedure.writes else p.ProcedureCall
-    plan = step(plan, clause.name, arguments, yields, rows=plan.rows * _UNWIND_ROWS)
+    plan = step(plan, call.name, arguments, yields, rows=plan.rows * _UNWIND_ROWS)
     scope = scope | {variable: None for _, variable in yields}
-    return context.filtered(plan, conjuncts(clause.where), scope), scope
-
-
-_CLAUSES: dict[type, Callable[[PlannerContext, p.Plan, Any, Scope], Planned]] = {
-    s.CallProcedure: _call,
-    s.CallSubquery: plan_call,
-    s.Create: plan_create,
-    s.Delete: plan_delete,
-    s.Foreach: _foreach,
-    s.Match: _match,
-    s.Merge: plan_merge,
-    s.Remove: plan_update,
-    s.Set: plan_update,
-    s.Unwind: _unwind,
-}
+    return context.filtered(plan, conjuncts(call.where), scope), scope

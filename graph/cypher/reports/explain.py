@@ -21,6 +21,7 @@ from rayft.graph.cypher.reports.plan_details import INDEXED, arrow, details
 from rayft.graph.cypher.reports.plan_text import plan_text
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV
 from rayft.graph.cypher.syntax.literals import shown
+from rayft.graph.cypher.syntax.variables import written_name
 from rayft.graph.storage.base.nested_values import dotted
 
 __all__ = ["describe", "outline"]
@@ -255,4 +256,6 @@ def _identifiers(node: p.Plan) -> list[str]:
     for key in ("items", "keys"):
         value = getattr(node, key, None) or ()
         names.extend(v[0] for v in value if isinstance(v, tuple) and isinstance(v[0], str))
-    return [name for name in dict.fromkeys(names) if not name.startswith(p.HIDDEN)]
+    return [
+        name for name in dict.fromkeys(map(written_name, names)) if not name.startswith(p.HIDDEN)
+    ]

@@ -13,6 +13,7 @@ from typing import Any
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher.syntax.literals import cypher_name, shown
+from rayft.graph.cypher.syntax.variables import written_name
 
 __all__ = ["column_text", "expression_text", "label_term_text", "labels_text", "listed"]
 
@@ -32,6 +33,7 @@ def column_text(name: str | None) -> str:
     """The name of a column as a variable; the empty string for none."""
     if not name:
         return ""
+    name = written_name(name)
     if not name.startswith(HIDDEN):
         return cypher_name(name)
     numbered = _NUMBERED.fullmatch(name, 1)

@@ -18,7 +18,7 @@ from rayft.graph.cypher.planner.access_paths.conditions import ensured_by
 from rayft.graph.cypher.planner.labels import labels_in
 from rayft.graph.cypher.planner.logical.joins import equated
 from rayft.graph.cypher.rules.turned_patterns import turned
-from rayft.graph.cypher.syntax import Binary, Expression, Unary, Variable
+from rayft.graph.cypher.syntax import Binary, Expression, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.storage.base.nested_values import is_path
 
@@ -183,10 +183,10 @@ def _can_follow(link: p.Link, reached: set[str]) -> bool:
 
 
 def _unequal(test: Expression) -> list[str]:
-    """The variables of ``a <> b`` or ``NOT a = b``, or of the same test of their ids."""
+    """The variables of ``a <> b``, or of the same test of their ids."""
     if isinstance(test, Binary) and test.operator == "<>":
-        return sorted(equated(replace(test, operator="=")))
-    return sorted(equated(test.operand)) if type(test) is Unary and test.operator == "NOT" else []
+        return [*equated(replace(test, operator="="))]
+    return []
 
 
 def _labels(test: Expression) -> list[tuple[str, str]]:

@@ -23,9 +23,6 @@ def semi_apply(plan: Plan) -> Plan:
     """``Filter(v, RollUp(v := exists))`` becomes ``SemiApply``; with NOT likewise."""
     match plan:
         case Filter(RollUp(below, inner, row, name, "exists"), test):
-            negated = False
-            while isinstance(test, Unary) and test.operator == "NOT":
-                negated, test = not negated, test.operand
-            if test == Variable(name):
-                return SemiApply(below, inner, row, negated, rows=plan.rows)
+            if test in (Variable(name), Unary("NOT", Variable(name))):
+                return SemiApply(below, inner, row, isinstance(test, Unary), rows=plan.rows)
     return plan

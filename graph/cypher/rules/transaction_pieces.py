@@ -17,11 +17,13 @@ from dataclasses import dataclass, replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import argument_names
+from rayft.graph.cypher.binder.clauses import BoundQuery
 from rayft.graph.cypher.planner.context import Scope, Statistics
-from rayft.graph.cypher.planner.planner import context_of, plan_clauses
+from rayft.graph.cypher.planner.planner import context_of
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.runtime.procedure import Procedures
-from rayft.graph.cypher.syntax import CallSubquery, Clause, InTransactions, Query
+from rayft.graph.cypher.syntax import CallSubquery, Clause, InTransactions
+from rayft.graph.cypher.syntax.variables import mentioned
 from rayft.graph.values.vector import Kind
 
 __all__ = ["Piece", "PlannedPiece", "cut", "plan_pieces"]
@@ -48,12 +50,11 @@ class PlannedPiece:
     nulls: tuple[tuple[str, Kind], ...] = ()
 
 
-def cut(query: Query) -> tuple[Piece, ...]:
+def cut(query: BoundQuery) -> tuple[Piece, ...]:
     """Cut a query into alternating sources and bodies, and a rest. Only bodies are never empty."""
-    (part,) = query.parts
     pieces: list[Piece] = []
     clauses: list[Clause] = []
-    for clause in part.clauses:
+    for clause in query.clauses:
         if isinstance(clause, CallSubquery) and clause.transactions is not None:
             body = replace(clause, transactions=None)
             pieces += (Piece(tuple(clauses)), Piece((body,), clause.transactions))
@@ -64,15 +65,18 @@ def cut(query: Query) -> tuple[Piece, ...]:
 
 
 def plan_pieces(
-    pieces: tuple[Piece, ...], statistics: Statistics, procedures: Procedures
+    query: BoundQuery, statistics: Statistics, procedures: Procedures
 ) -> list[PlannedPiece]:
     """Plan and rewrite all pieces of a statement."""
-    scope: Scope = {}
+    pieces, scope = cut(query), Scope()
     planned: list[tuple[p.Plan, Scope]] = []
     fields: tuple[str, ...] = ()
-    for piece in pieces:
-        context, before = context_of(statistics, procedures, has_deleted=bool(scope)), scope
-        plan, fields, scope = plan_clauses(context, piece.clauses, before, {})
+    for number, piece in enumerate(pieces, 1):
+        context, before = context_of(query, statistics, procedures), scope
+        context.has_deleted = bool(scope)  # other transactions run between two pieces
+        plan, fields, scope = context.plan_clauses(
+            piece.clauses, before, {}, mentioned(pieces[number:])
+        )
         planned.append((plan, before))
         if piece.batches is not None and piece.batches.status is not None:
             scope = {**scope, piece.batches.status: None}

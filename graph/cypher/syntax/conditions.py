@@ -9,9 +9,14 @@ __all__ = ["as_membership"]
 
 
 def as_membership(test: s.Quantifier) -> s.Binary | None:
-    """``any(x IN l WHERE x.k = v)`` as ``v IN [x IN l | x.k]``, which ``none`` would negate."""
+    """``any(x IN l WHERE x.k = v)`` as ``v IN [x IN l | x.k]``, or what ``all`` negates.
+
+    That is the same test for ``all(x IN l WHERE x.k <> v)``, the canonical form of ``none``.
+    """
     match test:
-        case s.Quantifier("any" | "none", name, source, s.Binary("=", own, value)):
+        case s.Quantifier("any", name, source, s.Binary("=", own, value)) | s.Quantifier(
+            "all", name, source, s.Binary("<>", own, value)
+        ):
             own, value = (value, own) if name in free_variables(value) else (own, value)
             if name in free_variables(value):
                 return None

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeVar, cast
 
 from rayft.graph.cypher.syntax import (
     Binary,
-    CallSubquery,
     Expression,
     Lambda,
     ListComprehension,
     NodePattern,
-    Projection,
-    ProjectionItem,
+    PathPattern,
     Quantifier,
     Reduce,
     RelationshipPattern,
@@ -29,19 +28,47 @@ from rayft.graph.cypher.syntax.trees import PATTERNS
 __all__ = [
     "Names",
     "all_of",
+    "derived_name",
     "descendants",
     "free_variables",
     "has_pattern",
+    "joined_by",
+    "mentioned",
     "nodes_below",
+    "numbered_name",
     "rename_variables",
     "rewrite",
-    "takes_all",
+    "with_children",
+    "written_name",
 ]
 
 Names = frozenset[str]
 
 _BINDING_TYPES = frozenset((Lambda, ListComprehension, Quantifier, Reduce))
 _PATTERN_TYPES = frozenset(PATTERNS)
+# The nodes that name a variable in a field, and not by a ``Variable``.
+_PATTERN_PARTS = (NodePattern, PathPattern, RelationshipPattern)
+_NAMING_TYPES = frozenset((*_PATTERN_PARTS, RemoveLabels, SetLabels, SetProperties))
+# A control character stands between a name and the number that makes it unique.
+_SEPARATOR = "\x1f"
+_SUFFIX = re.compile(rf"{_SEPARATOR}\d+")
+
+_Tree = TypeVar("_Tree")
+
+
+def numbered_name(name: str, number: int) -> str:
+    """The identity of a further variable that is written as ``name``. Numbers begin with 1."""
+    return f"{name}{_SEPARATOR}{number}"
+
+
+def derived_name(identity: str, number: int) -> str:
+    """The identity of a variable that a rewrite makes in place of another one."""
+    return numbered_name(numbered_name(identity, 0), number)
+
+
+def written_name(identity: str) -> str:
+    """The name that a variable has in the statement's text, for messages and EXPLAIN."""
+    return _SUFFIX.sub("", identity)
 
 
 def nodes_below(node: Any) -> list[Any]:
@@ -75,19 +102,30 @@ def has_pattern(tree: Any) -> bool:
     return not _PATTERN_TYPES.isdisjoint(map(type, descendants(tree)))
 
 
-def takes_all(tree: Any) -> bool:
-    """Whether a tree has a ``*``, by which it may use variables without naming them."""
-    projections = [n for n in descendants(tree) if type(n) in (CallSubquery, Projection)]
-    return any(n.star if type(n) is Projection else n.everything for n in projections)
+def mentioned(tree: object) -> Names:
+    """The variables that a tree reads or updates, and those that its patterns bind."""
+    found = set()
+    for node in descendants(tree):
+        if type(node) is Variable:
+            found.add(node.name)
+        elif type(node) in _NAMING_TYPES and node.variable is not None:
+            found.add(node.variable)
+    return frozenset(found)
 
 
 def all_of(predicates: Iterable[Expression]) -> Expression | None:
-    """The predicates joined by AND in a balanced tree; ``None`` if there are none."""
+    """The predicates joined by AND; ``None`` if there are none."""
     found = list(predicates)
-    while len(found) > 1:
-        pairs = zip(found[::2], found[1::2], strict=False)
-        found = [Binary("AND", *pair) for pair in pairs] + found[len(found) - len(found) % 2 :]
-    return found[0] if found else None
+    return joined_by("AND", found) if found else None
+
+
+def joined_by(operator: str, operands: list[Expression]) -> Expression:
+    """One or more operands, joined by an associative operator in a balanced tree."""
+    while len(operands) > 1:
+        pairs = zip(operands[::2], operands[1::2], strict=False)
+        odd = operands[-1:] if len(operands) % 2 else []
+        operands = [*(Binary(operator, *pair) for pair in pairs), *odd]
+    return operands[0]
 
 
 def free_variables(node: Any) -> frozenset[str]:
@@ -123,74 +161,50 @@ def _free_around(node: Lambda | ListComprehension | Quantifier | Reduce) -> Name
     return free_variables(node.body) - set(node.variables)
 
 
-def rewrite(node: Any, visit: Callable[[Any], Any]) -> Any:
-    """The tree with every (outermost) node for which ``visit`` gives one replaced by that."""
-    replacement = visit(node)
-    if replacement is not None:
-        return replacement
-    if isinstance(node, tuple):
-        # A loop, since each comprehension would take a frame of the stack for a level of the tree.
-        parts: list[Any] = []
-        for part in node:
-            parts.append(rewrite(part, visit))  # noqa: PERF401
-        return tuple(parts) if any(a is not b for a, b in zip(parts, node, strict=True)) else node
-    names = TREE_FIELDS[type(node)]
-    if names is None:
-        return node
+def with_children(tree: _Tree, change: Callable[[Any], object]) -> _Tree:
+    """A node or tuple with each node directly below it changed; the same object if none differs."""
+    if type(tree) is tuple:
+        # A loop, since a comprehension would take a frame of the stack for each level of the tree.
+        parts, is_changed = [], False
+        for old in tree:
+            if TREE_FIELDS[type(old)] is not None:
+                new = change(old)
+            else:
+                new = with_children(old, change) if type(old) is tuple else old
+            parts.append(new)
+            is_changed = is_changed or new is not old
+        return cast(_Tree, tuple(parts)) if is_changed else tree
     changes = {}
-    for name in names:
-        value = getattr(node, name)
-        if (type(value) is tuple and value) or TREE_FIELDS[type(value)] is not None:
-            changed = rewrite(value, visit)
-            if changed is not value:
-                changes[name] = changed
-    return replace(node, **changes) if changes else node
+    for name in TREE_FIELDS[type(tree)] or ():
+        if not (old := getattr(tree, name)):
+            continue
+        if type(old) is tuple:
+            new = with_children(old, change)
+        else:
+            new = old if TREE_FIELDS[type(old)] is None else change(old)
+        if new is not old:
+            changes[name] = new
+    return cast(_Tree, replace(cast(Any, tree), **changes)) if changes else tree
 
 
-# The parts of reduce() that do not see its variables.
-_OUTSIDE = ("initial", "source")
+def rewrite(tree: _Tree, visit: Callable[[Any], object]) -> _Tree:
+    """The tree with every (outermost) node for which ``visit`` gives one replaced by that."""
+
+    def changed(node: object) -> object:
+        replacement = visit(node)
+        return with_children(node, changed) if replacement is None else replacement
+
+    return cast(_Tree, changed(tree))
 
 
-def rename_variables(node: Any, names: Mapping[str, str]) -> Any:
-    """The tree with free variables renamed, in patterns too."""
+def rename_variables(tree: _Tree, names: Mapping[str, str]) -> _Tree:
+    """A bound tree with other variables in place of some, in patterns too."""
 
-    def visit(current: Any) -> Any:
-        if isinstance(current, Variable) and current.name in names:
-            return Variable(names[current.name], position=current.position)
-        if isinstance(current, (ListComprehension, Quantifier)) and current.variable in names:
-            inner = {k: v for k, v in names.items() if k != current.variable}
-            source = rename_variables(current.source, names)
-            changes: dict[str, Any] = {"source": source}
-            for part in ("predicate", "projection"):
-                if hasattr(current, part):
-                    changes[part] = rename_variables(getattr(current, part), inner)
-            return replace(current, **changes)
-        if isinstance(current, Reduce) and {current.accumulator, current.variable} & set(names):
-            own = (current.accumulator, current.variable)
-            inner = {k: v for k, v in names.items() if k not in own}
-            changes = {k: rename_variables(getattr(current, k), names) for k in _OUTSIDE}
-            return replace(current, body=rename_variables(current.body, inner), **changes)
-        if isinstance(current, (SetProperties, SetLabels, RemoveLabels)) and (
-            current.variable in names
-        ):
-            part = "value" if isinstance(current, SetProperties) else "dynamic"
-            changed = {part: rename_variables(getattr(current, part), names)}
-            return replace(current, variable=names[current.variable], **changed)
-        if isinstance(current, ProjectionItem) and current.name in names:
-            value = rename_variables(current.expression, names)
-            return replace(current, expression=value, name=names[current.name])
-        if isinstance(current, Lambda):
-            inner = {k: v for k, v in names.items() if k not in current.variables}
-            return replace(current, body=rename_variables(current.body, inner))
-        if isinstance(current, (NodePattern, RelationshipPattern)) and (
-            current.variable is not None and current.variable in names
-        ):
-            parts = {
-                part: rename_variables(getattr(current, part), names)
-                for part in ("properties", "test", "where", "filter", "search")
-                if hasattr(current, part)
-            }
-            return replace(current, variable=names[current.variable], **parts)
-        return None
+    def renamed(node: object) -> object:
+        if isinstance(node, Variable):
+            return Variable(names[node.name]) if node.name in names else node
+        if isinstance(node, _PATTERN_PARTS) and node.variable and node.variable in names:
+            node = replace(node, variable=names[node.variable])
+        return with_children(node, renamed)
 
-    return rewrite(node, visit)
+    return cast(_Tree, renamed(tree))

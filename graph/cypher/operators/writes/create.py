@@ -14,6 +14,7 @@ from rayft.graph.cypher.operators.writes.statement_writer import (
     writer_of,
 )
 from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.syntax.variables import written_name
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.references import boxed
@@ -116,7 +117,7 @@ def one_type(names: tuple[str, ...]) -> str:
 def _end(columns: dict[str, Vector], relationship: NewRelationship, name: str) -> IntArray:
     ids, valid = entity_ids(columns[name], Kind.NODE)
     if valid is not None and not valid.all():
-        shown = "" if name.startswith("@") else f" `{name}`"
+        shown = "" if name.startswith("@") else f" `{written_name(name)}`"
         kind = f" of type :{relationship.type}" if relationship.type else ""
         raise CypherArgumentError(
             f"Cannot create a relationship{kind}, because the node{shown}"

@@ -35,6 +35,7 @@ from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import PropertySource, consume, writer_of
 from rayft.graph.cypher.operators.writes.update import UpdateItems
 from rayft.graph.cypher.plan import HIDDEN
+from rayft.graph.cypher.syntax.variables import written_name
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import distinct
@@ -428,7 +429,8 @@ def _bound_end(chunk: Chunk, name: str) -> IntArray:
     ids, valid = entity_ids(chunk.columns[name], Kind.NODE)
     if valid is not None and not valid.all():
         raise CypherArgumentError(
-            f"Cannot merge a relationship, because the node `{name}` at one of its ends is null."
+            f"Cannot merge a relationship, because the node `{written_name(name)}` at one of its"
+            " ends is null."
         )
     return ids
 

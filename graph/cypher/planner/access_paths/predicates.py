@@ -13,7 +13,6 @@ from functools import partial, reduce
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.types import COMPARISONS, is_constant
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides, links_of
-from rayft.graph.cypher.planner.context import as_existence
 from rayft.graph.cypher.syntax.conditions import as_membership
 from rayft.graph.cypher.syntax.trees import conjuncts, junction_operands
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -51,7 +50,7 @@ def _property(expression: s.Expression) -> bool:
 
 def factors(predicate: s.Expression | None) -> list[s.Expression]:
     """The operands of a tree of ANDs, ORs with common factors taken apart."""
-    return [factor for test in conjuncts(predicate) for factor in _factored(as_existence(test))]
+    return [factor for test in conjuncts(predicate) for factor in _factored(test)]
 
 
 def _factored(predicate: s.Expression) -> list[s.Expression]:

@@ -1,1 +1,1 @@
-"""Brings the clauses of a query into one form for each meaning, before any operator is chosen."""
+"""The logical plan: its operators, and the rewrites that need no estimates."""

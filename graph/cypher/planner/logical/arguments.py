@@ -6,29 +6,35 @@ users, and ``rules/memoize.py`` runs it once for each.
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import TypeVar
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.relations import Items, only_reads
 from rayft.graph.cypher.algebra.types import ENTITIES, Types
-from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, replaced
-from rayft.graph.cypher.syntax.trees import bound_variables
-from rayft.graph.cypher.syntax.variables import descendants, takes_all
+from rayft.graph.cypher.binder.substitution import replaced
+from rayft.graph.cypher.planner.logical.operators import DependentJoin, Mutation
+from rayft.graph.cypher.syntax.variables import descendants, mentioned
 
 __all__ = ["by_values"]
 
+_Tree = TypeVar("_Tree")
+# A write may change the values, and a nested subquery would have to import them.
+_OBSTACLES = frozenset((DependentJoin, Mutation, s.CallProcedure, s.CallSubquery))
 
-def by_values(tree: Any, seen: Types, fresh: Fresh) -> tuple[Any, Items]:
+
+def by_values(
+    tree: _Tree, seen: Types, fresh: Callable[[str], str]
+) -> tuple[_Tree, dict[str, s.Expression]]:
     """A subquery with variables for such properties of the columns ``seen``, and their values."""
-    nodes = descendants(tree)
-    read: list[Any] = [n for n in nodes if type(n) is s.Property and type(n.subject) is s.Variable]
-    properties = {n: n.subject.name for n in read if seen.get(n.subject.name, "") in ENTITIES}
-    is_plain = properties and s.CallSubquery not in map(type, nodes)
-    if not is_plain or takes_all(tree) or not only_reads(tree):
+    properties: dict[s.Expression, str] = {}
+    for node in descendants(tree):
+        if type(node) in _OBSTACLES:
+            return tree, {}
+        match node:
+            case s.Property(s.Variable(name)) if seen.get(name) in ENTITIES:
+                properties[node] = name
+    if not properties:
         return tree, {}
     whole = mentioned(replaced(tree, dict.fromkeys(properties, s.Literal(None))))
-    whole = whole.union(
-        *map(bound_variables, nodes), (n.name for n in nodes if type(n) is s.ProjectionItem)
-    )
-    columns = {value: fresh(value.key) for value, name in properties.items() if name not in whole}
+    columns = {v: s.Variable(fresh("v")) for v, name in properties.items() if name not in whole}
     return replaced(tree, columns), {column.name: value for value, column in columns.items()}

@@ -1,177 +1,226 @@
-"""Patterns that a query spreads over several clauses come together, so that they are planned whole.
+"""Brings together the parts of a pattern that a query spreads over several clauses.
 
-Each function gets the last operations so far, and gives the clauses that replace them, or None.
-Whatever then runs for other rows than before must be total.
+The solver can then begin anywhere in the whole pattern. An expression that runs for other rows
+because of a rewrite here must not fail for any of them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.failures import is_total_match, type_of
-from rayft.graph.cypher.algebra.relations import (
-    Items,
-    Operation,
-    Relation,
-    imports_of,
-    is_map,
-    items_of,
-    may_fail,
-    projecting,
-    relation_behind,
+from rayft.graph.cypher.algebra.failures import can_fail, match_can_fail, predicate_can_fail
+from rayft.graph.cypher.algebra.types import NODE, Types, is_constant, pattern_types
+from rayft.graph.cypher.binder.substitution import inlined
+from rayft.graph.cypher.planner.logical.operators import (
+    DependentJoin,
+    Grouping,
+    LogicalOperator,
+    MultiJoin,
+    PatternJoin,
+    Projecting,
+    Selection,
+    Unnest,
+    computed,
+    join_with,
 )
-from rayft.graph.cypher.algebra.types import NODE, pattern_types
-from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, substituted
-from rayft.graph.cypher.planner.matching.matches import may_join
+from rayft.graph.cypher.planner.matching.matches import continues_pattern, may_join
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import all_of, has_pattern, takes_all
+from rayft.graph.cypher.syntax.variables import all_of, has_pattern, mentioned
 
 __all__ = [
-    "across_projection",
     "equated",
-    "one_projection",
-    "same_nodes",
-    "unnested",
-    "with_constants",
-    "without_projection",
+    "inline_constants",
+    "join_across_projections",
+    "unify_nodes",
+    "unnest_subqueries",
+    "whole_patterns",
 ]
 
+_Plan = list[LogicalOperator]
+_GIVEN = (s.Literal, s.Parameter)
 
-def with_constants(fresh: Fresh, last: Operation) -> list[Any] | None:
-    """A pattern does not depend on a column that is constant.
 
-    ``WITH $a AS x MATCH (n) WHERE n.k > x`` is ``WITH $a AS x MATCH (n) WHERE n.k > $a``.
+def unnest_subqueries(plan: _Plan, types: Types) -> _Plan:
+    """Replace a dependent join that only matches, filters and projects by its own operators.
+
+    ``CALL (a) { MATCH (a)-->(b) RETURN b.k AS k }`` and ``UNWIND [(a)-->(b) | b.k] AS k`` both
+    become ``MATCH (a)-->(b) WITH a, b.k AS k``.
     """
-    if not last.before.constants:
-        return None
-    found = substituted(last.clause, last.before.constants)
-    return None if found is None or found is last.clause else [found]
+    result: _Plan = []
+    for operator in plan:
+        body = _body_of(operator)
+        is_connected = body and isinstance(body[0], PatternJoin) and _reads_input(body[0])
+        if is_connected and all(_is_total_per_row(each, types) for each in body):
+            result += (Projecting(()), *body)  # like a WITH, which a check of rights may need
+        else:
+            result.append(operator)
+    return result
 
 
-def same_nodes(fresh: Fresh, last: Operation) -> list[Any] | None:
-    """Two nodes that must be equal are one.
+def _body_of(operator: LogicalOperator) -> Sequence[LogicalOperator]:
+    match operator:
+        case DependentJoin((branch,), optional=False, transactions=None) if branch.columns:
+            return branch.operators
+        case Unnest(s.PatternComprehension(pattern, where, value), name, new):
+            if any(step.hops for step in pattern.relationships):
+                return ()  # a search would mix the elements of different lists
+            return join_with((pattern,), (*conjuncts(where),), new), Projecting(((name, value),))
+    return ()
 
-    ``MATCH (a)-->(b), (c)-->(d) WHERE b = c`` is ``MATCH (a)-->(b), (b)-->(d) WITH *, b AS c``.
+
+def _reads_input(join: PatternJoin) -> bool:
+    return not mentioned(join.patterns) <= join.binds
+
+
+def _is_total_per_row(operator: LogicalOperator, types: Types) -> bool:
+    """Whether an operator handles each row by itself, and no row can make it fail."""
+    match operator:
+        case PatternJoin():
+            return not match_can_fail(operator.patterns, operator.match.where, types, by_row=True)
+        case Projecting(items):
+            return not any(can_fail(value, types, by_row=True) for _, value in items)
+        case Selection(predicates):
+            return not predicate_can_fail(all_of(predicates), types, by_row=True)
+    return False
+
+
+def inline_constants(plan: _Plan) -> _Plan:
+    """Make patterns independent of variables that have one value in all rows.
+
+    ``WITH $a AS x MATCH (n) WHERE n.k > x`` becomes ``WITH $a AS x MATCH (n) WHERE n.k > $a``.
     """
-    match, before, after = last
-    tests = [] if match.optional else conjuncts(match.where)
-    for test in tests:
+    result, constants = [*plan], dict[str, s.Expression]()
+    joins = [at for at, operator in enumerate(plan) if isinstance(operator, PatternJoin)]
+    for at, operator in enumerate(plan[: joins[-1] + 1] if joins else ()):
+        match operator:
+            case Projecting(items) | Grouping(items):
+                for name, value in computed(items).items():
+                    known = constants.get(value.name) if isinstance(value, s.Variable) else value
+                    if known is not None and is_constant(known):
+                        constants[name] = known
+            case PatternJoin() if constants:
+                read = {name: constants[name] for name in operator.reads if name in constants}
+                result[at] = inlined(operator, read) or operator
+            case _ if constants and operator.has_effects:
+                # A parameter may hold a node, so a write may change ``$user.team``.
+                constants = {n: v for n, v in constants.items() if isinstance(v, _GIVEN)}
+    return result
+
+
+def unify_nodes(plan: _Plan, types: Types) -> _Plan:
+    """Make one node of two that must be equal.
+
+    ``MATCH (a)-->(b), (c)-->(d) WHERE b = c`` becomes ``MATCH (a)-->(b), (b)-->(d)``,
+    followed by ``b AS c``.
+    """
+    result: _Plan = []
+    for operator in plan:
+        aliases: _Plan = []
+        while isinstance(operator, PatternJoin) and (found := _unified(operator, types)):
+            operator = found[0]
+            aliases.insert(0, found[1])
+        result += (operator, *aliases)
+    return result
+
+
+def _unified(join: PatternJoin, types: Types) -> tuple[PatternJoin, Projecting] | None:
+    for test in () if join.optional else join.predicates:
         ends = equated(test)
-        if len(ends) != 2 or any(after.columns.get(name) != NODE for name in ends):
+        if len(ends) != 2 or any(types.get(name) != NODE for name in ends):
             continue
-        kept, new = sorted(ends, key=lambda name: (name not in before.columns, name))
-        if new not in before.columns and is_total_match(match.patterns, None, before.columns):
-            same = {new: s.Variable(kept)}
-            rest = replace(match, where=all_of(each for each in tests if each is not test))
-            if (found := substituted(rest, same)) is not None:
-                return [found, projecting(after.identity | same)]
+        kept, new = sorted(ends, key=join.binds.__contains__)
+        if new in join.binds and not match_can_fail(join.patterns, None, types, by_row=True):
+            others = tuple(each for each in join.predicates if each is not test)
+            rest = replace(join, predicates=others, binds=join.binds - {new})
+            if found := inlined(rest, {new: s.Variable(kept)}):
+                return found, Projecting(((new, s.Variable(kept)),))
     return None
 
 
-def equated(test: s.Expression) -> set[str]:
-    """The variables of ``a = b``, or of the same test of their ids."""
+def equated(test: s.Expression) -> tuple[str, ...]:
+    """The different variables of ``a = b``, or of the same test of their ids."""
     match test:
         case s.Binary("=", s.Variable(one), s.Variable(other)):
-            return {one, other}
+            return (one,) if one == other else (one, other)
         case s.Binary("=", s.FunctionCall(name, (left,)), s.FunctionCall(same, (right,))):
-            if name == same and name in ("id", "elementid"):
-                return equated(s.Binary("=", left, right)) if type(left) is s.Variable else set()
-    return set()
+            if name == same and name in ("id", "elementid") and type(left) is s.Variable:
+                return equated(s.Binary("=", left, right))
+    return ()
 
 
-def one_projection(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | None:
-    """``WITH a.k AS x WITH x AS y`` is ``WITH a.k AS y``."""
-    lower, upper = _plain_items(first), _plain_items(last)
-    if lower is None or upper is None or first.before.imported.keys() & lower.keys() - upper.keys():
-        return None
-    values = substituted(tuple(upper.values()), lower)
-    return None if values is None else [projecting(dict(zip(upper, values, strict=True)))]
+def join_across_projections(plan: _Plan, types: Types) -> _Plan:
+    """Merge consecutive plain projections, and move one between two joins behind both.
 
-
-def without_projection(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | None:
-    """``WITH a, b RETURN a.k`` is ``RETURN a.k``, unless a dropped name could mean something."""
-    items = _plain_items(first)
-    if items is None or any(value != s.Variable(name) for name, value in items.items()):
-        return None
-    return None if takes_all(last.clause) or has_pattern(last.clause) else [last.clause]
-
-
-def _plain_items(operation: Operation) -> Items | None:
-    """The items of a WITH that does nothing but name variables, properties and parameters."""
-    clause, before, _ = operation
-    items = items_of(clause.projection, before)
-    plain = s.Literal, s.Parameter, s.Property, s.Variable
-    is_plain = all(isinstance(v, plain) and type_of(v, before.columns) for v in items.values())
-    if not is_plain or clause.where or not is_map(clause.projection):
-        return None
-    # In another scope, the variables of a pattern might be bound.
-    return None if has_pattern(clause) else items
-
-
-def across_projection(
-    fresh: Fresh, first: Operation, between: Operation, last: Operation
-) -> list[Any] | None:
-    """A projection between two parts of a pattern comes after both.
-
-    ``MATCH (a)-->(b) WITH b AS c MATCH (c)-->(d)`` is ``MATCH (a)-->(b) MATCH (b)-->(d) WITH b AS
-    c, d``.
+    ``MATCH (a)-->(b) WITH b AS c MATCH (c)-->(d)`` becomes ``MATCH (a)-->(b) MATCH (b)-->(d) WITH
+    b AS c, d``.
     """
-    match, before = last.clause, between.before
-    is_free = all(may_join(each) and not may_fail(each, rows) for each, rows, _ in (first, last))
-    if not is_free or (items := _plain_items(between)) is None:
-        return None
-    own = _renamed(match, last.before.columns, before, fresh)
-    moved = substituted(match, items | own)
-    if moved is None or pattern_types(moved.patterns).keys().isdisjoint(before.columns):
-        return None
-    found = {name: own[name] for name in pattern_types(match.patterns) if name in own}
-    return [first.clause, moved, projecting(items | found)]
+    result: _Plan = []
+    for operator in plan:
+        last = result[-1] if result else None
+        if not isinstance(last, Projecting):
+            result.append(operator)
+        elif merged := _merged(last, operator, types):
+            result[-1] = merged
+        elif len(result) > 1 and (moved := _moved_before(result[-2], last, operator, types)):
+            result.insert(-1, moved)
+        else:
+            result.append(operator)
+    return result
 
 
-def unnested(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | None:
-    """A dependent join with nothing but patterns is a join with these.
-
-    ``CALL (a) { MATCH (a)-->(b) RETURN b.k AS k }`` and ``UNWIND [(a)-->(b) | b.k] AS k`` are
-    ``MATCH (a)-->(b) WITH a, b.k AS k``.
-    """
-    clause, before, _ = last
-    body: list[Any]
-    match clause:
-        case s.Unwind(s.PatternComprehension(pattern, where, value), name):
-            if any(step.hops for step in pattern.relationships):  # a search would mix the lists
-                return None
-            seen, items = tuple(before.columns), {name: value}
-            body = [s.Match((pattern,), where, False)]
-        case s.CallSubquery(s.Query(parts=(part,)), optional=False, transactions=None):
-            seen = imports_of(clause, part, before)
-            *body, end = part.clauses
-            body = body[clause.imports is None and not clause.everything :]
-            if not isinstance(end, s.Return) or end.projection.star or not is_map(end.projection):
-                return None
-            items = items_of(end.projection, before)
-        case _:
-            return None
-    inside = Relation({name: before.columns[name] for name in seen}, {}, {})
-    for each in body:
-        if type(each) is not s.Match or may_fail(each, inside):
-            return None
-        inside = relation_behind(inside, each)
-    is_joined = body and mentioned(getattr(body[0], "patterns", ())).intersection(seen)
-    if not is_joined or may_fail(first.clause, first.before):
-        return None
-    whole = (*body, tuple(items.values()))
-    if not all(type_of(value, inside.columns) for value in items.values()):
-        return None
-    if (moved := substituted(whole, _renamed(whole, seen, before, fresh))) is None:
-        return None
-    results = dict(zip(items, moved[-1], strict=True))
-    return [first.clause, *moved[:-1], projecting(before.identity | results)]
+def _is_plain(projection: Projecting, types: Types) -> bool:
+    """Whether a projection only names variables, properties and parameters."""
+    values = tuple(computed(projection.items).values())
+    if not all(isinstance(value, (s.Property, s.Variable, *_GIVEN)) for value in values):
+        return False
+    return _is_total_per_row(projection, types) and not has_pattern(values)
 
 
-def _renamed(tree: Any, seen: Collection[str], around: Relation, fresh: Fresh) -> Items:
-    """For each variable of a tree's own, one that is none of the columns ``around``."""
-    own = sorted(mentioned(tree).difference(seen))
-    return {name: fresh(name) if name in around.columns else s.Variable(name) for name in own}
+def _merged(lower: Projecting, upper: LogicalOperator, types: Types) -> LogicalOperator | None:
+    """One operator in place of a projection and the next operator, if there is one."""
+    values = computed(lower.items)
+    if not values and isinstance(upper, (Grouping, Projecting)):
+        return upper
+    if isinstance(upper, Projecting) and _is_plain(lower, types) and _is_plain(upper, types):
+        items = dict(inlined(upper.items, values) or ())
+        return Projecting(tuple((items | values).items()))
+    return None
+
+
+def _moved_before(
+    first: LogicalOperator, between: Projecting, last: LogicalOperator, types: Types
+) -> PatternJoin | None:
+    """The join ``last`` in terms of the output of ``first``, if it may follow that directly."""
+    if not isinstance(first, PatternJoin) or not isinstance(last, PatternJoin):
+        return None
+    if not all(may_join(join.match) and _is_total_per_row(join, types) for join in (first, last)):
+        return None
+    if pattern_types(last.patterns).keys() <= last.binds or not _is_plain(between, types):
+        return None
+    return inlined(last, {n: v for n, v in computed(between.items).items() if n in last.reads})
+
+
+def whole_patterns(plan: _Plan) -> _Plan:
+    """Make one ``MultiJoin`` of consecutive joins that share nodes."""
+    result: _Plan = []
+    run: list[PatternJoin] = []
+    for operator in plan:
+        if not isinstance(operator, PatternJoin):
+            run = []
+            result.append(operator)
+        elif run and continues_pattern([join.match for join in run], operator.match):
+            run = [*(_without_copies(join, operator) for join in run), operator]
+            result[-1] = MultiJoin(tuple(run))
+        else:
+            run = [operator]
+            result.append(operator)
+    return result
+
+
+def _without_copies(join: PatternJoin, later: PatternJoin) -> PatternJoin:
+    """Remove the early copies of a later part's predicates. The solver makes its own."""
+    copies = [s.Unary("TRY", test) for test in later.predicates]
+    kept = tuple(test for test in join.predicates if test not in copies)
+    return join if len(kept) == len(join.predicates) else replace(join, predicates=kept)

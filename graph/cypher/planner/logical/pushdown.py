@@ -1,115 +1,303 @@
-"""A condition of a later WHERE moves into the MATCH that finds its variables.
+"""Predicate pushdown: a predicate moves into the join that finds its variables.
 
-Libraries build statements from parts, such as ``MATCH (n:User) OPTIONAL MATCH ... WITH n,
-collect(o) AS orders WHERE n.id = $id``. In the MATCH an index can answer the condition, and the
-clauses in between see one row in place of all.
+    MATCH p = ... WITH length(p) AS n WHERE n < 3          MATCH p = ... WHERE length(p) < 3
+    MATCH (a)-->(b) WITH a, count(b) AS n WHERE a.k = 1    MATCH (a)-->(b) WHERE a.k = 1 WITH ...
+    CALL () { ... RETURN a } WITH * WHERE a.k = 1          CALL () { ... WHERE a.k = 1 RETURN a }
+    OPTIONAL MATCH (a)-->(b) WITH * WHERE b.k = 1          MATCH (a)-->(b) WHERE b.k = 1
+    OPTIONAL MATCH (a)-->(b) WITH * WHERE b IS NULL        WITH * WHERE NOT EXISTS { (a)-->(b) }
 
-A condition passes a clause if that clause treats each value of the condition's variables apart
-from the others, and changes nothing. Only comparisons of properties with one another and with
-constants move: they cannot fail, so nobody can tell at which step they were made.
+There an index can answer it, and the operators in between see fewer rows. A *simple* predicate only
+compares properties and constants. It passes every operator that treats each value of its variables
+apart and has no effects. Any other predicate may be costly, and moves only to the nearest join.
 
-A selector searches for a path to each node that its end may be. So a pattern that the next MATCH
-requires of an end is copied into the selector's WHERE, as an ``EXISTS``.
+If a predicate can fail and would meet rows that it was not written for, it stays where it is. The
+join then gets a copy ``TRY predicate``, which keeps the rows for which the predicate fails.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, TypeGuard
+from typing import NamedTuple
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.effects import has_state
-from rayft.graph.cypher.algebra.failures import is_total_match
-from rayft.graph.cypher.algebra.relations import only_reads, selecting
-from rayft.graph.cypher.algebra.types import ENTITIES, pattern_types
-from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
-from rayft.graph.cypher.planner.logical.names import substituted
-from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import all_of, free_variables
+from rayft.graph.cypher.algebra.effects import asserts, has_state, is_random
+from rayft.graph.cypher.algebra.failures import match_can_fail, predicate_can_fail
+from rayft.graph.cypher.algebra.types import (
+    COMPARISONS,
+    ENTITIES,
+    JUNCTIONS,
+    Types,
+    is_constant,
+    pattern_types,
+)
+from rayft.graph.cypher.binder.canonical import Canonicalizer
+from rayft.graph.cypher.binder.substitution import inlined
+from rayft.graph.cypher.planner.logical.operators import (
+    Deduplication,
+    DependentJoin,
+    Grouping,
+    LogicalOperator,
+    Ordering,
+    PatternJoin,
+    Projecting,
+    RecursiveJoin,
+    Selection,
+    Unnest,
+    computed,
+)
+from rayft.graph.cypher.syntax.trees import conjuncts, names_of_path
+from rayft.graph.cypher.syntax.variables import (
+    Names,
+    all_of,
+    derived_name,
+    descendants,
+    free_variables,
+    has_pattern,
+    rename_variables,
+)
 
-__all__ = ["filtered_early", "is_required"]
+__all__ = ["is_simple", "push_down_predicates"]
 
-# Clauses that a condition passes at most, so that planning takes linear time.
-_DISTANCE_MAX = 32
+_Plan = list[LogicalOperator]
 
-
-def filtered_early(clauses: tuple[s.Clause, ...]) -> tuple[s.Clause, ...]:
-    """The clauses with conditions moved into the earliest MATCH that can test them."""
-    result: list[Any] = [*map(_with_ends_narrowed, clauses, clauses[1:]), *clauses[-1:]]
-    for place, clause in enumerate(result):
-        tests = conjuncts(clause.where) if isinstance(clause, s.With) or is_required(clause) else []
-        kept = [test for test in tests if not (cannot_fail(test) and _moved(result, place, test))]
-        if len(kept) < len(tests):
-            result[place] = replace(clause, where=all_of(kept))
-    return tuple(result)
+# A predicate passes at most this number of operators, so that planning takes linear time.
+_DISTANCE_MAX = 64
+# The nodes that a predicate may gain at a projection. Without a limit, each could double its size.
+_GROWTH_MAX = 100
 
 
-def _with_ends_narrowed(clause: s.Clause, following: s.Clause) -> s.Clause:
-    """A MATCH with a selector, which also requires of its ends what the next MATCH does."""
-    if not (is_required(clause) and is_required(following) and clause.patterns[-1].selector):
-        return clause
-    selected = clause.patterns[-1]
+class _Stop(NamedTuple):
+    """A predicate in terms of the output of the operator ``at``.
+
+    ``is_near`` says that only projections, sorts and selections lie between that operator and the
+    predicate's own place. ``same_rows`` says that none of them drops a row.
+    """
+
+    at: int
+    test: s.Expression
+    is_near: bool
+    same_rows: bool
+
+
+def push_down_predicates(plan: _Plan, types: Types) -> _Plan:
+    """The plan with each predicate in the earliest join that can test it."""
+    done: _Plan = []
+    for operator in plan:
+        _append(done, operator, types)
+    return done
+
+
+def _append(done: _Plan, operator: LogicalOperator, types: Types) -> None:
+    """Add an operator to a plan, after pushing its predicates into that plan."""
+    kept: list[s.Expression] = []
+    if isinstance(operator, Selection):
+        is_pinned = _needs_all_rows(operator)
+        for test in operator.predicates:
+            may_move = not is_pinned or (is_simple(test) and not has_state(operator))
+            if not (may_move and _push(done, _Stop(len(done) - 1, test, True, not kept), types)):
+                kept.append(test)
+        kept = [test for test in kept if not _is_copy(test)]
+        done += [Selection(tuple(kept))] if kept else []
+    elif done and isinstance(operator, PatternJoin) and not operator.optional:
+        done[-1] = _with_ends_narrowed(done[-1], operator, types)
+        for test in operator.predicates:
+            is_early = operator.binds.isdisjoint(free_variables(test)) and is_simple(test)
+            may_move = is_early and not has_state(operator)
+            if not (may_move and _push(done, _Stop(len(done) - 1, test, False, False), types)):
+                kept.append(test)
+        is_same = len(kept) == len(operator.predicates)
+        done.append(operator if is_same else replace(operator, predicates=tuple(kept)))
+    else:
+        done.append(operator)
+
+
+def _push(done: _Plan, start: _Stop, types: Types) -> bool:
+    """Add a predicate to the earliest operator that takes it. Return whether it has moved."""
+    for at, test, is_near, same_rows in reversed([*_stops(done, start)]):
+        target = done[at]
+        if not isinstance(target, (DependentJoin, PatternJoin)):
+            continue
+        is_fallible = predicate_can_fail(test, types)
+        if is_fallible and not is_simple(test) and predicate_can_fail(test, types, by_row=True):
+            continue
+        is_copy = is_fallible and not same_rows
+        if is_copy and (has_pattern(test) or not free_variables(test)):
+            continue
+        added = tuple(s.Unary("TRY", each) if is_copy else each for each in conjuncts(test))
+        if isinstance(target, DependentJoin):
+            found = _into_subquery(target, added)
+        elif is_near or not free_variables(test).isdisjoint(pattern_types(target.patterns)):
+            found = _into_join(target, test, added, types)
+        else:
+            continue
+        if found:
+            later = done[at + 1 :]
+            del done[at:]
+            if isinstance(found[0], Selection):  # an anti-join, which may move on
+                _append(done, found.pop(0), types)
+            done += found + later
+            return not is_copy
+    return False
+
+
+def _stops(done: _Plan, start: _Stop) -> Iterator[_Stop]:
+    """Yield the places at which a predicate could be tested, from the latest to the earliest."""
+    _, test, is_near, same_rows = start
+    for at in range(start.at, max(start.at - _DISTANCE_MAX, -1), -1):
+        operator = done[at]
+        if operator.has_effects:
+            return
+        if has_state(operator) if is_simple(test) else not is_near or _needs_all_rows(operator):
+            return
+        yield _Stop(at, test, is_near, same_rows)
+        if (below := _below(operator, test)) is None:
+            return
+        test = below
+        same_rows = same_rows and isinstance(operator, (Ordering, Projecting))
+        is_near = is_near and isinstance(operator, (Ordering, Projecting, Selection))
+
+
+def _is_copy(test: s.Expression) -> bool:
+    return isinstance(test, s.Unary) and test.operator == "TRY"
+
+
+def _needs_all_rows(operator: LogicalOperator) -> bool:
+    return is_random(operator) or asserts(operator)
+
+
+def _below(operator: LogicalOperator, test: s.Expression) -> s.Expression | None:
+    """A predicate in terms of an operator's input; None if it cannot pass the operator."""
+    names = free_variables(test)
+    match operator:
+        case Grouping(keys, aggregates) if not keys or not names.isdisjoint(dict(aggregates)):
+            return None
+        case Projecting(items) | Grouping(items):
+            values = {name: value for name, value in computed(items).items() if name in names}
+            return _with_values(test, values) if values else test
+        case PatternJoin() | DependentJoin():
+            return test if names.isdisjoint(operator.binds) else None
+        case Unnest(_, variable):
+            return None if variable in names else test
+        case Deduplication() | Ordering() | Selection():
+            return test
+    return None
+
+
+def _with_values(test: s.Expression, values: dict[str, s.Expression]) -> s.Expression | None:
+    given = tuple(values.values())
+    found = None if has_pattern(given) or is_random(given) else inlined(test, values)
+    if found is None or len(descendants(found)) > len(descendants(test)) + _GROWTH_MAX:
+        return None
+    return Canonicalizer({}, {}).of(found) if isinstance(found, s.Unary) else found
+
+
+def is_simple(test: s.Expression) -> bool:
+    """Whether a predicate only compares variables, their labels and properties, and constants."""
+    match test:
+        case s.Unary("NOT" | "TRY", operand):
+            return is_simple(operand)
+        case s.Binary(operator, left, right) if operator in JUNCTIONS:
+            return is_simple(left) and is_simple(right)
+        case s.Binary(operator, left, right) if operator in COMPARISONS:
+            return _is_simple_operand(left) and _is_simple_operand(right)
+        case s.Comparison(operands):
+            return all(map(_is_simple_operand, operands))
+        case s.HasLabels(operand) | s.IsNull(operand):
+            return _is_simple_operand(operand)
+    return False
+
+
+def _is_simple_operand(value: s.Expression) -> bool:
+    subject = value.subject if isinstance(value, s.Property) else value
+    return isinstance(subject, s.Variable) or is_constant(value)
+
+
+# --------------------------------------------------------------------------- targets
+
+
+def _into_subquery(join: DependentJoin, tests: tuple[s.Expression, ...]) -> _Plan:
+    """The join with predicates at the end of each branch, from where they will move on."""
+    if join.optional or has_pattern(tests) or not set() < free_variables(tests) <= join.binds:
+        return []
+    branches = [replace(b, operators=(*b.operators, Selection(tests))) for b in join.branches]
+    return [replace(join, branches=tuple(branches))]
+
+
+def _into_join(
+    join: PatternJoin, test: s.Expression, added: tuple[s.Expression, ...], types: Types
+) -> _Plan:
+    """Operators for the rows of a join that pass ``test``, whose form in the join is ``added``."""
+    for path in join.patterns:
+        # A predicate on the path of shortestPath() would decide which path is the shortest.
+        if path.shortest and (free_variables(test) & names_of_path(path) or not is_simple(test)):
+            return []
+        # Within a longer pattern, another one might be searched for far more rows.
+        if path.relationships and has_pattern(test):
+            return []
+    if join.optional and match_can_fail(join.patterns, join.match.where, types, by_row=True):
+        return []
+    match test:
+        case s.IsNull(s.Variable(name), negated) if (
+            name in join.binds and types.get(name) in ENTITIES
+        ):
+            if negated:
+                return [replace(join, optional=False)]
+            if join.optional:
+                lacks = s.Unary("NOT", _existence(join.patterns, join.match.where, join.binds))
+                new = [each for each in pattern_types(join.patterns) if each in join.binds]
+                return [Selection((lacks,)), Projecting(tuple((n, s.Literal(None)) for n in new))]
+    if join.optional and not _rejects_nulls(test, join.binds):
+        return []
+    return [replace(join, predicates=join.predicates + added, optional=False)]
+
+
+def _existence(
+    patterns: tuple[s.PathPattern, ...], where: s.Expression | None, own: Names
+) -> s.Expression:
+    """``EXISTS { patterns WHERE ... }``, with new variables in place of the patterns' ``own``."""
+    test = s.PatternPredicate(patterns, where, "subquery")
+    return rename_variables(test, {name: derived_name(name, 0) for name in own})
+
+
+def _rejects_nulls(test: s.Expression, names: Names) -> bool:
+    """Whether a predicate is not true in a row in which all of some variables are null."""
+    match test:
+        case s.Binary("AND" | "OR" as operator, left, right):
+            sides = [_rejects_nulls(side, names) for side in (left, right)]
+            return any(sides) if operator == "AND" else all(sides)
+        case s.Binary(_, left, right):
+            return _is_null(left, names) or _is_null(right, names)
+        case s.IsNull(value, True) | s.HasLabels(value):
+            return _is_null(value, names)
+    return _is_null(test, names)
+
+
+def _is_null(value: s.Expression, names: Names) -> bool:
+    subject = value.subject if isinstance(value, s.Property) else value
+    return isinstance(subject, s.Variable) and subject.name in names
+
+
+def _with_ends_narrowed(
+    search: LogicalOperator, join: PatternJoin, types: Types
+) -> LogicalOperator:
+    """Copy a pattern that the next join requires of a selected path's end into the search.
+
+    A selector searches for a path to each node that its end may be, so fewer ends save searches.
+    """
+    if not isinstance(search, RecursiveJoin) or search.optional or not search.patterns[-1].selector:
+        return search
+    selected, tests = search.patterns[-1], search.predicates
     ends = selected.nodes[0], selected.nodes[-1]
     unknown = {end.variable for end in ends if end.properties is None}
-    inside = free_variables(clause.patterns) - {end.variable for end in ends} | {selected.variable}
-    tests = conjuncts(clause.where)
-    for path in filter(_is_simple, following.patterns):
-        names = free_variables(path)
-        if names & unknown and not names & inside:
-            own = [c for c in conjuncts(following.where) if free_variables(c) <= names]
-            where = all_of([c for c in own if cannot_fail(c)])
-            tests = [*tests, s.PatternPredicate((replace(path, variable=None),), where, "subquery")]
-    return replace(clause, where=all_of(tests))
-
-
-def _is_simple(path: s.PathPattern) -> bool:
-    """Whether a pattern has single relationships, reads only its own variables, and is total."""
-    own = pattern_types((path,))
-    is_fixed = bool(path.singles) and not any(step.hops for step in path.singles)
-    return is_fixed and free_variables(path) <= own.keys() and is_total_match((path,), None, own)
-
-
-def _moved(clauses: list[Any], place: int, test: Any) -> bool:
-    """Add a condition to the first MATCH before its ``place`` that can test it, if there is one."""
-    found = None
-    for earlier in range(place, max(place - _DISTANCE_MAX, -1), -1):
-        if is_required(clause := clauses[earlier]) and earlier < place:
-            # The MATCH before a WITH knows all variables that the WITH is given. But a
-            # condition on the path of shortestPath() would decide which path is the shortest.
-            before = earlier == place - 1 and isinstance(clauses[place], s.With)
-            before = before and all(path.shortest is None for path in clause.patterns)
-            kinds = {*map(pattern_types(clause.patterns).get, free_variables(test))}
-            found = (earlier, test) if before or set() < kinds <= {*ENTITIES} else found
-        if isinstance(clause, s.With):
-            test = _before_projection(clause, test, own=earlier == place)
-        if test is None or not only_reads(clause) or has_state(clause):
-            break
-    if found is not None:
-        clauses[found[0]] = selecting(clauses[found[0]], found[1])
-    return found is not None
-
-
-def _before_projection(clause: s.With, test: s.Expression, *, own: bool) -> s.Expression | None:
-    """A condition in the names that a WITH is given; ``None`` if it cannot pass.
-
-    ``own``: the condition stands in this WITH, and so may use variables that are not projected.
-    """
-    projection = clause.projection
-    if projection.skip is not None or projection.limit is not None or not free_variables(test):
-        return None
-    values = {item.name: item.expression for item in projection.items}
-    if not projection.star and not own and not free_variables(test) <= values.keys():
-        return None
-    used = [values[name] for name in free_variables(test) if name in values]
-    if not all(isinstance(value, (s.Variable, s.Property)) for value in used):
-        return None
-    # In a subquery, a variable from outside is visible without being a key of the aggregation.
-    plain = all(isinstance(value, (s.Variable, s.Property)) for value in values.values())
-    if len(used) < len(free_variables(test)) and not plain and not projection.star:
-        return None
-    moved: s.Expression | None = substituted(test, values)
-    return moved if moved and cannot_fail(moved) else None
-
-
-def is_required(clause: Any) -> TypeGuard[s.Match]:
-    return isinstance(clause, s.Match) and not clause.optional
+    inside = free_variables(search.patterns) - {end.variable for end in ends} | {selected.variable}
+    for path in join.patterns:
+        names, own_types = free_variables(path), pattern_types((path,))
+        is_fixed = path.singles and not any(step.hops for step in path.singles)
+        if not is_fixed or not names & unknown or names & inside or not names <= own_types.keys():
+            continue
+        if not match_can_fail((path,), None, own_types, by_row=True):
+            own = [t for t in join.predicates if free_variables(t) <= names and is_simple(t)]
+            where = all_of(s.Unary("TRY", t) if predicate_can_fail(t, types) else t for t in own)
+            tests += (_existence((replace(path, variable=None),), where, join.binds),)
+    return replace(search, predicates=tests)

@@ -11,9 +11,10 @@ from dataclasses import replace
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.binder.unrolling import repetition
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, Transition
 from rayft.graph.cypher.planner.context import Scope
-from rayft.graph.cypher.planner.matching.pattern_graph import own_tests, repetition, step_test
+from rayft.graph.cypher.planner.matching.pattern_graph import own_tests, step_test
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,

@@ -13,10 +13,11 @@ from dataclasses import replace
 from math import inf
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.binder.unrolling import repetition
 from rayft.graph.cypher.plan import Argument, Plan, SelectPaths
 from rayft.graph.cypher.planner.context import Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.matching.automaton import automaton_of
-from rayft.graph.cypher.planner.matching.pattern_graph import judged_by_steps, repetition
+from rayft.graph.cypher.planner.matching.pattern_graph import judged_by_steps
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, free_variables, has_pattern
 

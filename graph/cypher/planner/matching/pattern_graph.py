@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Set
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -20,7 +19,6 @@ from rayft.graph.cypher.syntax.variables import (
 )
 
 __all__ = [
-    "ANY_NODE",
     "Edge",
     "PatternGraph",
     "Predicate",
@@ -31,11 +29,9 @@ __all__ = [
     "narrows",
     "of_step",
     "own_tests",
-    "repetition",
     "step_test",
 ]
 
-ANY_NODE = s.NodePattern(None, (), None)
 _FLIPPED = {s.Direction.OUT: s.Direction.IN, s.Direction.IN: s.Direction.OUT}
 
 
@@ -118,11 +114,12 @@ def of_step(function: s.Lambda) -> s.Expression:
 
 def step_test(path: s.PathPattern) -> s.Expression | None:
     """What a repeated path of one relationship asks of each step."""
-    parts: list[Any] = [*path.nodes, *path.relationships]
+    parts: list[s.NodePattern | s.RelationshipPattern] = [*path.nodes, *path.singles]
     columns = [*zip(parts, (p.FROM, p.STEP, p.EDGE), strict=True)]
     left, right, own = (own_tests(part, column) for part, column in columns)
     test = all_of(filter(None, (*left, *right, path.where, *own)))
-    return test and rename_variables(test, {part.variable: column for part, column in columns})
+    names = {part.variable: column for part, column in columns if part.variable}
+    return rename_variables(test, names)
 
 
 def own_tests(part: s.NodePattern | s.RelationshipPattern, column: str) -> Iterator[s.Expression]:
@@ -139,17 +136,6 @@ def own_tests(part: s.NodePattern | s.RelationshipPattern, column: str) -> Itera
         yield part.where
     if isinstance(part, s.RelationshipPattern) and part.filter is not None:
         yield of_step(part.filter)
-
-
-def repetition(
-    step: s.RelationshipPattern | s.QuantifiedPath,
-) -> tuple[s.PathPattern, int, int | None]:
-    """Any step of a path as a path that is repeated, with the least and the most times."""
-    if isinstance(step, s.QuantifiedPath):
-        return step.path, *step.hops
-    least, most = step.hops or (1, 1)
-    once = replace(step, hops=None, quantified=False) if step.hops else step
-    return s.PathPattern(None, (ANY_NODE, ANY_NODE), (once,)), 1 if least is None else least, most
 
 
 def judged_by_steps(path: s.PathPattern) -> bool:
@@ -227,8 +213,6 @@ class PatternGraph:
                     return replace(found[0], test=joined("|", [each.test for each in found]))
             case s.Binary("IN", name, s.FunctionCall("labels", (s.Variable() as node,))):
                 return _has_any(node, (name,)) if node.name in self.nodes else None
-            case s.Binary("=", s.Literal() as name, s.FunctionCall() as called):
-                return self.as_label_test(s.Binary("=", called, name))
             case s.Binary("=", s.FunctionCall() as called, name):
                 return self.as_label_test(s.Binary("IN", called, s.ListLiteral((name,))))
             case s.Binary("IN", s.FunctionCall("type", (own,)), s.ListLiteral(names)):

@@ -27,6 +27,7 @@ from rayft.graph.cypher.algebra.columns import bound_by, columns_of, read_for
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.properties import below_run, repeats_no_rows
 from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, pattern_types
+from rayft.graph.cypher.binder.unrolling import repetition
 from rayft.graph.cypher.planner.access_paths.access import (
     either_end,
     node_access,
@@ -58,7 +59,6 @@ from rayft.graph.cypher.planner.matching.pattern_graph import (
     narrows,
     of_step,
     own_tests,
-    repetition,
     step_test,
 )
 from rayft.graph.cypher.planner.matching.rechecks import Rechecks

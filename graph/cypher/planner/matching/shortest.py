@@ -55,16 +55,15 @@ def _tested(
     context: PlannerContext, pattern: s.PathPattern, predicate: s.Expression
 ) -> tuple[s.PathPattern, list[s.Expression]] | None:
     """The path with a predicate as the test of its steps, and what its first node must pass."""
+    if not isinstance(predicate, s.Quantifier) or predicate.quantifier != "all":
+        return None
     judged = "" if pattern.shortest is None else judges_each(pattern, predicate)
     step = pattern.relationships[0] if judged else None
     if not isinstance(step, s.RelationshipPattern) or step.hops is None:
         return None
     if step.filter is not None and len(step.filter.variables) > 2:
         return None  # it looks at the way so far
-    assert isinstance(predicate, s.Quantifier)
     test, name = predicate.predicate, predicate.variable
-    if predicate.quantifier == "none":
-        test = s.Unary("NOT", test)
     names = context.fresh("r"), context.fresh("n")
     body = rename_variables(test, {name: names[0 if judged == "relationships" else 1]})
     if step.filter is not None:

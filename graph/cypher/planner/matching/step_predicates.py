@@ -17,29 +17,29 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
-from rayft.graph.cypher.algebra.failures import is_condition
+from rayft.graph.cypher.algebra.failures import predicate_can_fail
 from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call
 from rayft.graph.cypher.plan import EDGE, FROM, PREVIOUS, STEP, STEP_COLUMNS, WALKED
 from rayft.graph.cypher.planner.access_paths.conditions import readings
-from rayft.graph.cypher.planner.logical.names import substituted
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, Predicate
-from rayft.graph.cypher.syntax.trees import REDUCED_PAIR, bound_variables, conjuncts
+from rayft.graph.cypher.syntax.trees import REDUCED_PAIR, conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,
     free_variables,
     has_pattern,
     rename_variables,
     rewrite,
+    written_name,
 )
 
 __all__ = ["length_bound", "move_into_steps", "of_each_element", "prune_while_growing"]
 # For each list along a path: the columns of two consecutive elements, and how many more elements it
 # has than the path has relationships.
 _Lists = dict[s.Expression, tuple[tuple[str, str], int]]
+_Elements = dict[s.Expression, tuple[str, set[str], list[str]]]
 _RELATIONSHIPS, _NODES = ((PREVIOUS, EDGE), 0), ((FROM, STEP), 1)
 _TYPES = {PREVIOUS: RELATIONSHIP, EDGE: RELATIONSHIP, FROM: NODE, STEP: NODE}
 _STEPS_MAX = 8
@@ -56,14 +56,14 @@ def move_into_steps(
     repeated = {each.variable for each in (edge, *others) if each.many}
     for predicate in [*graph.predicates]:
         each = predicate.expression
-        if not isinstance(each, s.Quantifier) or each.quantifier not in ("all", "none"):
+        if not isinstance(each, s.Quantifier) or each.quantifier != "all":
             continue
         needs = free_variables(each.predicate) - {each.variable}
         found = _elements(graph, edge, repeated).get(each.source)
         if found is None or not needs <= bound or not _may_move(each):
             continue
         column, parts, singles = found
-        test = rename_variables(_required(each), {each.variable: column})
+        test = rename_variables(each.predicate, {each.variable: column})
         edge.test = all_of([test] if edge.test is None else [edge.test, test])
         predicate.tested.add(edge.variable)
         if parts <= predicate.tested:
@@ -74,24 +74,19 @@ def move_into_steps(
 
 def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expression]:
     """A total predicate on all nodes or relationships of a short, fixed path, as one for each."""
-    if not isinstance(test, s.Quantifier) or test.quantifier not in ("all", "none"):
+    if not isinstance(test, s.Quantifier) or test.quantifier != "all":
         return [test]
     singles = {edge.variable for edge in graph.edges if not (edge.many or edge.searched)}
-    each = _required(test)
+    each = test.predicate
     for path in graph.paths if _may_move(test) else ():
         whole, steps = s.Variable(path.variable), path.relationships
         lists = {call("nodes", whole): path.nodes, call("relationships", whole): steps}
         if test.source in lists and 0 < len(steps) <= _STEPS_MAX and singles.issuperset(steps):
-            found = [substituted(each, {test.variable: s.Variable(n)}) for n in lists[test.source]]
+            found = [rename_variables(each, {test.variable: n}) for n in lists[test.source]]
             types = dict.fromkeys(path.nodes, NODE) | dict.fromkeys(steps, RELATIONSHIP)
-            if all(one and is_condition(one, types) for one in found):
+            if not any(predicate_can_fail(one, types, by_row=True) for one in found):
                 return [part for one in found for part in conjuncts(one)]
     return [test]
-
-
-def _required(test: s.Quantifier) -> s.Expression:
-    """What ``all`` or ``none`` requires of each element."""
-    return test.predicate if test.quantifier == "all" else s.Unary("NOT", test.predicate)
 
 
 def _may_move(test: s.Expression) -> bool:
@@ -113,17 +108,17 @@ def length_bound(graph: PatternGraph, edge: Edge) -> tuple[s.Expression, bool] |
     return None
 
 
-def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> dict[s.Expression, Any]:
+def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> _Elements:
     """The lists of which some elements are steps of ``edge``.
 
     Each has the column of a step that holds them, all edges of variable length that have some, and
     the variables that hold the others.
     """
     paths = {path.variable: path for path in graph.paths if edge.variable in path.relationships}
-    own: dict[Any, str] = {edge.variable: EDGE}
+    own: dict[str | None, str] = {edge.variable: EDGE}
     for lists in graph.lists:
         own |= {lists.begins: FROM, lists.ends: STEP} if lists.path in paths else {}
-    found: dict[Any, Any] = {s.Variable(name): (own[name], {edge.variable}, []) for name in own}
+    found: _Elements = {s.Variable(name): (own[name], {edge.variable}, []) for name in own if name}
     for name, path in paths.items():
         parts = repeated.intersection(steps := path.relationships)
         # A step has the node at its right end.
@@ -151,7 +146,7 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
             names = free_variables(test)
             if names - {*STEP_COLUMNS} - bound or not _may_move(each) or asserts(each):
                 continue
-            is_total = is_condition(test, _TYPES) and WALKED not in names
+            is_total = not predicate_can_fail(test, _TYPES, by_row=True) and WALKED not in names
             test = test if is_total else s.Unary("TRY", test)
             of_nodes, of_relationships = names & {FROM, STEP, WALKED}, names & {PREVIOUS, EDGE}
             if of_relationships and not of_nodes:
@@ -162,18 +157,21 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
                 graph.discard([each])
 
 
-def _inner_tests(test: s.Expression, paths: list[_Lists], column: str, end: str) -> list[Any]:
+def _inner_tests(
+    test: s.Expression, paths: list[_Lists], column: str, end: str
+) -> list[s.Expression]:
     """What a quantifier over the nodes between a path's ends asks of a step's ``column``."""
     match test:
         case s.Quantifier(
-            "all" | "none",
+            "all",
             name,
             s.FunctionCall("tail", (nodes,))
             | s.Slice(nodes, None | s.Literal(0 | 1), None | s.Literal(-1)),
         ) if any(lists.get(nodes) == _NODES for lists in paths):
-            found = rename_variables(_required(test), {name: column})
+            found = rename_variables(test.predicate, {name: column})
             found = s.Binary("OR", s.Binary("=", s.Variable(column), s.Variable(end)), found)
-            return [found] if is_condition(found, _TYPES) else []  # others may be costly
+            # A predicate that can fail may also be costly.
+            return [] if predicate_can_fail(found, _TYPES, by_row=True) else [found]
     return []
 
 
@@ -181,7 +179,7 @@ def _prefix_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
     """An ``allReduce`` over one of the lists, as one over the path so far."""
     match test:
         case s.Index(s.Reduce(pair, first, name, source, body), place):
-            if pair == REDUCED_PAIR and source in lists:
+            if written_name(pair) == REDUCED_PAIR and source in lists:
                 function = "nodes" if lists[source] == _NODES else "relationships"
                 walked = call(function, s.Variable(WALKED))
                 return [s.Index(s.Reduce(pair, first, name, walked, body), place)]
@@ -191,18 +189,14 @@ def _prefix_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
 def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
     """What a quantifier over all places in the lists asks of each two consecutive elements."""
     match test:
-        case s.Quantifier(
-            "all" | "none", name, s.FunctionCall("range", (s.Literal(int(low)), last))
-        ):
+        case s.Quantifier("all", name, s.FunctionCall("range", (s.Literal(int(low)), last))):
             size, high = _shifted(last)
             if (more := _beyond_length(size, lists)) is None:
                 return []
         case _:
             return []
 
-    def element(node: Any) -> Any:
-        if bound_variables(node):
-            return node
+    def element(node: object) -> s.Expression | None:
         if not isinstance(node, s.Index) or (listed := _source(node.subject)) not in lists:
             return None
         (index, shift), (columns, extra) = _shifted(node.index), lists[listed]
@@ -214,7 +208,7 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
             return rename_variables(each.projection, {each.variable: column})
         return s.Variable(column)
 
-    found = rewrite(_required(test), element)
+    found = rewrite(test.predicate, element)
     if name in free_variables(found):
         return []
     return [found]

@@ -42,3 +42,61 @@ def test_a_value_of_an_entity_in_a_parameter_is_read_before_a_later_write(graph,
 def test_an_entry_of_a_map_projection_replaces_a_property(graph, items, rows):
     text = f"MATCH (u {{id: 1}}) UNWIND range(1, $n) AS i WITH u, null AS team RETURN u {{{items}}}"
     assert graph.column(text, n=rows) == [{"id": 1, "team": None}] * rows
+
+
+_LISTS = "UNWIND [[1, 2], [3, 9]] AS l WITH"
+_LARGE = "size(l) AS total, [x IN l WHERE x > 5] AS l"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (f"{_LISTS} {_LARGE} WHERE size(l) > 0 RETURN l", [[9]]),
+        (f"{_LISTS} DISTINCT {_LARGE} WHERE size(l) > 0 RETURN l", [[9]]),
+        (f"{_LISTS} {_LARGE}, count(*) AS n WHERE size(l) > 0 RETURN l", [[9]]),
+        (f"{_LISTS} {_LARGE} ORDER BY -size(l) RETURN l", [[9], []]),
+        (f"{_LISTS} tail(l) AS l WHERE size(tail(l)) = 0 RETURN l", [[2], [9]]),
+        ("UNWIND [1, 2] AS x RETURN -x AS x ORDER BY -x + 1", [-1, -2]),
+        ("UNWIND [{k: {}}, {k: {k: 1}}] AS m WITH m.k AS m WHERE m.k IS NULL RETURN m", [{}]),
+        # These mean the column: a whole key, an aggregate, and a property that the new u lacks.
+        ("UNWIND [1, 2] AS x RETURN -x AS x ORDER BY -x", [-2, -1]),
+        ("MATCH (u) WITH u.team AS t, count(u) AS u ORDER BY count(u) + 1 RETURN t", [2, 1]),
+        ("MATCH (u) RETURN u.id AS u ORDER BY -u.id", [3, 2, 1]),
+    ],
+)
+def test_where_and_order_by_read_the_new_meaning_of_a_name(graph, text, expected):
+    assert graph.column(text) == expected
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "MATCH (a) WITH a.id AS a WITH max(a) AS a RETURN a",
+        "MATCH (a) WITH count(a) AS n UNWIND [n] AS a WITH a RETURN *",
+        "MATCH (a {id: 3}) RETURN a.id AS a UNION WITH [a IN [3] | a] AS a RETURN a[0] AS a",
+        "CALL () { MATCH (a) RETURN count(a) AS a UNION UNWIND [3] AS a RETURN a } RETURN a",
+        "WITH 1 AS a WITH a + 1 AS a CALL (a) { RETURN a AS b } IN TRANSACTIONS RETURN b + 1 AS a",
+    ],
+)
+def test_columns_and_plans_show_the_names_of_the_text(graph, text):
+    result = graph.result(text)
+    assert (result.fields, result.rows()) == (("a",), [(3,)])
+    assert r"\x1f" not in str(graph.result(f"EXPLAIN {text}").plan)
+
+
+@pytest.mark.parametrize(
+    ("rest", "message"),
+    [
+        ("CREATE (a)-[:R]->()", "`a`"),
+        ("MERGE (a)-[:R]->()", "`a`"),
+        ("RETURN reduce(n = 0, a IN [1] | COUNT { ({k: n}) })", "use a, but not n:"),
+    ],
+)
+def test_an_error_shows_the_names_of_the_text(graph, rest, message):
+    text = f"MATCH (a) WITH count(a) AS n OPTIONAL MATCH (a:None) {rest}"
+    assert message in graph.error(text).message
+
+
+def test_a_name_may_look_like_an_identity(graph):
+    result = graph.result("WITH 1 AS a WITH a + 1 AS a WITH a, 3 AS `a\x1f1` RETURN *")
+    assert (result.fields, result.rows()) == (("a", "a\x1f1"), [(2, 3)])

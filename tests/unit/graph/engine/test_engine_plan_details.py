@@ -26,7 +26,7 @@ def details_of(text):
         ("MATCH (:A)-[:R]->(b) RETURN b", "(anon)-[anon:R]->(b)"),
         ("MATCH ()-[r:R]->() RETURN r", "(anon)-[r:R]->(anon)"),
         ("MATCH (`a b`:`B b`) RETURN `a b`", "`a b`:`B b`"),
-        ("MATCH (a:A) WHERE a.v > 1 OR a.`w w` = '@n1' RETURN a", 'a.v > 1 OR a.`w w` = "@n1"'),
+        ("MATCH (a:A) WHERE a.v > 1 OR a.`w w` = '@n1' RETURN a", 'a.`w w` = "@n1" OR a.v > 1'),
         ("MATCH (a:A) RETURN a {.v, .*, w: -(1 + a.v)} AS m", "a {.v, .*, w: -(1 + a.v)} AS m"),
         ("MATCH (a:A) RETURN a.v AS v ORDER BY v DESC SKIP 1 LIMIT 2", "v DESC SKIP 1 LIMIT 2"),
         ("MATCH (a:A) RETURN a.v AS v, count(*) AS n", "a.v AS v, count(*) AS n"),

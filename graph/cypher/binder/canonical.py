@@ -1,0 +1,180 @@
+"""Gives equal expressions one form, so that later stages need to know only that form.
+
+    5 < n.k                                      n.k > 5
+    1 + i                                        i + 1, if both are numbers
+    b.k > 1 AND a.k = 2                          a.k = 2 AND b.k > 1
+    NOT (p OR n.k = 1)                           NOT p AND n.k <> 1
+    NOT any(x IN l WHERE p), none(...)           all(x IN l WHERE NOT p)
+    size([(a)-->(b) | b.name])                   COUNT { (a)-->(b) }
+    size(COLLECT { ... })                        COUNT { ... }
+    isEmpty(list)                                size(list) = 0
+    COUNT { (a)-->(b) } > 0                      EXISTS { (a)-->(b) }
+    EXISTS { MATCH (a)-->(b) RETURN b }          EXISTS { (a)-->(b) }
+    WHERE any(x IN [(a)-->(b) | b] WHERE x.ok)   WHERE EXISTS { (a)-->(b) WHERE b.ok }
+
+All of these hold in three-valued logic. ``NOT a < b`` is not ``a >= b``, because of NaN. No part
+that can fail is left out, and no operand of AND or OR moves past one, which it might guard.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from itertools import groupby
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.failures import can_fail, predicate_can_fail
+from rayft.graph.cypher.algebra.types import Types, kind_of
+from rayft.graph.cypher.binder.ordering import operand_key, predicate_key
+from rayft.graph.cypher.binder.substitution import inlined
+from rayft.graph.cypher.syntax.kinds import BOOLEAN, NUMBERS, is_list
+from rayft.graph.cypher.syntax.trees import aggregates, conjuncts, junction_operands
+from rayft.graph.cypher.syntax.variables import has_pattern, joined_by
+
+__all__ = ["Canonicalizer"]
+
+_MIRRORED = {"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+_DUAL = {"AND": "OR", "OR": "AND", "=": "<>", "<>": "=", "all": "any", "any": "all"}
+# The comparisons of a count that ask whether there is a match (True), or none (False).
+_EXISTENCE = {
+    **dict.fromkeys(((">", 0), (">=", 1), ("<>", 0)), True),
+    **dict.fromkeys((("=", 0), ("<", 1), ("<=", 0)), False),
+}
+_GIVEN = (s.Literal, s.Parameter)
+
+
+@dataclass(slots=True)
+class Canonicalizer:
+    """Builds canonical expressions. ``numbers`` orders the variables by their declarations."""
+
+    types: Types
+    numbers: Mapping[str, int]
+
+    def of(self, node: s.Expression) -> s.Expression:
+        """The canonical form of a node whose children are canonical."""
+        match node:
+            case s.Property():
+                return node
+            case s.Binary():
+                return _as_existence(self._ordered(node))
+            case s.Unary("NOT", operand):
+                return self.negation(operand)
+            case s.Quantifier("none", name, source, test):
+                return s.Quantifier("all", name, source, self._negated_operand(test))
+            case s.FunctionCall("size", (listed,)):
+                return self._counted(listed) or node
+            case s.FunctionCall("isempty", (listed,)) if is_list(kind_of(listed, self.types)):
+                size = self.of(s.FunctionCall("size", (listed,)))
+                return (
+                    self.of(s.Binary("=", size, s.Literal(0))) if self._is_total(listed) else node
+                )
+            case s.CountSubquery() | s.ExistsSubquery():
+                return self._as_pattern(node) or node
+        return node
+
+    def junction(self, operator: str, operands: Iterable[s.Expression]) -> s.Expression:
+        """Join canonical operands by AND, OR or XOR."""
+        flat = [each for operand in operands for each in junction_operands(operand, operator)]
+        ordered: list[s.Expression] = []
+        for is_fallible, members in groupby(flat, lambda t: predicate_can_fail(t, self.types)):
+            run = [*members]
+            if not is_fallible and len(run) > 1:
+                run.sort(key=lambda test: predicate_key(test, self.numbers))
+            ordered += run
+        return joined_by(operator, ordered)
+
+    def negation(self, test: s.Expression) -> s.Expression:
+        """The canonical form of ``NOT test``."""
+        match test:
+            case s.Unary("NOT", operand) if kind_of(operand, self.types) == BOOLEAN:
+                return operand
+            case s.Binary("AND" | "OR" as operator):
+                operands = [*map(self._negated_operand, junction_operands(test, operator))]
+                return self.junction(_DUAL[operator], operands)
+            case s.Binary("=" | "<>" as operator, left, right):
+                return s.Binary(_DUAL[operator], left, right)
+            case s.Quantifier("all" | "any" as quantifier, name, source, each):
+                return s.Quantifier(_DUAL[quantifier], name, source, self._negated_operand(each))
+            case s.IsNull():
+                return replace(test, negated=not test.negated)
+        return s.Unary("NOT", test)
+
+    def condition(self, where: s.Expression) -> s.Expression:
+        """The form of a canonical predicate for a WHERE, in which null is as good as false."""
+        tests = conjuncts(where)
+        found = [self._without_list(test) or test for test in tests]
+        return where if found == tests else self.junction("AND", found)
+
+    def _negated_operand(self, test: s.Expression) -> s.Expression:
+        """Like ``negation``, for a place that checks by itself that its value is a boolean."""
+        if isinstance(test, s.Unary) and test.operator == "NOT":
+            return test.operand
+        return self.negation(test)
+
+    def _is_total(self, value: s.Expression) -> bool:
+        return not can_fail(value, self.types, by_row=True)
+
+    def _ordered(self, node: s.Binary) -> s.Binary:
+        """Put the operands of a commutative operation or a comparison into their order."""
+        operator, left, right = node.operator, node.left, node.right
+        if isinstance(right, _GIVEN) and not isinstance(left, _GIVEN):
+            return node
+        if operator in ("+", "*"):  # strings and lists are not commutative
+            may_swap = all(kind_of(side, self.types) in NUMBERS for side in (right, left))
+        else:
+            may_swap = operator in _MIRRORED
+        if not may_swap:
+            return node
+        mirrored = _MIRRORED.get(operator, operator)
+        written = operand_key(left, self.numbers), operator
+        if written <= (operand_key(right, self.numbers), mirrored):
+            return node
+        return node if is_random(left) and is_random(right) else s.Binary(mirrored, right, left)
+
+    def _counted(self, listed: s.Expression) -> s.Expression | None:
+        """The count that equals the size of a list, if the list need not be made."""
+        match listed:
+            case s.CollectSubquery(query):
+                return self.of(s.CountSubquery(query))
+            case s.PatternComprehension(pattern, where, value) if self._is_total(value):
+                return s.PatternCount((pattern,), where)
+        return None
+
+    def _as_pattern(self, node: s.CountSubquery | s.ExistsSubquery) -> s.Expression | None:
+        match [part.clauses for part in node.query.parts]:
+            case [(s.Match(patterns, where, False), s.Return(shape))]:
+                if shape.distinct or shape.order_by or shape.skip or shape.limit:
+                    return None
+                values = [item.expression for item in shape.items]
+                if any(map(aggregates, values)) or not all(map(self._is_total, values)):
+                    return None
+                if isinstance(node, s.CountSubquery):
+                    return s.PatternCount(patterns, where)
+                return s.PatternPredicate(patterns, where, "subquery")
+        return None
+
+    def _without_list(self, test: s.Expression) -> s.Expression | None:
+        """A conjunct of a WHERE without the list that it only searches."""
+        match test:
+            case s.Quantifier("any", name, s.PatternComprehension(pattern, where, value), passes):
+                is_plain = self._is_total(test) and not has_pattern(passes)
+                if is_plain and (own := inlined(passes, {name: value})):
+                    both = self.junction("AND", [*conjuncts(where), own])
+                    return s.PatternPredicate((pattern,), both, "subquery")
+            case s.Binary("=", s.FunctionCall("size", (s.ListComprehension() as kept,)), zero):
+                is_plain = zero == s.Literal(0) and self._is_total(kept) and not has_pattern(kept)
+                if is_plain and (each := kept.predicate):
+                    fails = self.junction("OR", [self.negation(each), s.IsNull(each, False)])
+                    return s.Quantifier("all", kept.variable, kept.source, fails)
+        return None
+
+
+def _as_existence(test: s.Binary) -> s.Expression:
+    """Write ``COUNT { pattern } > 0`` and its like as EXISTS, which ends at the first match."""
+    match test:
+        case s.Binary(operator, s.PatternCount(patterns, where), s.Literal(bound)):
+            if type(bound) is int and (operator, bound) in _EXISTENCE:
+                exists = s.PatternPredicate(patterns, where, "subquery")
+                return exists if _EXISTENCE[operator, bound] else s.Unary("NOT", exists)
+    return test

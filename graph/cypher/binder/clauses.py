@@ -1,0 +1,245 @@
+"""Binds a query that has passed the analysis. No later stage knows Cypher's rules of scope.
+
+A bound query consists of the classes of the syntax tree, with these promises:
+
+* Each variable has an identity of its own (``variables.py``). ``WITH a`` hands on the same
+  variable; any other item declares a new one. The branches of a UNION share only their columns.
+* The identities of the result's columns are their names.
+* No ``*`` is left. Each ``CALL { }`` lists its imports, and each procedure call what it yields.
+* ORDER BY and WHERE read a projected expression through its variable (``projected.py``).
+* Expressions are canonical (``canonical.py``).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import NamedTuple, TypeVar
+
+from rayft.graph.cypher.plan import HIDDEN
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.types import Types
+from rayft.graph.cypher.analysis.subqueries import imported_names
+from rayft.graph.cypher.binder.expressions import ExpressionBinder, NameScope
+from rayft.graph.cypher.binder.projected import ProjectedColumns
+from rayft.graph.cypher.binder.variables import VariableTable
+from rayft.graph.cypher.runtime.procedure import Procedures, find_procedure
+from rayft.graph.cypher.syntax.kinds import ANY, MAP, common, element
+from rayft.graph.cypher.syntax.trees import declared_anew
+from rayft.graph.cypher.syntax.variables import with_children
+
+__all__ = ["BoundQuery", "bind"]
+
+_Tree = TypeVar("_Tree")
+
+
+class BoundQuery(NamedTuple):
+    """Bound clauses, with the kinds of their variables before and after any deletion."""
+
+    clauses: tuple[s.Clause, ...]
+    types: Types
+    surviving_types: Types
+
+
+def bind(query: s.SingleQuery, procedures: Procedures) -> BoundQuery:
+    """Bind a whole statement, or one branch of its UNION."""
+    written, variables = _with_result(query.clauses, procedures), VariableTable({})
+    clauses, columns = _QueryBinder(variables, procedures).branch(written)
+    if any(name != identity for name, identity in columns.items()):
+        # Only now is it known which variables reach the result, and so must keep their names.
+        variables = VariableTable({name: variables.numbers[each] for name, each in columns.items()})
+        clauses, _ = _QueryBinder(variables, procedures).branch(written)
+    return BoundQuery(clauses, variables.types, variables.surviving_types)
+
+
+def _with_result(clauses: tuple[s.Clause, ...], procedures: Procedures) -> tuple[s.Clause, ...]:
+    """Add the RETURN that a standalone CALL implies. Without YIELD, it has all columns."""
+    if len(clauses) > 1 or not isinstance(call := clauses[0], s.CallProcedure):
+        return clauses
+    call = replace(call, all_columns=True)
+    items = tuple(_handed_on(name) for _, name in _yields(call, procedures))
+    return call, s.Return(s.Projection(items, False, False, (), None, None))
+
+
+def _yields(call: s.CallProcedure, procedures: Procedures) -> tuple[tuple[str, str], ...]:
+    if call.yields is not None or not call.all_columns:
+        return call.yields or ()
+    return tuple((column, column) for column in find_procedure(procedures, call.name).columns)
+
+
+def _handed_on(name: str) -> s.ProjectionItem:
+    return s.ProjectionItem(s.Variable(name), name, False)
+
+
+class _QueryBinder(ExpressionBinder):
+    """Binds the clauses of one query; each branch of a subquery gets another binder."""
+
+    def __init__(
+        self,
+        variables: VariableTable,
+        procedures: Procedures,
+        imported: NameScope | None = None,
+        union_columns: NameScope | None = None,
+    ) -> None:
+        super().__init__(variables)
+        self._procedures = procedures
+        self._imported = imported or {}  # these stay visible whatever WITH projects
+        self._union_columns = union_columns  # shared with the other branches, if there are any
+        self.scope = dict(self._imported)
+
+    def branch(self, clauses: tuple[s.Clause, ...]) -> tuple[tuple[s.Clause, ...], NameScope]:
+        """Return the bound clauses, and the columns that they return."""
+        bound = tuple(map(self._clause, clauses))
+        return bound, self.scope if bound and isinstance(bound[-1], s.Return) else {}
+
+    def subquery(
+        self, query: s.Query, imported: NameScope, by_with: NameScope | None = None
+    ) -> tuple[s.Query, NameScope]:
+        """If ``by_with`` is given, a leading WITH imports variables, which are added to it."""
+        shared: NameScope | None = {} if len(query.parts) > 1 else None
+        parts = []
+        for part in query.parts:
+            inner = _QueryBinder(self.variables, self._procedures, imported, shared)
+            clauses = part.clauses
+            if by_with is not None and (names := imported_names(part)) is not None:
+                inner.scope = {name: self.scope[name] for name in names or self.scope}
+                by_with.update(inner.scope)
+                clauses = clauses[1:]
+            clauses, columns = inner.branch(clauses)
+            parts.append(s.SingleQuery(clauses))
+        return s.Query(tuple(parts), query.union_all), columns
+
+    def _clause(self, clause: s.Clause) -> s.Clause:
+        match clause:
+            case s.Match(patterns, where, optional):
+                for name, kind in self.new_in(patterns).items():
+                    self.declare(name, kind)
+                return s.Match(tuple(map(self.matched, patterns)), self.condition(where), optional)
+            case s.With() | s.Return():
+                return self._projection(clause)
+            case s.Unwind(source, name):
+                source = self.expression(source)
+                return s.Unwind(source, self.declare(name, element(self.kind_of(source))))
+            case s.CallSubquery():
+                return self._call_subquery(clause)
+            case s.CallProcedure():
+                return self._call_procedure(clause)
+        return self._update(clause)
+
+    def _update(self, clause: s.Clause) -> s.Clause:
+        match clause:
+            case s.Create(patterns):
+                return s.Create(tuple(map(self.created, patterns)))
+            case s.Merge(pattern, on_create, on_match):
+                return s.Merge(self.created(pattern), self._items(on_create), self._items(on_match))
+            case s.Foreach():
+                return self._foreach(clause)
+            case s.Delete():
+                clause = self.within(clause)
+                self.variables.note_deletion()
+                return clause
+        return self._items(clause)
+
+    def _items(self, tree: _Tree) -> _Tree:
+        """Bind the items of a SET or REMOVE."""
+
+        def bound(item: object) -> object:
+            if isinstance(item, (s.RemoveLabels, s.SetLabels, s.SetProperties)):
+                item = replace(item, variable=self.scope[item.variable])
+            return self.within(item)
+
+        return with_children(tree, bound)
+
+    def _foreach(self, clause: s.Foreach) -> s.Foreach:
+        source, outer = self.expression(clause.source), self.scope
+        self.scope, not_hidden, body = dict(outer), set(outer), []
+        variable = self.declare(clause.variable, element(self.kind_of(source)))
+        for inner in clause.clauses:
+            for name in declared_anew(inner) & not_hidden:
+                del self.scope[name]
+                not_hidden.remove(name)
+            body.append(self._clause(inner))
+        self.scope = outer
+        return s.Foreach(variable, source, tuple(body))
+
+    def _call_procedure(self, call: s.CallProcedure) -> s.CallProcedure:
+        procedure = find_procedure(self._procedures, call.name)
+        arguments = call.arguments
+        if arguments is None:  # a standalone CALL then takes parameters by name
+            arguments = tuple(s.Parameter(name) for name, _ in procedure.required)
+        arguments = self.within(arguments)
+        if procedure.writes:
+            self.variables.note_deletion()
+        yields = [(c, self.declare(name, ANY)) for c, name in _yields(call, self._procedures)]
+        return s.CallProcedure(call.name, arguments, tuple(yields), self.condition(call.where))
+
+    def _call_subquery(self, call: s.CallSubquery) -> s.CallSubquery:
+        names = self.scope if call.everything else [each.name for each in call.imports or ()]
+        imported, by_with = {name: self.scope[name] for name in names}, NameScope()
+        if batches := call.transactions:  # other clients write between the batches
+            self.variables.note_deletion()
+        query, columns = self.subquery(
+            call.query, imported, by_with if call.imports is None else None
+        )
+        self.scope.update(columns)
+        if batches:
+            self.variables.note_deletion()
+            batches = replace(batches, status=batches.status and self.declare(batches.status, MAP))
+        imports = tuple(map(s.Variable, (imported | by_with).values()))
+        return s.CallSubquery(query, imports, False, call.optional, batches)
+
+    # ----------------------------------------------------------------- WITH and RETURN
+
+    def _projection(self, clause: s.With | s.Return) -> s.Clause:
+        shape, before = clause.projection, self.scope
+        written = (*map(_handed_on, self._starred(clause)), *shape.items)
+        columns, items = NameScope(), []
+        for item in written:
+            value = self.expression(item.expression)
+            columns[item.name] = identity = self._column(item, value, clause)
+            is_same = value is item.expression and identity == item.name
+            items.append(item if is_same else s.ProjectionItem(value, identity, True))
+        order, where = shape.order_by, clause.where if isinstance(clause, s.With) else None
+        if order or where:
+            self.scope = before | columns
+            projected = ProjectedColumns(shape, before, columns, self._imported, self.scope)
+            self.find_column = projected.of_part
+            keys = [
+                projected.of_whole(i.expression) or self.expression(i.expression) for i in order
+            ]
+            order = tuple(map(s.SortItem, keys, [item.descending for item in order]))
+            where = where and (projected.of_whole(where) or self.condition(where))
+            self.find_column = None
+        self.scope = {}
+        skip, limit = self.within((shape.skip, shape.limit))
+        bound = s.Projection(tuple(items), False, shape.distinct, order, skip, limit)
+        if isinstance(clause, s.Return):
+            self.scope = columns
+            return s.Return(bound)
+        self.scope = (before if shape.star else self._imported) | columns
+        return s.With(bound, where)
+
+    def _starred(self, clause: s.With | s.Return) -> list[str]:
+        """The names that the ``*`` of a projection stands for."""
+        if not clause.projection.star:
+            return []
+        names = [name for name in self.scope if not name.startswith(HIDDEN)]
+        if isinstance(clause, s.Return):
+            # A subquery returns its own variables, but that of an EXISTS may have none.
+            own = [name for name in names if name not in self._imported] or names
+            names = sorted(name for name in own if not name.startswith(" "))  # not the parser's
+        listed = {item.name for item in clause.projection.items}
+        return [name for name in names if name not in listed]
+
+    def _column(self, item: s.ProjectionItem, value: s.Expression, clause: s.Clause) -> str:
+        """The identity of the column that an item with this bound value defines."""
+        name, variables, shared = item.name, self.variables, self._union_columns
+        if shared is None or isinstance(clause, s.With):
+            if type(item.expression) is s.Variable and item.expression.name == name:
+                return self.scope[name]
+            return variables.declare(name, self.kind_of(value))
+        if name in shared:
+            kind = common(variables.surviving_types[shared[name]], self.kind_of(value))
+            variables.set_kind(shared[name], kind)
+        else:
+            shared[name] = variables.declare(name, self.kind_of(value))
+        return shared[name]

@@ -1,0 +1,179 @@
+"""Binds the variables of expressions and patterns. ``clauses.py`` extends this to queries."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TypeVar
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.types import JUNCTIONS, kind_of, pattern_types
+from rayft.graph.cypher.binder.canonical import Canonicalizer
+from rayft.graph.cypher.binder.unrolling import unrolled
+from rayft.graph.cypher.binder.variables import VariableTable
+from rayft.graph.cypher.syntax.kinds import ANY, NODE, PATH, RELATIONSHIP, element
+from rayft.graph.cypher.syntax.trees import PATTERNS, junction_operands
+from rayft.graph.cypher.syntax.variables import with_children
+
+__all__ = ["ExpressionBinder", "NameScope"]
+
+NameScope = dict[str, str]  # the identity that each visible name stands for
+
+_Tree = TypeVar("_Tree")
+_Named = TypeVar("_Named", s.NodePattern, s.PathPattern, s.RelationshipPattern)
+_Iteration = s.Lambda | s.ListComprehension | s.Quantifier | s.Reduce
+_STEP_KINDS = (RELATIONSHIP, NODE, PATH, ANY)  # of the variables of a ``Lambda``
+
+
+class ExpressionBinder(ABC):
+    """Replaces names by identities in one pass, and canonicalizes each node after its children."""
+
+    def __init__(self, variables: VariableTable) -> None:
+        self.variables = variables
+        self.canonical = Canonicalizer(variables.surviving_types, variables.numbers)
+        self.scope: NameScope = {}
+        # In the ORDER BY and WHERE of a projection: finds the column that an expression means.
+        self.find_column: Callable[[s.Expression], s.Expression | None] | None = None
+
+    @abstractmethod
+    def subquery(self, query: s.Query, imported: NameScope) -> tuple[s.Query, NameScope]:
+        """Bind a query that sees the variables ``imported``. Also return its columns."""
+
+    def declare(self, name: str, kind: str) -> str:
+        """Put a new variable into the scope, and return its identity."""
+        self.scope[name] = identity = self.variables.declare(name, kind)
+        return identity
+
+    def kind_of(self, bound: s.Expression) -> str:
+        return kind_of(bound, self.variables.surviving_types)
+
+    def within(self, tree: _Tree) -> _Tree:
+        """Bind the expressions within a node or tuple."""
+        return with_children(tree, self._child)
+
+    def _child(self, node: object) -> object:
+        if isinstance(node, s.Expression):
+            return self.expression(node)
+        return with_children(node, self._child)
+
+    def condition(self, where: s.Expression | None) -> s.Expression | None:
+        """Bind the predicate of a WHERE."""
+        return where and self.canonical.condition(self.expression(where))
+
+    def expression(self, node: s.Expression) -> s.Expression:
+        if self.find_column is not None and (column := self.find_column(node)):
+            return column
+        if type(node) is s.Variable:
+            identity = self.scope[node.name]
+            return node if identity == node.name else s.Variable(identity)
+        if type(node) is s.Parameter or type(node) is s.Literal:
+            return node
+        if type(node) is s.Binary and node.operator in JUNCTIONS:
+            operands = [*map(self.expression, junction_operands(node, node.operator))]
+            return self.canonical.junction(node.operator, operands)
+        if isinstance(node, _Iteration):
+            return self.canonical.of(self._iteration(node))
+        if isinstance(node, PATTERNS):
+            return self.canonical.of(self._nested_query(node))
+        return self.canonical.of(with_children(node, self._child))
+
+    @contextmanager
+    def _locals(self, kinds: Mapping[str, str]) -> Iterator[None]:
+        """Declare variables that hide others of their names until the block ends."""
+        hidden = {name: self.scope[name] for name in kinds if name in self.scope}
+        for name, kind in kinds.items():
+            self.declare(name, kind)
+        yield
+        for name in kinds:
+            del self.scope[name]
+        self.scope.update(hidden)
+
+    def _iteration(self, node: _Iteration) -> s.Expression:
+        scope = self.scope
+        if isinstance(node, s.Lambda):
+            with self._locals(dict(zip(node.variables, _STEP_KINDS, strict=False))):
+                return s.Lambda(tuple(scope[n] for n in node.variables), self.expression(node.body))
+        source, name = self.expression(node.source), node.variable
+        own = {name: element(self.kind_of(source))}
+        if isinstance(node, s.Reduce):
+            initial = self.expression(node.initial)
+            with self._locals({node.accumulator: ANY} | own):
+                body = self.expression(node.body)
+                return s.Reduce(scope[node.accumulator], initial, scope[name], source, body)
+        with self._locals(own):
+            if isinstance(node, s.Quantifier):
+                test = self.expression(node.predicate)
+                return s.Quantifier(node.quantifier, scope[name], source, test)
+            predicate = node.predicate and self.expression(node.predicate)
+            projection = node.projection and self.expression(node.projection)
+            return s.ListComprehension(scope[name], source, predicate, projection)
+
+    def _nested_query(self, node: s.Expression) -> s.Expression:
+        if isinstance(node, (s.CollectSubquery, s.CountSubquery, s.ExistsSubquery)):
+            return type(node)(self.subquery(node.query, self.scope)[0])
+        if isinstance(node, s.PatternComprehension):
+            with self._locals(self.new_in((node.pattern,))):
+                pattern, where = self.matched(node.pattern), self.condition(node.predicate)
+                return s.PatternComprehension(pattern, where, self.expression(node.projection))
+        assert isinstance(node, (s.PatternCount, s.PatternPredicate))
+        with self._locals(self.new_in(node.patterns)):
+            patterns = tuple(map(self.matched, node.patterns))
+            return replace(node, patterns=patterns, where=self.condition(node.where))
+
+    # ----------------------------------------------------------------- patterns
+
+    def new_in(self, patterns: tuple[s.PathPattern, ...]) -> dict[str, str]:
+        """The names that some patterns introduce, with their kinds."""
+        return {n: kind for n, kind in pattern_types(patterns).items() if n not in self.scope}
+
+    def matched(self, path: s.PathPattern) -> s.PathPattern:
+        """Bind a pattern to be matched, whose variables are declared already."""
+        return unrolled(self._identified(self._expressions_of(path)))
+
+    def created(self, path: s.PathPattern) -> s.PathPattern:
+        """Bind a pattern of CREATE or MERGE, whose properties do not see its own variables."""
+        path = self.within(path)
+        for name, kind in self.new_in((path,)).items():
+            self.declare(name, kind)
+        return self._identified(path)
+
+    def _expressions_of(self, path: s.PathPattern) -> s.PathPattern:
+        """Bind a path's expressions. Within a quantified part, its lists are single entities."""
+        types = self.variables.surviving_types
+
+        def bound(part: object) -> object:
+            if isinstance(part, s.QuantifiedPath):
+                names = [*pattern_types((part.path,))]
+            elif isinstance(part, s.RelationshipPattern) and part.quantified and part.variable:
+                names = [part.variable]
+            else:
+                return self._child(part)
+            lists = {self.scope[name]: types[self.scope[name]] for name in names}
+            types.update({identity: element(kind) for identity, kind in lists.items()})
+            result = self._child(part)
+            types.update(lists)
+            return result
+
+        return with_children(path, bound)
+
+    def _identified(self, path: s.PathPattern) -> s.PathPattern:
+        """Replace the names that a path gives to itself and its parts by identities."""
+        if all(self.scope[name] == name for name in pattern_types((path,))):
+            return path
+        nodes = tuple([self._renamed(node) for node in path.nodes])
+        steps = tuple(map(self._identified_step, path.relationships))
+        return replace(self._renamed(path), nodes=nodes, relationships=steps)
+
+    def _identified_step(
+        self, step: s.RelationshipPattern | s.QuantifiedPath
+    ) -> s.RelationshipPattern | s.QuantifiedPath:
+        if isinstance(step, s.QuantifiedPath):
+            return replace(step, path=self._identified(step.path))
+        if step.search is not None and step.search.total is not None:
+            step = replace(step, search=replace(step.search, total=self.scope[step.search.total]))
+        return self._renamed(step)
+
+    def _renamed(self, part: _Named) -> _Named:
+        return part if part.variable is None else replace(part, variable=self.scope[part.variable])

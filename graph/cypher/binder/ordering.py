@@ -1,0 +1,78 @@
+"""The canonical order of operands. It depends neither on names nor on the order in the text."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables
+from rayft.graph.cypher.syntax.variables import descendants
+
+__all__ = ["operand_key", "predicate_key"]
+
+_Structure = list[tuple[str, int, str]]
+
+# The subject of a comparison stands left, and the value that is given stands right.
+_OPERAND_RANKS: dict[type, int] = {s.CaseSubject: 0, s.Variable: 1, s.Property: 1}
+_OPERAND_RANKS |= {s.Parameter: 3, s.Literal: 4}
+_COMPUTED_RANK = 2
+# Filters run in this order, so operators that are cheap and keep few rows come first.
+_OPERATOR_RANKS = {"=": 1, "IN": 2, "STARTS_WITH": 3, "<": 4, "<=": 4, ">": 4, ">=": 4}
+_OTHER_RANK = 5
+_ITERATIONS = (s.ListComprehension, s.Quantifier)
+# The fields that tell two nodes of one class apart, besides their children and variables.
+_DETAILS: dict[type, tuple[str, ...]] = {
+    **dict.fromkeys((s.Binary, s.LabelJunction, s.Unary), ("operator",)),
+    **dict.fromkeys((s.Arithmetic, s.Comparison), ("operators",)),
+    **dict.fromkeys((s.FunctionCall, s.LabelName, s.Parameter), ("name",)),
+    **dict.fromkeys((s.HasLabels, s.NodePattern), ("labels",)),
+    s.IsNull: ("negated",),
+    s.Literal: ("value",),
+    s.Property: ("key",),
+    s.Quantifier: ("quantifier",),
+    s.RelationshipPattern: ("types", "direction", "hops"),
+}
+
+
+def operand_key(value: s.Expression, numbers: Mapping[str, int]) -> tuple[bool, int, _Structure]:
+    """The sort key of a side of a comparison, sum or product."""
+    nodes = descendants(value)
+    reads_row = any(isinstance(node, (s.Variable, s.CaseSubject, *PATTERNS)) for node in nodes)
+    rank = _OPERAND_RANKS.get(type(value), _COMPUTED_RANK)
+    return not reads_row, rank, _structure(nodes, numbers)
+
+
+def predicate_key(test: s.Expression, numbers: Mapping[str, int]) -> tuple[int, int, _Structure]:
+    """The sort key of an operand of AND or OR: constants first, and lists and patterns last."""
+    nodes = descendants(test)
+    classes = {*map(type, nodes)}
+    if not classes.isdisjoint(PATTERNS) or not classes.isdisjoint(_ITERATIONS):
+        cost = 2 if classes.isdisjoint(PATTERNS) else 3
+    else:
+        cost = int(s.Variable in classes)
+    if isinstance(test, s.Binary):
+        rank = _OPERATOR_RANKS.get(test.operator, _OTHER_RANK)
+    else:
+        rank = 0 if isinstance(test, s.HasLabels) else _OTHER_RANK
+    return cost, rank, _structure(nodes, numbers)
+
+
+def _structure(nodes: list[object], numbers: Mapping[str, int]) -> _Structure:
+    """Describe each node by its class, the number of its variable, and its details."""
+    found: _Structure = []
+    own: dict[str, int] = {}  # the expression's own variables are numbered by the text's order
+    for node in nodes:
+        number, details = 0, ""
+        if type(node) is s.Variable:
+            number = own.get(node.name, numbers.get(node.name, 0))
+        elif type(node) is s.Parameter and node.name.startswith(" "):
+            pass  # a lifted literal is named by its place in the text
+        elif isinstance(node, (s.MapLiteral, s.MapProjection)):
+            details = repr([key for key, _ in node.items])
+        else:
+            for field in _DETAILS.get(type(node), ()):
+                details += repr(getattr(node, field))
+            if isinstance(node, (*_ITERATIONS, s.Reduce)):
+                own.update(dict.fromkeys(bound_variables(node), -1))
+        found.append((type(node).__name__, number, details))
+    return found

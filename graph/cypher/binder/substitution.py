@@ -1,0 +1,36 @@
+"""Replaces variables of a bound tree by values. Identities are unique, so none can be captured."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TypeVar
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.syntax.variables import descendants, rename_variables, rewrite
+
+__all__ = ["inlined", "replaced"]
+
+_Tree = TypeVar("_Tree")
+_Part = TypeVar("_Part")
+
+
+def inlined(tree: _Tree, values: Mapping[str, s.Expression]) -> _Tree | None:
+    """The tree with values in place of some variables; None if it needs one of them as a column.
+
+    A pattern can only take another variable, and a subquery with clauses takes no replacement.
+    """
+    names = {name: value.name for name, value in values.items() if isinstance(value, s.Variable)}
+    others = {s.Variable(name): value for name, value in values.items() if name not in names}
+    for node in descendants(tree) if values else ():
+        if isinstance(node, s.Query):
+            return None
+        is_element = isinstance(node, (s.NodePattern, s.RelationshipPattern))
+        if is_element and node.variable in values and node.variable not in names:
+            return None
+    return replaced(rename_variables(tree, names) if names else tree, others)
+
+
+def replaced(tree: _Tree, new: Mapping[_Part, object]) -> _Tree:
+    """The tree with the values of ``new`` in place of all parts that equal its keys."""
+    classes = {*map(type, new)}
+    return rewrite(tree, lambda n: new.get(n) if type(n) in classes else None) if new else tree

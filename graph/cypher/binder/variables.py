@@ -1,0 +1,54 @@
+"""The variables of one query: their identities and types.
+
+An identity is a string that no other variable of the query has, so it also serves as the name of a
+column. One variable of each name has that name as its identity, and the others get a suffix.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+
+from rayft.graph.cypher.syntax.kinds import ANY, ENTITIES, PATH
+from rayft.graph.cypher.syntax.variables import numbered_name
+
+__all__ = ["VariableTable"]
+
+
+class VariableTable:
+    """Gives out identities, and records what is known of each variable.
+
+    Attributes:
+        numbers: the position of each variable in the order of declarations.
+        types: the kind of each variable where it is declared.
+        surviving_types: the kinds that still hold after the deletions so far.
+    """
+
+    def __init__(self, unsuffixed: Mapping[str, int]) -> None:
+        """``unsuffixed`` has, for some names, the number of the variable that gets no suffix."""
+        self.numbers: dict[str, int] = {}
+        self.types: dict[str, str] = {}
+        self.surviving_types: dict[str, str] = {}
+        self._unsuffixed = unsuffixed
+        self._suffixes = Counter[str]()
+        self._entities: list[str] = []
+
+    def declare(self, name: str, kind: str) -> str:
+        """Add a variable, and return its identity."""
+        identity, number = name, len(self.numbers)
+        while identity in self.numbers or self._unsuffixed.get(identity, number) != number:
+            self._suffixes[name] += 1
+            identity = numbered_name(name, self._suffixes[name])
+        self.numbers[identity] = number
+        self.set_kind(identity, kind)
+        return identity
+
+    def set_kind(self, identity: str, kind: str) -> None:
+        self.types[identity] = self.surviving_types[identity] = kind
+        if kind.endswith((*ENTITIES, PATH)):
+            self._entities.append(identity)
+
+    def note_deletion(self) -> None:
+        """Record that the entities in all variables so far may be deleted from here on."""
+        self.surviving_types.update(dict.fromkeys(self._entities, ANY))
+        self._entities.clear()

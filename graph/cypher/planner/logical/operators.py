@@ -1,0 +1,220 @@
+"""The operators of a logical plan. They say which rows a query has, but not how to find them.
+
+A ``Pipeline`` lists its operators in the order in which rows pass them. A variable can be read by
+all operators after the one that binds it, up to a ``Grouping`` or ``Deduplication`` that does not
+have it as a key. Variables from around a subquery can be read everywhere in it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.syntax.trees import UPDATING
+from rayft.graph.cypher.syntax.variables import Names, all_of, descendants, mentioned
+
+__all__ = [
+    "Deduplication",
+    "DependentJoin",
+    "Grouping",
+    "Items",
+    "LogicalOperator",
+    "MultiJoin",
+    "Mutation",
+    "Ordering",
+    "Pagination",
+    "PatternJoin",
+    "Pipeline",
+    "ProcedureJoin",
+    "Projecting",
+    "RecursiveJoin",
+    "Selection",
+    "Unnest",
+    "computed",
+    "join_with",
+    "passing",
+]
+
+Items = tuple[tuple[str, s.Expression], ...]  # variables with their values
+
+_EFFECTS = frozenset((*UPDATING, s.CallProcedure, s.InTransactions))
+
+
+@dataclass(frozen=True)
+class LogicalOperator:
+    """Base of all logical operators."""
+
+    @cached_property
+    def reads(self) -> Names:
+        """The variables that the operator reads. Those that it binds may be included."""
+        return mentioned(self)
+
+    @property
+    def has_effects(self) -> bool:
+        """Whether the operator writes, calls a procedure or commits."""
+        return False
+
+
+@dataclass(frozen=True)
+class Pipeline:
+    """A logical plan. ``columns`` are the variables of its result, or None without RETURN."""
+
+    operators: tuple[LogicalOperator, ...]
+    columns: tuple[str, ...] | None
+
+
+@dataclass(frozen=True)
+class PatternJoin(LogicalOperator):
+    """Joins each row with the matches of a pattern; with ``optional``, as a left outer join.
+
+    ``binds`` are the pattern's variables that the rows do not have yet.
+    """
+
+    patterns: tuple[s.PathPattern, ...]
+    predicates: tuple[s.Expression, ...]
+    binds: Names
+    optional: bool
+
+    @cached_property
+    def match(self) -> s.Match:
+        """The join as a clause, which is the input of the pattern solver."""
+        return s.Match(self.patterns, all_of(self.predicates), self.optional)
+
+
+@dataclass(frozen=True)
+class RecursiveJoin(PatternJoin):
+    """A join whose pattern has a recursive expansion: a repeated step, or a search for paths."""
+
+
+@dataclass(frozen=True)
+class MultiJoin(LogicalOperator):
+    """Inner joins that form one whole pattern, whose relationships can be followed in any order.
+
+    Only the relationships of one part must differ from one another.
+    """
+
+    parts: tuple[PatternJoin, ...]
+
+
+@dataclass(frozen=True)
+class DependentJoin(LogicalOperator):
+    """Joins each row with the rows that the ``branches`` of a subquery give for its ``imports``.
+
+    ``distinct`` says that the branches are joined by UNION without ALL.
+    """
+
+    branches: tuple[Pipeline, ...]
+    imports: tuple[str, ...]
+    distinct: bool
+    optional: bool
+    transactions: s.InTransactions | None
+
+    @property
+    def binds(self) -> Names:
+        return frozenset(self.branches[0].columns or ())
+
+    @cached_property
+    def has_effects(self) -> bool:
+        return not _EFFECTS.isdisjoint(map(type, descendants(self)))
+
+
+@dataclass(frozen=True)
+class ProcedureJoin(LogicalOperator):
+    """Joins each row with the rows that a procedure yields for it."""
+
+    call: s.CallProcedure
+
+    @property
+    def has_effects(self) -> bool:
+        return True
+
+
+@dataclass(frozen=True)
+class Unnest(LogicalOperator):
+    """Joins each row with the elements of a list.
+
+    If the list is a pattern comprehension, ``matched`` are the variables that its pattern binds.
+    """
+
+    source: s.Expression
+    variable: str
+    matched: Names = frozenset()
+
+
+@dataclass(frozen=True)
+class Selection(LogicalOperator):
+    """Keeps the rows that pass all predicates. Each predicate guards the later ones."""
+
+    predicates: tuple[s.Expression, ...]
+
+
+@dataclass(frozen=True)
+class Projecting(LogicalOperator):
+    """Computes items for each row. Other variables stay if a later operator reads them."""
+
+    items: Items
+
+
+@dataclass(frozen=True)
+class Grouping(LogicalOperator):
+    """Gives a row for each value of the keys; without keys, exactly one row."""
+
+    keys: Items
+    aggregates: Items
+
+
+@dataclass(frozen=True)
+class Deduplication(LogicalOperator):
+    """Keeps the first row for each value of some variables."""
+
+    keys: tuple[s.Variable, ...]
+
+
+@dataclass(frozen=True)
+class Ordering(LogicalOperator):
+    """Sorts the rows, and keeps the order of equal ones."""
+
+    keys: tuple[s.SortItem, ...]
+
+
+@dataclass(frozen=True)
+class Pagination(LogicalOperator):
+    """Skips some rows, and keeps at most ``limit`` of the others."""
+
+    skip: s.Expression | None
+    limit: s.Expression | None
+
+
+@dataclass(frozen=True)
+class Mutation(LogicalOperator):
+    """Changes the graph for all rows, before any row goes on."""
+
+    clause: s.Create | s.Delete | s.Foreach | s.Merge | s.Remove | s.Set
+
+    @property
+    def has_effects(self) -> bool:
+        return True
+
+
+def join_with(
+    patterns: tuple[s.PathPattern, ...],
+    predicates: tuple[s.Expression, ...],
+    binds: Names,
+    *,
+    optional: bool = False,
+) -> PatternJoin:
+    """A join of the class that fits the patterns."""
+    repeats = any(step.hops for path in patterns for step in path.relationships)
+    is_recursive = repeats or any(path.selector or path.shortest for path in patterns)
+    return (RecursiveJoin if is_recursive else PatternJoin)(patterns, predicates, binds, optional)
+
+
+def passing(names: tuple[str, ...]) -> Items:
+    """The items that hand on some variables."""
+    return tuple([(name, s.Variable(name)) for name in names])
+
+
+def computed(items: Items) -> dict[str, s.Expression]:
+    """The items that bind a new variable, and do not just hand one on."""
+    return {n: value for n, value in items if type(value) is not s.Variable or value.name != n}

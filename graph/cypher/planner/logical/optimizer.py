@@ -1,0 +1,46 @@
+"""Applies the logical rewrites in their order. None of them needs an estimate."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rayft.graph.cypher.algebra.types import Types
+from rayft.graph.cypher.planner.logical.joins import (
+    inline_constants,
+    join_across_projections,
+    unify_nodes,
+    unnest_subqueries,
+)
+from rayft.graph.cypher.planner.logical.operators import DependentJoin, LogicalOperator, PatternJoin
+from rayft.graph.cypher.planner.logical.pruning import prune
+from rayft.graph.cypher.planner.logical.pushdown import push_down_predicates
+from rayft.graph.cypher.syntax.variables import Names, has_pattern
+
+__all__ = ["optimized"]
+
+# A longer pipeline is a script. It gets only the pushdown, so that planning takes linear time.
+_OPERATORS_MAX = 192
+
+
+def optimized(
+    operators: Sequence[LogicalOperator], needed: Names, types: Types
+) -> list[LogicalOperator]:
+    """Operators with the same effects and the same values of the variables ``needed``."""
+    plan = [*operators]
+    if not _may_gain(plan):
+        return plan
+    if len(plan) > _OPERATORS_MAX:
+        return push_down_predicates(plan, types)
+    plan = pruned = prune(inline_constants(unnest_subqueries(plan, types)), needed, types)
+    plan = unify_nodes(push_down_predicates(plan, types), types)
+    if plan != pruned:  # a predicate that has moved may have been the last reader of an item
+        plan = pruned = prune(plan, needed, types)
+    plan = join_across_projections(plan, types)
+    return plan if plan == pruned else prune(plan, needed, types)
+
+
+def _may_gain(plan: list[LogicalOperator]) -> bool:
+    if len(plan) == 1:  # a single subquery may be the body of IN TRANSACTIONS, and must stay one
+        return not isinstance(plan[0], DependentJoin)
+    has_join = any(isinstance(operator, (DependentJoin, PatternJoin)) for operator in plan)
+    return has_join or has_pattern(tuple(each for each in plan if not each.has_effects))

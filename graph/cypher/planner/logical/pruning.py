@@ -1,0 +1,214 @@
+"""Removes what no later operator reads. The pass goes from the last operator to the first.
+
+    WITH a, count(*) AS n, collect(b) AS l RETURN n     WITH a, count(*) AS n RETURN n
+    WITH a, collect(b) AS l RETURN size(l)              WITH a, count(b) AS l RETURN l
+    WITH a ORDER BY a.k RETURN count(*)                 WITH a RETURN count(*)
+    WITH collect(b) AS l UNWIND l AS c RETURN c         WITH b AS c WHERE c IS NOT NULL RETURN c
+    MATCH (a)-[r*2]->(b) RETURN b                       MATCH (a)-->()-->(b) RETURN b
+
+An expression that some row can make fail stays, so that its error is not lost.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.failures import can_fail
+from rayft.graph.cypher.algebra.types import ENTITIES, Types, kind_of
+from rayft.graph.cypher.binder.substitution import inlined, replaced
+from rayft.graph.cypher.binder.unrolling import unrolled
+from rayft.graph.cypher.functions.aggregates import definition_of
+from rayft.graph.cypher.planner.logical.operators import (
+    Deduplication,
+    DependentJoin,
+    Grouping,
+    Items,
+    LogicalOperator,
+    Ordering,
+    PatternJoin,
+    Projecting,
+    RecursiveJoin,
+    Selection,
+    Unnest,
+    computed,
+    join_with,
+)
+from rayft.graph.cypher.syntax.variables import (
+    Names,
+    derived_name,
+    descendants,
+    free_variables,
+    has_pattern,
+)
+
+__all__ = ["prune"]
+
+_Plan = list[LogicalOperator]
+
+
+def prune(plan: _Plan, needed: Names, types: Types) -> _Plan:
+    """The plan without the work that the variables ``needed`` at its end do not depend on."""
+    return _Pruner(plan, needed, types).run()
+
+
+class _Pruner:
+    """Moves the operators one by one from ``_earlier`` to ``_later``, and prunes each."""
+
+    def __init__(self, plan: _Plan, needed: Names, types: Types) -> None:
+        self._earlier = [*plan]
+        self._later: _Plan = []
+        self._needed, self._types = needed, types
+
+    def run(self) -> _Plan:
+        while self._earlier:
+            match operator := self._earlier.pop():
+                case Projecting(items) if len(kept := self._kept(items)) < len(items):
+                    operator = Projecting(kept)
+                case Grouping():
+                    operator = self._with_counts(self._without_unread(operator))
+                    if rows := self._without_list(operator):
+                        self._earlier += rows
+                        continue
+                case Ordering(keys) if _ignores_order(self._later, is_ordered=True):
+                    if not any(self._can_fail(key.expression) for key in keys):
+                        continue
+                case RecursiveJoin():
+                    operator = self._unrolled(operator)
+            self._later.insert(0, operator)
+        return self._later
+
+    def _is_read(self, name: str, start: int = 0) -> bool:
+        return name in self._needed or any(name in each.reads for each in self._later[start:])
+
+    def _can_fail(self, value: s.Expression) -> bool:
+        return can_fail(value, self._types, by_row=True)
+
+    def _kept(self, items: Items) -> Items:
+        return tuple(
+            [(n, value) for n, value in items if self._is_read(n) or self._can_fail(value)]
+        )
+
+    def _without_unread(self, grouping: Grouping) -> Grouping:
+        kept = self._kept(grouping.aggregates) or ((grouping.aggregates[0][0], s.CountStar()),)
+        return grouping if kept == grouping.aggregates else Grouping(grouping.keys, kept)
+
+    def _unrolled(self, join: PatternJoin) -> PatternJoin:
+        """Drop the unread variables of lists of a fixed length, so that they can be unrolled."""
+        steps = [step for path in join.patterns for step in path.singles]
+        for step in steps:
+            name, hops = step.variable, step.hops
+            if name is None or name not in join.binds or not hops or not hops[0]:
+                continue
+            is_once = [each.variable for each in steps].count(name) == 1
+            if hops[0] == hops[1] and is_once and not self._is_read(name):
+                bare = replaced(join.patterns, {step: replace(step, variable=None)})
+                patterns, binds = tuple(map(unrolled, bare)), join.binds - {name}
+                found = join_with(patterns, join.predicates, binds, optional=join.optional)
+                join = join if name in found.reads else found
+        return join
+
+    # ----------------------------------------------------------------- collected lists
+
+    def _with_counts(self, grouping: Grouping) -> Grouping:
+        """Count in place of each ``collect`` of which later operators read only sizes."""
+        found: Items = ()
+        for name, value in grouping.aggregates:
+            listed = None if name in self._needed else _as_collect(value)
+            found += (listed and self._counts(name, listed)) or ((name, value),)
+        return grouping if found == grouping.aggregates else Grouping(grouping.keys, found)
+
+    def _counts(self, name: str, listed: s.FunctionCall) -> Items:
+        """The counts that replace a list, which later operators then read; maybe none."""
+        columns: dict[s.Expression, str] = {}
+        later, has_written = [*self._later], False
+        for at, operator in enumerate(later):
+            has_written = has_written or operator.has_effects
+            if name not in operator.reads:
+                continue
+            if isinstance(operator, Projecting):
+                operator = Projecting(tuple(item for item in operator.items if item[0] != name))
+            sizes = {}
+            for node in descendants(operator):
+                if has_written or isinstance(node, (DependentJoin, s.Query)):
+                    return ()
+                if count := self._count_for(node, name, listed):
+                    column = columns.setdefault(count, derived_name(name, len(columns)))
+                    sizes[node] = s.Variable(column)
+            later[at] = replaced(operator, sizes)
+            if name in later[at].reads:
+                return ()
+        self._later = later
+        return tuple((column, count) for count, column in columns.items())
+
+    def _count_for(self, node: object, name: str, listed: s.FunctionCall) -> s.Expression | None:
+        """The aggregate that equals a node, if that is the size of the list or of a part of it."""
+        if not isinstance(node, s.FunctionCall) or node.name != "size":
+            return None
+        value = listed.arguments[0]
+        match node.arguments[0]:
+            case s.Variable(source) if source == name:
+                return replace(listed, name="count")
+            case s.ListComprehension(each, s.Variable(source), test) as part if source == name:
+                if test is None or free_variables(test) != {each} or has_pattern((part, value)):
+                    return None
+                # A test might tell apart values that DISTINCT takes to be equal: 1 and 1.0.
+                is_exact = not listed.distinct or kind_of(value, self._types) in ENTITIES
+                is_total = not self._can_fail(replace(part, source=listed))
+                if is_exact and is_total and (passes := inlined(test, {each: value})):
+                    chosen = s.Case(None, ((passes, value),), None)
+                    return s.FunctionCall("count", (chosen,), listed.distinct)
+        return None
+
+    def _without_list(self, grouping: Grouping) -> _Plan:
+        """The operators that replace a ``collect`` and its UNWIND, which is removed; maybe none."""
+        (name, value), *others = grouping.aggregates
+        if others or (listed := _as_collect(value)) is None or self._can_fail(listed):
+            return []
+        end = next((at for at, each in enumerate(self._later, 1) if not _only_passes(each)), 0)
+        unnest = self._later[end - 1] if end else None
+        if not isinstance(unnest, Unnest) or unnest.source != s.Variable(name):
+            return []
+        if self._is_read(name, end) or not self._may_ungroup(grouping, self._later[end:]):
+            return []
+        del self._later[:end]
+        items = (*grouping.keys, (unnest.variable, listed.arguments[0]))
+        rows = [Projecting(items), Selection((s.IsNull(s.Variable(unnest.variable), True),))]
+        if listed.distinct:
+            rows.insert(1, Deduplication(tuple(s.Variable(column) for column, _ in items)))
+        return rows
+
+    def _may_ungroup(self, grouping: Grouping, later: _Plan) -> bool:
+        """Whether nobody can tell that the rows of a group no longer come together."""
+        # Of other equal keys, such as 1 and 1.0, a group would show only the first.
+        if any(kind_of(key, self._types) not in ENTITIES for _, key in grouping.keys):
+            return False
+        unordered = (PatternJoin, Projecting, Selection)  # matches come in no promised order
+        is_ordered = not all(isinstance(each, unordered) for each in self._earlier)
+        return not grouping.keys or _ignores_order(later, is_ordered=is_ordered)
+
+
+def _as_collect(value: s.Expression) -> s.FunctionCall | None:
+    return value if isinstance(value, s.FunctionCall) and value.name == "collect" else None
+
+
+def _only_passes(operator: LogicalOperator) -> bool:
+    return isinstance(operator, Projecting) and not computed(operator.items)
+
+
+def _ignores_order(plan: _Plan, *, is_ordered: bool) -> bool:
+    """Whether a plan aggregates its input in a way that the order of the rows cannot change.
+
+    If the input ``is_ordered``, the order of groups, the rounding of a sum and the choice among
+    equal extremes are promised, too. Only a count of all rows ignores the order then.
+    """
+    for at, operator in enumerate(plan, 1):
+        if isinstance(operator, Grouping) and not is_random(tuple(plan[:at])):
+            names = {v.name for _, v in operator.aggregates if isinstance(v, s.FunctionCall)}
+            if is_ordered:
+                return not operator.keys and names <= {"count"}
+            return all(definition_of(name).ignores_order for name in names)
+        if not isinstance(operator, (Projecting, Selection)):
+            break
+    return False
