@@ -317,7 +317,7 @@ class Transaction:
         self._declined = None
         held = [(len(columns[0]), columns)] if columns and columns[0] else []
         result = Result(prepared.fields, iter(held), prepared.query_type, counters, held=held)
-        if writes and self.base.schema.shared:
+        if writes and self.base.schema.vectors:
             steps = self.write_set.steps[steps_before:]
             result.met = length_warnings(self._overlay or self.base, self.base.schema, steps)
         if shape.remarks:

@@ -360,11 +360,6 @@ class Schema:
         return bool(index.info.properties) and index is self._by_form[_form(index.info)]
 
     @property
-    def shared(self) -> tuple[Index, ...]:
-        """The former name of ``vectors``."""
-        return self.vectors
-
-    @property
     def filled(self) -> list[Index]:
         """All indexes that have entries."""
         return [*filter(self._is_filled, self.indexes.values())]

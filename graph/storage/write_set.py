@@ -50,6 +50,8 @@ from rayft.graph.storage.entity_changes import (
 from rayft.graph.storage.projections import CatalogChange
 from rayft.graph.storage.schema import LOOKUP, TTL, ConstraintSpec, IndexSpec
 from rayft.graph.storage.triggers import Alter, Define, Drop, Pause, TriggerChange
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.float_lists import FloatLists, float_lists
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -296,7 +298,9 @@ class WriteSet:
     def holds_nested(self) -> bool:
         """Whether a step has a nested value, or creates an index or constraint for such values."""
         columns = (column for column in self._columns() if column.kind is Kind.OBJECT)
-        columns = (column for column in columns if not isinstance(column, TemporalVector))
+        columns = (
+            column for column in columns if not isinstance(column, TemporalVector | FloatLists)
+        )
         return any(map(_is_for_nested, self.steps)) or any(
             is_nested(value) for column in columns for value in column.data.tolist()
         )
@@ -622,6 +626,8 @@ def _checked(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str
             raise GraphError(f"property {key!r} has {len(vector)} values for {rows} rows")
         if isinstance(vector, TemporalVector) and is_ordinary(vector):
             continue
+        if isinstance(vector, FloatLists):
+            continue
         if kind is Kind.OBJECT or kind is Kind.STRING:
             given = vector.data.tolist()
             if kind is Kind.STRING:
@@ -630,6 +636,9 @@ def _checked(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str
                     for text in filterfalse(str.isascii, texts):
                         utf8_bytes(text)
                     continue
+            elif rows >= NESTED_ROWS_MIN and (lists := float_lists(given)):
+                found = {**found, key: lists}
+                continue
             kept = _kept(given, nested)
             if any(map(is_not, kept, given)):
                 found = {**found, key: Vector.objects(kept)}

@@ -30,7 +30,12 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
 from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
-from rayft.graph.storage.base.value_codec import read_value, write_value
+from rayft.graph.storage.base.value_codec import (
+    read_float_lists,
+    read_value,
+    write_float_lists,
+    write_value,
+)
 from rayft.graph.storage.cells.temporal_cells import decoded_cells, encoded_cells
 from rayft.graph.storage.entity_changes import (
     ENTITY_CHANGES,
@@ -71,6 +76,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = [
@@ -316,7 +322,9 @@ def write_vector(out: bytearray, vector: Vector) -> None:
         return
     if kind is Kind.OBJECT:
         out += _VECTOR.pack(kind, 0)
-        if encoded := encoded_cells(vector):
+        if isinstance(vector, FloatLists):
+            write_float_lists(out, vector)
+        elif encoded := encoded_cells(vector):
             out += encoded
         else:
             for value in vector.data.tolist():
@@ -628,7 +636,8 @@ class ByteReader:
         """Read a property column of ``rows`` rows."""
         tag, flags = self.u8(), self.u8()
         if tag == Kind.OBJECT:
-            if found := decoded_cells(self.data, self.position, rows):
+            column = self.data, self.position, rows
+            if found := read_float_lists(*column) or decoded_cells(*column):
                 self.take(found[1] - self.position)
                 return found[0]
             values = []

@@ -1,4 +1,4 @@
-"""Columns of numbers, Booleans, text or dates that go from a frame's buffers to a ``Vector``.
+"""Columns of numbers, Booleans, text, dates or embeddings, from a frame's buffers to a vector.
 
 A column of any other type gives a list with a Python value for each cell (``arrow_values.py``).
 """
@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 
 from rayft.actors.tools.data_frames.extras import needed
+from rayft.graph.values.nested.float_lists import MATRIX_WIDTHS, FloatLists, float_lists
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, UTC
 from rayft.graph.values.temporal.vector import DAY, TICKS, TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import is_ordinary
@@ -65,7 +66,7 @@ def arrow_vector(array: Any) -> Vector | None:
     if name.startswith(("timestamp", "date32")):
         return _arrow_moments(array)
     if name != "bool" and name not in _ARROW_NUMBERS:
-        return None
+        return _arrow_float_lists(array)
     # From the buffers, because Arrow's own conversions to NumPy import pandas.
     validity, data = array.buffers()
     rows = slice(array.offset, array.offset + len(array))
@@ -74,6 +75,42 @@ def arrow_vector(array: Any) -> Vector | None:
     else:
         values = np.frombuffer(data, _ARROW_NUMBERS[name], rows.stop)[rows]
     return _of_numbers(values, _bits(validity, rows) if array.null_count else None)
+
+
+def _arrow_float_lists(array: Any) -> Vector | None:
+    """An array of equally long lists of floats, or of tensors with one axis, as a matrix."""
+    if len(getattr(array.type, "shape", ())) == 1:  # Arrow's tensors, and those of Ray Data
+        array = array.storage
+    types, kind = needed("pyarrow").types, array.type
+    is_list = types.is_list(kind) or types.is_large_list(kind) or types.is_fixed_size_list(kind)
+    if not is_list or not types.is_floating(kind.value_type):
+        return None
+    lengths, members = array.value_lengths().to_pylist(), array.flatten()
+    widths = set(lengths) - {None}
+    if members.null_count or len(widths) != 1 or (width := widths.pop()) not in MATRIX_WIDTHS:
+        return None
+    dtype = f"f{kind.value_type.bit_width // 8}"
+    floats = np.frombuffer(members.buffers()[1], dtype, members.offset + len(members))
+    present = np.array([length is not None for length in lengths])
+    return _of_matrix(floats[members.offset :].reshape(-1, width), present)
+
+
+def _pandas_float_lists(series: Any) -> Vector | None:
+    """A Series of equally long lists or NumPy arrays of floats as a matrix."""
+    present = series.notna().to_numpy(dtype=bool)
+    cells = series.to_numpy()[present].tolist()
+    if not cells or any(type(cell) is not np.ndarray for cell in cells):
+        lists = float_lists(cells)
+        return None if lists is None else FloatLists(lists.matrix, present)
+    (shape, typecode), *others = {(cell.shape, cell.dtype.char) for cell in cells}
+    if others or typecode not in "efd" or len(shape) != 1 or shape[0] not in MATRIX_WIDTHS:
+        return None
+    return _of_matrix(np.array(cells), present)
+
+
+def _of_matrix(matrix: Any, present: BoolArray) -> Vector:
+    dtype = np.float64 if matrix.itemsize == 8 else np.float32
+    return FloatLists(matrix.astype(dtype, copy=False), present)
 
 
 def _arrow_moments(array: Any) -> Vector | None:
@@ -130,6 +167,8 @@ def pandas_vector(series: Any) -> Vector | None:
     dtype = series.dtype
     if getattr(dtype, "storage", "") == "pyarrow" and dtype.kind in "OU":
         return arrow_vector(series.array.__arrow_array__())
+    if dtype.name == "object":
+        return _pandas_float_lists(series)
     if dtype.kind == "M" and hasattr(array := series.array, "asi8"):
         zone = None if array.tz is None else str(array.tz)
         return _of_moments(array.asi8, array.unit, zone, ~array.isna())

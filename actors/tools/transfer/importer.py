@@ -44,6 +44,7 @@ from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_RO
 from rayft.graph.storage.base.distinct import without
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import IntArray
 
 __all__ = [
@@ -282,6 +283,9 @@ class Importer:
         """Write the rows ``start`` to ``stop`` of the batch that begins at row ``place`` of its
         phase.
         """
+        if _matrix_bytes(work.batch, start, stop) > BATCH_BYTES and stop - start > 1:
+            self._send_halves(phase, place, work, start, stop)
+            return
         rows = np.arange(start, stop)
         if work.batch.matching is Matching.REMOVE:
             rows = rows[:0]
@@ -417,6 +421,12 @@ def _looked_up(batch: Batch, existing: Existing | None, report: Report) -> _Work
         work.lost[row] = not_found(batch.keys[0], row, True)
     work.batch = replace(batch, keys=())
     return work
+
+
+def _matrix_bytes(batch: Batch, start: int, stop: int) -> int:
+    """The encoded size of the embeddings in some rows, which is known without encoding them."""
+    columns = [column for column in batch.properties.values() if isinstance(column, FloatLists)]
+    return sum(8 * one.width * int((~one.null_mask()[start:stop]).sum()) for one in columns)
 
 
 def _write_set(

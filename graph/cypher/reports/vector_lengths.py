@@ -31,6 +31,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     Step,
 )
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.number_vectors import NumberVector
 from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Vector
 
@@ -109,6 +110,9 @@ def _suspects(step: Step, key: str, dimensions: int) -> Iterator[int]:
 
 
 def _with_wrong(ids: IntArray, values: Vector, dimensions: int) -> Iterator[int]:
+    if isinstance(values, FloatLists):
+        yield from ids[~values.null_mask()].tolist() if values.width != dimensions else ()
+        return
     for start in range(0, len(ids), CHUNK_ROWS):
         for row, value in enumerate(values.slice(start, start + CHUNK_ROWS).to_list(), start):
             if _is_wrong(value, dimensions):

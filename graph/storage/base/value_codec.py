@@ -38,6 +38,7 @@ import struct
 from array import array
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
+from itertools import pairwise
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -49,13 +50,21 @@ from neo4j.time import Date, DateTime, Duration, Time
 from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
 from rayft.graph.limits import NESTED_LEVELS_MAX
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.nested.float_lists import MATRIX_WIDTHS, FloatLists
 from rayft.graph.values.temporal.values import (
     named_zone,
     offset_seconds,
     pytz_variant,
 )
 
-__all__ = ["decode_value", "encode_value", "read_value", "write_value"]
+__all__ = [
+    "decode_value",
+    "encode_value",
+    "read_float_lists",
+    "read_value",
+    "write_float_lists",
+    "write_value",
+]
 
 _U16 = struct.Struct("<H")
 _I32 = struct.Struct("<i")
@@ -159,6 +168,47 @@ def _write_list(out: bytearray, values: list[Any] | tuple[Any, ...]) -> None:
         out += _TAG_U32.pack(_LIST, len(values))
         for value in values:
             write_value(out, value)
+
+
+def write_float_lists(out: bytearray, lists: FloatLists) -> None:
+    """Append the bytes that ``write_value`` would give for each row of a column."""
+    records = np.empty(len(lists.matrix), _float_list_record(lists.width))
+    with np.errstate(invalid="ignore"):  # a signalling NaN
+        records["tag"], records["count"], records["floats"] = _FLOATS, lists.width, lists.matrix
+    done = 0
+    for nulls_before, row in enumerate(np.flatnonzero(lists.null_mask()).tolist()):
+        out += records[done : row - nulls_before].tobytes()
+        out.append(_NULL)
+        done = row - nulls_before
+    out += records[done:].view(np.uint8).data
+
+
+def read_float_lists(data: bytes, start: int, rows: int) -> tuple[FloatLists, int] | None:
+    """The inverse of ``write_float_lists``, with the position of the end; None for other values."""
+    head, width, end = b"", 0, start
+    present, nulls = np.ones(rows, np.bool_), []
+    for row in range(rows):
+        if head and data.startswith(head, end):
+            end += _TAG_U32.size + 8 * width
+        elif data[end] == _NULL:
+            present[row] = False
+            nulls.append(end)
+            end += 1
+        elif data[end] == _FLOATS and not head:
+            head, width = data[end : end + _TAG_U32.size], _TAG_U32.unpack_from(data, end)[1]
+            end += _TAG_U32.size + 8 * width
+        else:
+            return None
+    if width not in MATRIX_WIDTHS or end > len(data):
+        return None
+    view = memoryview(data)
+    runs = [view[before + 1 : after] for before, after in pairwise([start - 1, *nulls, end])]
+    records = np.frombuffer(b"".join(runs) if nulls else runs[0], _float_list_record(width))
+    return FloatLists(records["floats"], present), end
+
+
+def _float_list_record(width: int) -> np.dtype[np.void]:
+    return np.dtype([("tag", "u1"), ("count", "<u4"), ("floats", "<f8", (width,))])
 
 
 def _write_structure(out: bytearray, value: Any) -> None:

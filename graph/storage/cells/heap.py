@@ -31,6 +31,7 @@ from rayft.graph.storage.base.layers import SLICE_KEYS, Layers
 from rayft.graph.storage.base.nested_values import nested_bytes
 from rayft.graph.storage.cells.hashes import HashRun, StoredCodes
 from rayft.graph.storage.cells.stored_values import Page, StoredValues
+from rayft.graph.values.nested.float_lists import MATRIX_WIDTHS
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Heap", "HeapBlocks", "ObjectArray", "value_bytes"]
@@ -39,8 +40,8 @@ __all__ = ["Heap", "HeapBlocks", "ObjectArray", "value_bytes"]
 _ENTRY_BYTES = 150
 # A batch of rows with smaller values than this takes at most 64 MiB.
 _LARGE_BYTES = 8 * 1024
-# Shorter lists of floats take no less as arrays.
-_PACKED_MIN = 8
+# The numbers of a matrix are packed in slices that fit into the processor's cache.
+_PACKED_AT_ONCE = 65_536
 # The interpreter lock is given up between slices of this many objects when a heap grows.
 _COPY_SLICE = 65_536
 # To enter so many strings in a heap's dictionary takes about 50 ms.
@@ -206,12 +207,27 @@ class Heap:
 
     def add(self, value: Any) -> int:
         """Append an object that is not a string."""
-        if type(value) is list and len(value) >= _PACKED_MIN and set(map(type, value)) == {float}:
+        if type(value) is list and len(value) in MATRIX_WIDTHS and set(map(type, value)) == {float}:
             value = _packed(value)
         if type(value) is array:
             self.packs = True
         with self._lock:
             return self._append(value)
+
+    def add_rows(self, matrix: npt.NDArray[Any]) -> IntArray:
+        """Append the rows of a matrix as ``add`` appends lists of floats; return their numbers."""
+        numbers = np.empty(len(matrix), np.int64)
+        step = max(_PACKED_AT_ONCE // matrix.shape[1], 1)
+        for start in range(0, len(matrix), step):
+            self.packs, given = True, matrix[start : start + step]
+            with np.errstate(over="ignore", invalid="ignore"):
+                narrow = given.astype(np.float32, copy=False)
+                fits = (narrow == given).all(axis=1)
+                wide = given[~fits].astype(np.float64, copy=False)
+            own = numbers[start : start + step]
+            own[fits] = self.add_alike(_packed_rows(narrow[fits] if len(wide) else narrow))
+            own[~fits] = self.add_alike(_packed_rows(wide))
+        return numbers
 
     def add_alike(self, values: ObjectArray) -> IntArray:
         """Append objects of one size that are neither strings nor lists; return their numbers."""
@@ -273,4 +289,11 @@ def _packed(numbers: list[float]) -> array[float]:
     wide = array("d", numbers)
     with np.errstate(over="ignore"):
         narrow = np.frombuffer(wide).astype(np.float32)
-    return array("f", narrow.tobytes()) if (narrow == np.frombuffer(wide)).all() else wide
+    # A slice has no spare room, so it counts with the same size as a row of ``_packed_rows``.
+    return array("f", narrow.tobytes())[:] if (narrow == np.frombuffer(wide)).all() else wide
+
+
+def _packed_rows(matrix: npt.NDArray[Any]) -> ObjectArray:
+    whole, width = array(matrix.dtype.char, matrix.tobytes()), matrix.shape[1]
+    rows = [whole[start : start + width] for start in range(0, len(whole), width)]
+    return np.fromiter(rows, object, len(rows))

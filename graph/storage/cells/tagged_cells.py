@@ -21,6 +21,7 @@ from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.heap import Heap, ObjectArray, value_bytes
 from rayft.graph.storage.cells.heap_texts import HeapTexts
 from rayft.graph.storage.cells.temporal_cells import add_temporals, temporal_cells
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.nested.list_tables import unpacked
 from rayft.graph.values.nested.lists import object_lists
 from rayft.graph.values.temporal.vector import TemporalVector
@@ -294,6 +295,10 @@ def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]
     if isinstance(vector, TemporalVector):
         present, cells = ~vector.null_mask(), np.zeros(len(vector), dtype=np.int64)
         cells[present] = add_temporals(heap, vector if present.all() else vector.take(present))
+        return present * np.uint8(OBJECT), cells
+    if isinstance(vector, FloatLists):
+        present, cells = ~vector.null_mask(), np.zeros(len(vector), dtype=np.int64)
+        cells[present] = heap.add_rows(vector.matrix)
         return present * np.uint8(OBJECT), cells
     if kind is Kind.OBJECT:
         return _encode_objects(vector.data.tolist(), heap)

@@ -55,6 +55,7 @@ from rayft.graph.storage.writes.regrouped import CHANGES_MIN, regrouped
 from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
 from rayft.graph.storage.writes.validate import check_outcome, check_references, dangling
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["apply", "names_are_known"]
@@ -159,12 +160,18 @@ def _write_column(
     ``new`` has the ``pieces`` of the ids if the entities are being created.
     """
     removed, fresh = 0, new is not None
-    if vector.valid is not None or not (vector.typed or all(vector.data.tolist())):
+    if _may_have_nulls(vector):
         null = vector.null_mask()
         removed = 0 if fresh else columns.clear(key, ids[null])
         ids, vector, new = ids[~null], vector.take(~null), None
     columns.write(key, ids, vector, new, fresh=fresh)
     return removed + len(ids)
+
+
+def _may_have_nulls(vector: Vector) -> bool:
+    if isinstance(vector, FloatLists):
+        return vector.present is not None
+    return vector.valid is not None or not (vector.typed or all(vector.data.tolist()))
 
 
 def _distinct(ids: IntArray, vector: Vector) -> tuple[IntArray, Vector]:

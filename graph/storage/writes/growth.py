@@ -50,6 +50,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
     names_in,
 )
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
@@ -258,6 +259,8 @@ def _column_bytes(vector: Vector) -> int:
     rows = len(vector)
     if vector.kind < Kind.STRING:
         return _CELL_BYTES * (rows if vector.valid is None else int(vector.valid.sum()))
+    if isinstance(vector, FloatLists):
+        return len(vector.matrix) * _values_bytes([[0.0] * vector.width])
     sample = vector.data[:: max(rows // _SAMPLE_ROWS, 1)].tolist()
     if vector.kind is Kind.STRING and 2 * len(set(sample)) < len(sample):  # equal ones share
         size = sum([_CELL_BYTES + len(text) for text in sample if text is not None])

@@ -1,0 +1,81 @@
+"""A column of equally long lists of floats, such as embeddings, as one matrix.
+
+Imports and write sets carry this form, so that no number becomes a Python object on its way into
+the store. Whoever reads ``data`` gets ordinary lists.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from struct import Struct
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.limits import LIST_LENGTH_MAX
+from rayft.graph.values.nested.base import NestedVector, present_in
+from rayft.graph.values.vector import BoolArray, ObjectArray, Vector
+
+__all__ = ["MATRIX_WIDTHS", "FloatLists", "float_lists"]
+
+# The lengths of the lists that a matrix may hold. The store packs no shorter ones.
+MATRIX_WIDTHS: Final = range(8, LIST_LENGTH_MAX + 1)
+
+
+class FloatLists(NestedVector):
+    """Lists of floats. ``matrix`` has a row of 32 or 64 bits for each one that is not null."""
+
+    __slots__ = ("matrix",)
+
+    def __init__(self, matrix: npt.NDArray[Any], present: BoolArray | None = None) -> None:
+        assert matrix.shape[1] in MATRIX_WIDTHS, "write sets do not validate these lists again"
+        super().__init__(None if present is None or present.all() else present)
+        self.matrix = matrix
+
+    @property
+    def vector_count(self) -> int:
+        return 1
+
+    @property
+    def width(self) -> int:
+        return int(self.matrix.shape[1])
+
+    def __len__(self) -> int:
+        return len(self.matrix if self.present is None else self.present)
+
+    def _made(self) -> ObjectArray:
+        # Row by row, so that other threads can run meanwhile.
+        return np.fromiter([row.tolist() for row in self.matrix], object, len(self.matrix))
+
+    def take(self, rows: Any) -> FloatLists:
+        if self.present is None:
+            return FloatLists(self.matrix[rows])
+        present = self.present[rows]
+        return FloatLists(self.matrix[self.present.cumsum()[rows][present] - 1], present)
+
+    def _concat(self, vectors: Sequence[Vector]) -> Vector:
+        alike = [one for one in vectors if isinstance(one, FloatLists) and one.width == self.width]
+        if len(alike) < len(vectors):
+            return Vector._concat(self, vectors)
+        return FloatLists(np.concatenate([one.matrix for one in alike]), present_in(alike))
+
+
+def float_lists(values: Sequence[Any]) -> FloatLists | None:
+    """Nulls and equally long Python lists of floats as a matrix; None for any other values.
+
+    Rows that share one list give None, too, since a matrix would multiply their memory.
+    """
+    first = next((value for value in values if value is not None), None)
+    if type(first) is not list or len(first) not in MATRIX_WIDTHS:
+        return None
+    lists = [value for value in values if value is not None]
+    if len(set(map(id, lists))) < len(lists):
+        return None
+    pack, data = Struct(f"{len(first)}d").pack, bytearray()
+    for value in lists:
+        if type(value) is not list or len(value) != len(first) or set(map(type, value)) != {float}:
+            return None
+        data += pack(*value)
+    present = np.array([value is not None for value in values])
+    return FloatLists(np.frombuffer(data).reshape(len(lists), -1), present)

@@ -1,0 +1,90 @@
+"""Embeddings go from frames into the store as matrices, and keep their values."""
+
+from __future__ import annotations
+
+import numpy as np
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pytest
+
+import rayft
+from rayft.graph.values.nested.float_lists import FloatLists
+
+ROWS, WIDTH = 200, 12
+MATRIX = np.random.default_rng(0).random((ROWS, WIDTH)).astype(np.float16).astype(np.float32)
+ARRAYS = [None if row % 7 == 3 else MATRIX[row] for row in range(ROWS)]
+LISTS = [None if row is None else row.tolist() for row in ARRAYS]
+FIXED = pa.array(LISTS, pa.list_(pa.float32(), WIDTH))
+VALUES = "MATCH (n:Chunk) RETURN n.e ORDER BY n.id"
+
+
+def table(column):
+    return pa.table({"id": range(len(column)), "e": column})
+
+
+FRAMES = {
+    "fixed size": lambda: table(FIXED),
+    "doubles": lambda: table(pa.array(LISTS)),
+    "halves": lambda: table(FIXED.cast(pa.large_list(pa.float16()))),
+    "sliced chunks": lambda: table(pa.chunked_array([FIXED[:77], FIXED[77:]])),
+    "tensors": lambda: table(pa.fixed_shape_tensor(pa.float32(), [WIDTH]).wrap_array(FIXED)),
+    "polars": lambda: pl.from_arrow(table(FIXED)),
+    "pandas with arrays": lambda: pd.DataFrame({"id": range(ROWS), "e": ARRAYS}),
+    "pandas with lists": lambda: pd.DataFrame({"id": range(ROWS), "e": LISTS}),
+}
+
+
+@pytest.fixture(scope="module")
+def opened():
+    with rayft.open() as db:
+        db.query(
+            "CREATE VECTOR INDEX near FOR (n:Chunk) ON n.e OPTIONS {indexConfig: $c}",
+            {"c": {"vector.dimensions": WIDTH}},
+        )
+        yield db
+
+
+@pytest.fixture
+def db(opened):
+    opened.query("MATCH (n) DELETE n")
+    return opened
+
+
+@pytest.fixture
+def unpacked(monkeypatch):
+    """The number of rows of each matrix that has become Python lists."""
+    counts, made = [0], FloatLists._made
+    monkeypatch.setattr(FloatLists, "_made", lambda self: counts.append(len(self)) or made(self))
+    monkeypatch.delattr("rayft.actors.tools.transfer.tables.csv_columns.Column.value")
+    return counts
+
+
+def values(db):
+    return [row[0] for row in db.query(VALUES)]
+
+
+@pytest.mark.parametrize("kind", FRAMES)
+def test_no_number_becomes_an_object(db, unpacked, kind):
+    db.import_nodes(FRAMES[kind](), "Chunk", key="id")
+    assert max(unpacked) <= 1
+    assert values(db) == LISTS
+
+
+def test_a_later_import_and_a_refresh_replace_embeddings(db):
+    db.import_nodes(table(LISTS[:0:-1]), "Chunk", key="id")
+    db.import_nodes(table(FIXED), "Chunk", key="id")
+    assert values(db) == LISTS
+    changed = [[0.1] * WIDTH, None, *LISTS[2:]]
+    db.refresh_nodes(table(changed), "Chunk", key="id")
+    assert values(db) == changed
+    with pytest.raises(rayft.FrameError, match="cannot be keys"):
+        db.import_nodes(table(FIXED), "Chunk", key="e")
+
+
+def test_lists_that_are_no_matrix_keep_their_values(db):
+    frame = {"id": [0, 1], "a": [[0.5] * 8, [0.5] * 10], "b": [[1] * 8] * 2}
+    for source in (pa.table(frame), pa.table(frame).to_pandas()):
+        db.import_nodes(source, "Chunk", key="id")
+        found = db.query("MATCH (n) WITH n ORDER BY n.id RETURN collect(n.a), collect(n.b)")
+        assert repr(list(found.single())) == repr([frame["a"], frame["b"]])
