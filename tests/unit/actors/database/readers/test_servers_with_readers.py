@@ -21,6 +21,7 @@ from rayft.actors.database.databases.changes import (
     CreateDatabase,
     DropDatabase,
     IfTaken,
+    RenameDatabase,
     encode_change,
 )
 from rayft.actors.database.gateway.cluster import readers as choosing
@@ -344,6 +345,19 @@ def test_a_new_leader_takes_a_transaction_if_its_rows_are_the_same(
         assert transaction.run(RAISE) == [[8]] and transaction.commit()
     else:
         assert code_of(transaction.run, RAISE) == codes.OUTDATED
+
+
+@pytest.mark.parametrize("is_name_reused", [False, True])
+def test_a_transaction_writes_to_its_database_after_a_rename(is_name_reused):
+    cluster, server = filled()
+    change(cluster, CreateDatabase("shop"))
+    transaction = begun(cluster, server, COUNT, database="shop")
+    change(cluster, RenameDatabase("shop", "archive"))
+    if is_name_reused:
+        change(cluster, CreateDatabase("shop"))
+    transaction.run("CREATE (:N)")
+    transaction.commit()
+    assert cluster.begin(server, autocommit=True, database="archive").run(COUNT) == [[1]]
 
 
 def test_transactions_that_usually_write_later_begin_on_the_leader() -> None:
