@@ -195,7 +195,7 @@ class Context:
     # When the transaction began; None: with this statement.
     begun: Moment | None = None
     # Prepares a statement that runs within this one (``statements.prepared.Prepared``).
-    prepare: Callable[[str], Any] | None = None
+    prepare: Callable[[str, bool], Any] | None = None
     # How many statements this one runs within.
     nesting: int = 0
     # What the run has met that its client should know.

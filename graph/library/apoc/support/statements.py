@@ -62,7 +62,7 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
         raise CypherArgumentError(
             "A statement within another one runs in the same database, so it cannot USE neo4j."
         )
-    prepared = context.prepare(text)
+    prepared = context.prepare(text, not writes)
     plain = prepared.mode is Mode.RUN and not prepared.in_transactions
     if prepared.kind == "schema" or not plain:
         raise CypherArgumentError(

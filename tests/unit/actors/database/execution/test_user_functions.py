@@ -503,6 +503,12 @@ def test_a_failed_write_fails_the_statement_although_it_is_caught(db):
         ("read", "CALL run_text($text)", False),
         ("write", "CALL run_text($text)", True),
         ("write", "RETURN COLLECT { CALL run_text($text) YIELD value RETURN value }[0]", False),
+        (
+            "write",
+            "CALL apoc.cypher.run('CALL run_text(t) YIELD value RETURN value', {t: $text})"
+            " YIELD value RETURN value.value",
+            False,
+        ),
     ],
 )
 def test_a_procedure_that_cannot_write_still_reads_and_a_write_fails_at_once(db, right, text, read):
