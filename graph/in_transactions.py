@@ -31,7 +31,7 @@ from rayft.graph.cypher.binder.clauses import BoundQuery, bind
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
-from rayft.graph.cypher.planner.statistics import statistics_of
+from rayft.graph.cypher.planner.statistics import RangeRows, statistics_of
 from rayft.graph.cypher.reports.remark_notifications import notifications_of
 from rayft.graph.cypher.rules.transaction_pieces import Piece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
@@ -43,6 +43,7 @@ from rayft.graph.cypher.runtime.budget import (
 )
 from rayft.graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
 from rayft.graph.cypher.statements.prepared import Executable, Prepared, Shape
+from rayft.graph.cypher.statements.range_counts import RunValues
 from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
 from rayft.graph.errors import CypherArgumentError, ErrorText, GraphError
 from rayft.graph.library.apoc.periodic import call_columns, statistics_of_batches, with_call_pieces
@@ -83,8 +84,9 @@ class PieceShape(Shape):
         self._query = query
         self._number = number
 
-    def _plan(self, root: GraphReads) -> Executable:
-        planned = plan_pieces(self._query, statistics_of(root), self.procedures)[self._number]
+    def _plan(self, root: GraphReads, range_rows: RangeRows) -> Executable:
+        statistics = statistics_of(root, range_rows)
+        planned = plan_pieces(self._query, statistics, self.procedures)[self._number]
         plan = planned.plan
         operator = compile_plan(plan, self.procedures, self.functions, planned.columns)
         return PieceExecutable(plan, operator, planned.fields, nulls=planned.nulls)
@@ -210,7 +212,7 @@ class BatchedStatement:
 
     def _rows_of(self, shape: Shape, root: Root) -> _Rows:
         """The rows of a piece that only reads, as they are asked for, from one root."""
-        executable = shape.executable(root)
+        executable = shape.fitting(root, RunValues(self._parameters, self._context.now))
         context = replace(self._context, root=root, cache={})
         execution = Execution(context, self._budget, self._argument, self._chunk_rows)
         return _Rows(executable.operator.stream(execution), executable.fields)

@@ -32,6 +32,7 @@ from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationship
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
 from rayft.graph.cypher.statements.division import one_part
 from rayft.graph.cypher.statements.prepared import Executable, Prepared
+from rayft.graph.cypher.statements.range_counts import RunValues
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement
@@ -247,10 +248,12 @@ class Transaction:
             return self._schema(prepared, parameters)
         if prepared.in_transactions:
             return self._in_transactions(prepared, parameters)
+        values = RunValues(parameters, self.began)
         if prepared.mode is Mode.RUN:
-            executable = prepared.shape.executable(self.root)
+            # All parts of a read need the same plan, whatever their servers have run before.
+            executable = prepared.shape.fitting(self.root, values if part[1] == 1 else None)
         else:
-            executable = prepared.shape.explained(self.root)
+            executable = prepared.shape.explained(self.root, values)
         if prepared.mode is Mode.EXPLAIN:
             division = executable.division if prepared.is_parallel else None
             plan = executable.plan if division is None else division.explained(self.root)
@@ -290,7 +293,7 @@ class Transaction:
         if not shape.analysed.parameters <= parameters.keys():
             return None
         try:
-            generated = shape.executable(self.base).generated
+            generated = shape.executable(self.base, RunValues(parameters, self.began)).generated
         except CorruptionError:
             raise
         except GraphError:

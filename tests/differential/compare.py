@@ -155,6 +155,7 @@ def _invented(root: Root, seed: int) -> Statistics:
         label_count=number,
         type_count=number,
         degree=number,
+        range_rows=number,
         degree_behind=number,
         share=lambda *_: random.uniform(0.001, 1),
     )
@@ -224,7 +225,7 @@ def _engine_of(way: Way, seed: int) -> Iterator[Engine]:
         if way.invented is not None:
             chance = seed * 1_000 + way.invented
             stack.enter_context(
-                patch.object(prepared, "statistics_of", lambda root: _invented(root, chance))
+                patch.object(prepared, "statistics_of", lambda root, _: _invented(root, chance))
             )
         engine = Engine()
         engine.code_generation = ALWAYS if way.generated else NEVER

@@ -117,10 +117,12 @@ class Statistics:
     values: Callable[[str, str | None, str], tuple[float, float]]
     # (entity, label or type, key) -> whether each value of the property is likely to be common.
     few_values: Callable[[str, str | None, str], bool]
-    # (entity, label or type, keys, range) -> how many lie in the range; None if that is not known.
+    # (entity, label or type, keys, range) -> how many lie in the range; None if unknown.
     range_rows: Callable[[str, str | None, tuple[str, ...], p.KeyRange], float | None] = lambda *_: (
         None
     )
+    # Gives the ``limited_sort_keys`` of the statement that is being planned.
+    sort_keys: Callable[[], frozenset[str]] = frozenset
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.
     dangling: bool = False
 

@@ -15,6 +15,7 @@ import numpy as np
 from rayft.graph.cypher.planner.context import Way
 from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.index.sort_keys import equality_keys
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray
 
@@ -30,6 +31,8 @@ _ARRIVALS_MAX = 256
 _VALUES_MAX, _LARGE_MAX = 255, 16
 # The same for a restricted user, whose estimates must not show whether a hidden value is large.
 _RESTRICTED_MAX = 64
+# A plan keeps the sampled keys of its ranges, so long ones are cut off.
+_KEY_BYTES_MAX = 64
 # A property that a sample lacks is taken to have so many values.
 _UNSEEN_VALUES = 10.0
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
@@ -211,22 +214,34 @@ class Sample:
     def values(self, entity: str, label: str | None, key: str) -> tuple[float, float]:
         """The share of these that have the key, and how many distinct values they have in all."""
         if (entity, label, key) not in self._values:
-            counts, is_node = counts_of(self._root), entity == "node"
-            if label is None:
-                ids, total = self._of(None), counts.node_count
-            elif is_node:
-                ids, total = self._of(label), counts.label_count(label)
-            else:
-                ids, total = self._relationships((label,)), counts.type_count(label)
-            size = _LARGE_MAX if self._root.may_be_large(key, of_nodes=is_node) else _VALUES_MAX
-            if self._root.restrictions is not None:
-                size = _RESTRICTED_MAX
-            if len(ids) > size:  # not at even steps, since values often repeat with a period
-                ids = ids[_SHUFFLED[len(ids) > _SHUFFLED][:size]]
-            found = self._value_counts(ids, key, is_node)
+            ids, total = self._holders(entity, label, key)
+            found = self._value_counts(ids, key, entity == "node")
             distinct = _distinct(found, len(ids) / max(total, len(ids), 1))
             self._values[entity, label, key] = _average(sum(found), len(ids)), distinct
         return self._values[entity, label, key]
+
+    def sorted_keys(self, entity: str, label: str | None, key: str) -> tuple[list[bytes], float]:
+        """The index keys of some values of a property, and how many entities each stands for."""
+        ids, total = self._holders(entity, label, key)
+        read = self._root.node_property if entity == "node" else self._root.relationship_property
+        keys = [each[:_KEY_BYTES_MAX] for each in equality_keys([read(ids, key)]) if each]
+        return sorted(keys), total / max(len(ids), 1)
+
+    def _holders(self, entity: str, label: str | None, key: str) -> tuple[IntArray, int]:
+        """The entities whose values of a key are sampled, and the number of all such entities."""
+        counts, is_node = counts_of(self._root), entity == "node"
+        if label is None:
+            ids, total = self._of(None), counts.node_count
+        elif is_node:
+            ids, total = self._of(label), counts.label_count(label)
+        else:
+            ids, total = self._relationships((label,)), counts.type_count(label)
+        size = _LARGE_MAX if self._root.may_be_large(key, of_nodes=is_node) else _VALUES_MAX
+        if self._root.restrictions is not None:
+            size = _RESTRICTED_MAX
+        if len(ids) > size:  # not at even steps, since values often repeat with a period
+            ids = ids[_SHUFFLED[len(ids) > _SHUFFLED][:size]]
+        return ids, total
 
     def _value_counts(self, ids: IntArray, key: str, is_node: bool) -> list[int]:
         """How often each value of a key comes among some entities."""

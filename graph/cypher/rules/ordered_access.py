@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random, is_random_step
@@ -32,6 +31,8 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
 __all__ = ["Wanted", "ordered_access"]
+
+Leaf = p.IndexRange | p.IndexSeek | p.NodeLabelScan | p.RelationshipScan
 
 # An OR with more branches is left to its filter.
 _BRANCHES_MAX = 8
@@ -60,7 +61,7 @@ class Wanted:
     distinct: bool
 
 
-def ordered_access(leaf: Any, wanted: Wanted, statistics: Statistics) -> tuple[p.Plan, int] | None:
+def ordered_access(leaf: Leaf, wanted: Wanted, statistics: Statistics) -> tuple[p.Plan, int] | None:
     """A plan for the rows of ``leaf``, and by how many keys of the wanted order it is sorted."""
     if isinstance(leaf, p.RelationshipScan):
         if len(leaf.types) != 1 or leaf.source == leaf.target:
@@ -94,7 +95,7 @@ def _branches(tests: Conditions, keys: Sequence[str]) -> tuple[p.KeyRange, ...]:
 
     def branch(*way: Expression) -> p.KeyRange:
         guard = all_of(filter(tests.knows, way))
-        return p.KeyRange(**tests.given([*way, *tests.tests]).range(keys), guard=guard)
+        return replace(tests.given([*way, *tests.tests]).range(keys), guard=guard)
 
     whole = branch()
     for ways in map(_alternatives, tests.tests):
@@ -123,10 +124,10 @@ def _alternatives(test: Expression) -> list[list[Expression]]:
 
 
 def _scan(
-    leaf: Any, label: str, index: IndexUse, tests: Conditions, wanted: Wanted
+    leaf: Leaf, label: str, index: IndexUse, tests: Conditions, wanted: Wanted
 ) -> tuple[p.IndexRange, int]:
     """The ordered scan of one index, and by how many of the wanted keys it sorts."""
-    whole, equal = tests.range(index.keys), tests.equal
+    equal = tests.equal
     free = [key for key in index.keys if key not in equal] if index.kind == "range" else []
     provided = used = 0
     descending = False
@@ -137,7 +138,7 @@ def _scan(
             used, descending = used + 1, down
         provided += 1
     present = IsNull(property_at(leaf.variable, index.keys[0]), negated=True) in tests.tests
-    scan = p.IndexRange(leaf.input, leaf.variable, label, index.keys, entity=tests.entity, **whole)
+    scan = tests.index_range(leaf.input, label, index.keys)
     if not used:
         return scan, 0
     missing = used if wanted.nulls and not present and not scan.given else 0

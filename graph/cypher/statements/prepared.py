@@ -5,7 +5,8 @@ Three levels, each cheaper to miss than the one below it to recompute:
 * exact text -> ``Prepared``;
 * text with its literals lifted out -> ``Shape``: tree and analysis, shared by all texts that differ
   in literals only;
-* restrictions, schema and size of the graph -> ``Executable``: the plan and its operators.
+* restrictions, schema and size of the graph -> ``Executable``: the plan and its operators,
+  or a few of them for ranges of different sizes (``plan_variants.py``).
 
 All are immutable once made and shared by threads; the caches are bounded.
 """
@@ -14,7 +15,8 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import cache, partial
 from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import Analysed
@@ -24,9 +26,11 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
 from rayft.graph.cypher.plan.walk import walk
+from rayft.graph.cypher.planner.access_paths.sort_keys import limited_sort_keys
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import (
     Counted,
+    RangeRows,
     graph_magnitude,
     noting_counts,
     statistics_of,
@@ -36,6 +40,8 @@ from rayft.graph.cypher.rules.products import multiplies
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.statements.division import Division
+from rayft.graph.cypher.statements.plan_variants import PlanVariants
+from rayft.graph.cypher.statements.range_counts import RunValues
 from rayft.graph.cypher.syntax import Mode, Query, SchemaCommand
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.restricted.view import stored_root
@@ -72,8 +78,8 @@ class Executable:
 class _Plans:
     """The plans of one shape for users with the same restrictions."""
 
-    executables: dict[Hashable, Executable] = field(default_factory=dict)
-    latest: tuple[weakref.ref[Schema], Hashable, Executable] | None = None
+    executables: dict[Hashable, PlanVariants[Executable]] = field(default_factory=dict)
+    latest: tuple[weakref.ref[Schema], Hashable, PlanVariants[Executable]] | None = None
 
 
 def _make_room(cache: dict[Hashable, Any], size_max: int) -> None:
@@ -123,8 +129,15 @@ class Shape:
         # A plan follows the counts and indexes of what its user sees, and EXPLAIN shows them.
         self._restricted_plans: dict[Hashable, _Plans] = {}
 
-    def executable(self, root: GraphReads) -> Executable:
-        """The plan for a root, made now if there is none yet that fits."""
+    def executable(self, root: GraphReads, values: RunValues | None = None) -> Executable:
+        """The plan that has last run on such a root, or else a new one for ``values``."""
+        return self._variants(root, values).current
+
+    def fitting(self, root: GraphReads, values: RunValues | None) -> Executable:
+        """A plan whose estimates fit the values of a run; with None, one that knows no values."""
+        return self._variants(root, values).fitting(self._plan, root, values)
+
+    def _variants(self, root: GraphReads, values: RunValues | None) -> PlanVariants[Executable]:
         if root.restrictions is None:
             plans, stored = self._plans, root
         else:
@@ -135,7 +148,7 @@ class Shape:
             return latest[2]
         found = plans.executables.get((magnitude, root.schema.key))
         if found is None:
-            found = self._plan(root)
+            found = PlanVariants(self._plan, root, values)
             _make_room(plans.executables, _EXECUTABLES_MAX)
             magnitude = graph_magnitude(stored, self._counted)
             plans.executables[magnitude, root.schema.key] = found
@@ -147,12 +160,13 @@ class Shape:
         """The plan that ``executable`` would give for a root without restrictions, if it exists."""
         latest, magnitude = self._plans.latest, self._magnitude(root)
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
-            return latest[2]
-        return self._plans.executables.get((magnitude, root.schema.key))
+            return latest[2].current
+        found = self._plans.executables.get((magnitude, root.schema.key))
+        return None if found is None else found.current
 
-    def explained(self, root: GraphReads) -> Executable:
+    def explained(self, root: GraphReads, values: RunValues) -> Executable:
         """A plan that is made now. One from the cache may have the counts of another database."""
-        return self._plan(root)
+        return PlanVariants(self._plan, root, values).current
 
     def _magnitude(self, root: GraphReads) -> Hashable:
         """The ``graph_magnitude``, which is counted again only after a count may have changed."""
@@ -173,9 +187,9 @@ class Shape:
             plans = self._restricted_plans[restrictions] = _Plans()
         return plans
 
-    def _plan(self, root: GraphReads) -> Executable:
+    def _plan(self, root: GraphReads, range_rows: RangeRows) -> Executable:
         try:
-            return self._planned(root)
+            return self._planned(root, range_rows)
         except RecursionError:
             # The parser's limit leaves room for planning, but not below any caller.
             raise CypherSemanticError(
@@ -183,10 +197,12 @@ class Shape:
                 detail="NestedTooDeeply",
             ) from None
 
-    def _planned(self, root: GraphReads) -> Executable:
+    def _planned(self, root: GraphReads, range_rows: RangeRows) -> Executable:
         assert isinstance(self.statement, Query)
         asked: set[Counted] = set()
-        statistics = noting_counts(statistics_of(root), asked)
+        statistics = noting_counts(statistics_of(root, range_rows), asked)
+        sort_keys = cache(partial(limited_sort_keys, self.statement))
+        statistics = replace(statistics, sort_keys=sort_keys)
         planned = plan_query(self.statement, statistics, self.procedures)
         plan = rewrite_plan(planned.plan, planned.fields, statistics)
         if len(asked) > 1:  # with one alone there is nothing to compare

@@ -7,9 +7,10 @@ hints of plain scans all ask here.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence, Set
+from dataclasses import replace
 from functools import reduce
 from itertools import takewhile
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -70,24 +71,38 @@ class Conditions:
         """The conditions of the same variable with other predicates."""
         return Conditions(self.variable, tests, self.known, self.entity)
 
-    def knows(self, tree: Any) -> bool:
+    def knows(self, tree: s.Expression | s.DynamicLabels | tuple[s.Expression, ...]) -> bool:
         """Whether a value can be computed before the variable is found."""
         return free_variables(tree) <= self.known and not has_pattern(tree)
 
     def on(self, key: str, *operators: str) -> list[Compared]:
         return [each for each in self.comparisons if each.key == key and each.operator in operators]
 
-    def range(self, keys: Sequence[str]) -> dict[str, Any]:
-        """The part that is left of an index on ``keys``, as the fields of a ``KeyRange``."""
+    def range(self, keys: Sequence[str]) -> p.KeyRange:
+        """The part of an index on ``keys`` that the predicates leave."""
         equal = tuple(self.equal[key].value for key in takewhile(self.equal.__contains__, keys))
-        found: dict[str, Any] = {"equal": equal}
-        for key in keys[len(equal) :][:1]:
-            if starts := self.on(key, "STARTS_WITH"):
-                return found | {"prefix": starts[0].value}
-            for each in reversed(self.on(key, "<", "<=", ">", ">=")):
-                side = "low" if each.operator[0] == ">" else "high"
-                found |= {side: each.value, f"{side}_inclusive": each.operator[-1] == "="}
+        found = p.KeyRange(equal)
+        for each in self.bounds(keys[len(equal)]) if len(equal) < len(keys) else ():
+            if each.operator == "STARTS_WITH":
+                found = replace(found, prefix=each.value)
+            elif each.operator[0] == ">":
+                found = replace(found, low=each.value, low_inclusive=each.operator == ">=")
+            else:
+                found = replace(found, high=each.value, high_inclusive=each.operator == "<=")
         return found
+
+    def bounds(self, key: str) -> list[Compared]:
+        """The first prefix of a key, or else its first lower and its first upper bound."""
+        sides = self.on(key, ">", ">=")[:1] + self.on(key, "<", "<=")[:1]
+        return self.on(key, "STARTS_WITH")[:1] or sides
+
+    def index_range(self, below: p.Plan, label: str, keys: tuple[str, ...]) -> p.IndexRange:
+        """The step that reads the ``range`` of an index."""
+        part = self.range(keys)
+        sides = part.low, part.low_inclusive, part.high, part.high_inclusive
+        return p.IndexRange(
+            below, self.variable, label, keys, part.equal, *sides, self.entity, part.prefix
+        )
 
 
 def readings(test: s.Expression) -> Iterator[tuple[s.Expression, str, s.Expression]]:
@@ -125,7 +140,7 @@ def property_at(variable: str, key: str) -> s.Expression:
     return reduce(s.Property, path_keys(key), whole)
 
 
-def ensured_by(step: Any) -> list[s.Expression]:
+def ensured_by(step: p.Plan) -> list[s.Expression]:
     """Predicates that hold for all rows of a filter, or that a lookup has answered itself."""
     if not isinstance(step, (p.IndexRange, p.IndexSeek)):
         return conjuncts(step.predicate if isinstance(step, p.Filter) else None)

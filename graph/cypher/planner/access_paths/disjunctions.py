@@ -84,6 +84,8 @@ def _with_guards(
     """The lookups, and the ``usual`` way where a guard is true; or that alone, if it is as good."""
     if sum(lookup.rows for lookup in lookups) > usual.rows * _GUARDED_SHARE_MAX or len(guards) > 1:
         return usual
+    if all(lookup.gives_order for lookup in lookups):  # one ordered scan serves all branches
+        return usual
     guarded = usual.on(Filter(Argument(), guards[0], rows=_GUARD_SHARE))
     union = union_of(
         [*lookups, replace(usual, rows=usual.rows * _GUARD_SHARE, leaf=guarded)], *guards

@@ -7,9 +7,10 @@ What an index can answer, among the predicates on one variable whose other side 
 * ``STARTS WITH``, and of a text index ``ENDS WITH``, ``CONTAINS`` and equality;
 * of a point index distances, boxes and equality.
 
-Expected rows come from the number of entries and of distinct keys, so of two indexes the one that
-tells more is taken. A predicate that an index answers exactly is *consumed*; the others stay as
-filters. Relationships found by an index get their ends from ``BoundRelationship``.
+Expected rows come from the number of entries and of distinct keys, and for a range from the values
+of its bounds. So of two indexes the one that tells more is taken. A predicate that an index answers
+exactly is *consumed*; the others stay as filters. Relationships found by an index get their ends
+from ``BoundRelationship``.
 """
 
 from __future__ import annotations
@@ -17,15 +18,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Set
 from copy import copy
 from dataclasses import dataclass, replace
-from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.types import NODE
 from rayft.graph.cypher.plan.walk import chain_of, stacked
-from rayft.graph.cypher.planner.access_paths.conditions import Compared, Conditions, property_of
+from rayft.graph.cypher.planner.access_paths.conditions import (
+    Compared,
+    Conditions,
+    links_of,
+    property_of,
+)
 from rayft.graph.cypher.planner.access_paths.predicates import members_of
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -34,7 +39,12 @@ __all__ = ["IN_ROWS", "AccessPath", "index_paths"]
 
 IN_ROWS = 5.0  # members expected of a list whose length is not known
 _WIDER = 1.01  # of two indexes that find the same, the narrower one or a range index is taken
-_BOUNDED_SHARES = (1.0, 0.3, 0.1)  # of a range, by the number of its bounds
+_BOUNDED_SHARES = (1.0, 0.3, 0.1)  # of a range with unknown values, by the number of its bounds
+# Fewer entries say nothing about those that a statement may add, so their ranges are guessed.
+_COUNTED_ENTRIES_MIN = 100
+# A range may fill while its plan is in use, so it never counts as a lookup of one entity.
+_RANGE_ROWS_MIN = 2.0
+_LIMITED_SHARE = 0.1  # of an index, expected to be read at most if a LIMIT can end the scan
 _AREA_SHARE = 0.05  # of all points, expected in an area
 _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # share that is expected
 
@@ -54,6 +64,7 @@ class AccessPath:
     leaf: p.Plan
     entity: str = NODE
     implied: tuple[s.Expression, ...] = ()
+    gives_order: bool = False  # it is a range of one of the ``limited_sort_keys``
 
     def on(self, plan: p.Plan) -> p.Plan:
         *first, last = chain_of(self.leaf)[1:]
@@ -63,6 +74,10 @@ class AccessPath:
 
     def answers(self, test: s.Expression) -> bool:
         return any(test is each for each in self.consumed)
+
+    def accounts_for(self, test: s.Expression) -> bool:
+        """Whether ``rows`` already includes the effect of a predicate."""
+        return self.answers(test) or any(link in self.implied for link in links_of(test))
 
     def needs(self, bound: Set[str]) -> bool:
         """Whether what it finds may differ between rows with the variables ``bound``."""
@@ -76,7 +91,7 @@ def index_paths(wanted: Conditions, label: str, statistics: Statistics) -> Itera
     """All access paths through the indexes on one label or relationship type."""
     indexes = statistics.indexes(wanted.entity, label)
     for index in indexes:
-        lookup = _Lookup(wanted, label, index, indexes)
+        lookup = _Lookup(wanted, label, index, indexes, statistics)
         yield from lookup.by_range() if index.kind == "range" else lookup.by_search()
 
 
@@ -87,42 +102,65 @@ class _Lookup(NamedTuple):
     label: str
     used: IndexUse
     indexes: tuple[IndexUse, ...]  # all on the label
+    statistics: Statistics
 
-    def _path(self, step: Any, rows: float, *consumed: s.Expression, **given: Any) -> AccessPath:
-        """The way through a kind of ``step``, which is ``given`` its other fields."""
-        variable, entity = self.wanted.variable, self.wanted.entity
-        leaf = step(p.Argument(), variable, self.label, entity=entity, **given)
-        return AccessPath(variable, rows, True, consumed, leaf, entity)
+    def _path(
+        self,
+        leaf: p.Plan,
+        rows: float,
+        *consumed: s.Expression,
+        implied: tuple[s.Expression, ...] = (),
+    ) -> AccessPath:
+        wanted = self.wanted
+        return AccessPath(wanted.variable, rows, True, consumed, leaf, wanted.entity, implied)
+
+    @property
+    def _head(self) -> tuple[p.Plan, str, str]:
+        """The fields with which every kind of index step begins."""
+        return p.Argument(), self.wanted.variable, self.label
 
     def by_range(self) -> Iterator[AccessPath]:
         """Equality of the first properties, if any, and a range or a list for the next one."""
         wanted, index, keys = self.wanted, self.used, self.used.keys
         part = wanted.range(keys)
-        length = len(values := part["equal"])
+        length = len(part.equal)
         tests = [wanted.equal[key].test for key in keys[:length]]
         if length == len(keys):
-            seek = partial(p.IndexSeek, unique=index.unique)
-            yield self._path(seek, index.rows_of(), *tests, keys=keys, values=values)
+            seek = p.IndexSeek(*self._head, keys, part.equal, index.unique, wanted.entity)
+            yield self._path(seek, index.rows_of(), *tests)
             return
-        share = _BOUNDED_SHARES[len(part.keys() & {"low", "high"})]
-        if "prefix" in part:
-            share = _SEARCHES["STARTS_WITH"]
-            tests += [wanted.on(keys[0], "STARTS_WITH")[0].test] if len(keys) == 1 else []
-        if length or share < 1:
-            # An index on just the first keys knows best how many entries they have.
-            exact = [i for i in self.indexes if (i.keys, i.kind) == (keys[:length], "range")]
-            rows = exact[0].rows_of() * _WIDER if exact else index.rows_of(length)
-            path = self._path(p.IndexRange, max(rows * share, 1.0), *tests, keys=keys, **part)
-            bounds = wanted.on(keys[length], "<", "<=", ">", ">=", "STARTS_WITH")
-            yield replace(path, implied=tuple(each.test for each in bounds))
+        bounds = tuple(each.test for each in wanted.bounds(keys[length]))
+        if part.prefix is not None and len(keys) == 1:
+            tests, bounds = [*bounds], ()
+        if part.given:
+            scan = wanted.index_range(p.Argument(), self.label, keys)
+            path = self._path(scan, self._range_rows(part), *tests, implied=bounds)
+            if bounds and keys[length] in self.statistics.sort_keys():
+                rows_max = max(index.rows_of(length) * _LIMITED_SHARE, _RANGE_ROWS_MIN)
+                path = replace(path, rows=min(path.rows, rows_max), gives_order=True)
+            yield path
         for listed in wanted.on(keys[length], "IN")[:1]:
             yield from self._by_list(keys[length], listed)
+
+    def _range_rows(self, part: p.KeyRange) -> float:
+        """The entries expected in a range: by its values if they are known, or else by a guess."""
+        index, length = self.used, len(part.equal)
+        bounds = len(part.given) - length
+        if bounds and index.size >= _COUNTED_ENTRIES_MIN:
+            counted = self.statistics.range_rows(self.wanted.entity, self.label, index.keys, part)
+            if counted is not None:
+                return min(max(counted, _RANGE_ROWS_MIN), index.size)
+        # An index on just the first keys knows best how many entries they have.
+        exact = [i for i in self.indexes if (i.keys, i.kind) == (index.keys[:length], "range")]
+        rows = exact[0].rows_of() * _WIDER if exact else index.rows_of(length)
+        share = _BOUNDED_SHARES[bounds] if part.prefix is None else _SEARCHES["STARTS_WITH"]
+        return max(rows * share, 1.0)
 
     def _by_list(self, key: str, listed: Compared) -> Iterator[AccessPath]:
         """In an index of several properties, ``key IN list`` is an equality for each member."""
         if len(self.used.keys) == 1:
-            rows = IN_ROWS * max(self.used.rows_of(), 1.0)
-            yield self._path(p.IndexIn, rows, listed.test, key=key, values=listed.value)
+            step = p.IndexIn(*self._head, key, listed.value, self.wanted.entity)
+            yield self._path(step, IN_ROWS * max(self.used.rows_of(), 1.0), listed.test)
             return
         name, wanted = f"{p.HIDDEN}{self.wanted.variable}.{key}", copy(self.wanted)
         wanted.equal = {**wanted.equal, key: listed._replace(value=s.Variable(name))}
@@ -133,20 +171,23 @@ class _Lookup(NamedTuple):
     def by_search(self) -> Iterator[AccessPath]:
         """The ways through a text or point index."""
         wanted, index, key = self.wanted, self.used, self.used.keys[0]
-        search = partial(self._path, p.IndexSearch, key=key, kind=index.kind)
         for each in wanted.on(key, *_SEARCHES) if index.kind == "text" else ():
-            rows = max(index.size * _SEARCHES[each.operator], 1.0) * _WIDER
-            comparison = each.operator.replace("_", " ")
-            yield search(rows, each.test, comparison=comparison, value=each.value)
-        if key in wanted.equal:
+            if each.operator == "STARTS_WITH":
+                rows = self._range_rows(p.KeyRange(prefix=each.value))
+            else:
+                rows = max(index.size * _SEARCHES[each.operator], 1.0)
+            yield self._path(self._search(each), rows * _WIDER, each.test)
+        if equal := wanted.equal.get(key):
             # The index does not know all values, so the predicate is tested again.
-            path = search(index.rows_of() * _WIDER, comparison="=", value=wanted.equal[key].value)
-            yield replace(path, implied=(wanted.equal[key].test,))
+            yield self._path(self._search(equal), index.rows_of() * _WIDER, implied=(equal.test,))
         for test, shape, point, values in _areas(wanted) if index.kind == "point" else ():
             if property_of(wanted.variable, point) == key and wanted.knows(values):
-                rows = max(index.size * _AREA_SHARE, 1.0)
-                path = self._path(p.IndexArea, rows, key=key, shape=shape, values=values)
-                yield replace(path, implied=(test,))
+                step = p.IndexArea(*self._head, key, shape, values, wanted.entity)
+                yield self._path(step, max(index.size * _AREA_SHARE, 1.0), implied=(test,))
+
+    def _search(self, compared: Compared) -> p.IndexSearch:
+        asked = self.used.keys[0], compared.operator.replace("_", " "), compared.value
+        return p.IndexSearch(*self._head, *asked, self.used.kind, self.wanted.entity)
 
 
 def _areas(

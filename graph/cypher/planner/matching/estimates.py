@@ -8,11 +8,19 @@ from math import prod
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import subject_of
-from rayft.graph.cypher.planner.access_paths.conditions import equal_sides, property_of
+from rayft.graph.cypher.plan import EDGE, FROM, STEP
+from rayft.graph.cypher.planner.access_paths.conditions import (
+    Conditions,
+    equal_sides,
+    links_of,
+    property_of,
+)
 from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS
 from rayft.graph.cypher.planner.context import Statistics, Way
-from rayft.graph.cypher.planner.labels import label_share
+from rayft.graph.cypher.planner.labels import label_share, labels_in
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, flipped
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["SIDES", "Estimates", "Reached"]
 
@@ -35,6 +43,14 @@ class Estimates:
     statistics: Statistics
     labels: Mapping[str, Collection[str]]
     types: dict[str, tuple[str, ...]] = field(default_factory=dict)  # of the relationships
+    # All predicates of the pattern that are about a single variable, by its name.
+    tests: dict[str, list[s.Expression]] = field(default_factory=dict)
+    _conditions: dict[str, Conditions] = field(default_factory=dict)
+    _step_shares: dict[s.Expression, float] = field(default_factory=dict)
+
+    def add_predicate(self, test: s.Expression, variables: Collection[str]) -> None:
+        if len(variables) == 1:
+            self.tests.setdefault(min(variables), []).append(test)
 
     def label(self, name: str) -> str | None:
         """The label that says most about a node."""
@@ -72,8 +88,28 @@ class Estimates:
             return degree
         hops = edge.maximum if edge.maximum is not None else edge.minimum + 4
         later = max(self.branching(edge, source), 1.1)
-        first = max(degree, 1.1) if hops else 1.0
-        return float(min(first * later ** max(min(hops, _HOPS_MAX) - 1, 0), _ROWS_MAX))
+        first = max(degree, 1.1)
+        passed = self._step_share(edge)
+        if later * passed < 1:  # paths die out, so most are as short as they may be
+            hops = edge.minimum
+        paths = first * passed * (later * passed) ** (min(hops, _HOPS_MAX) - 1) if hops else 1.0
+        return float(min(paths, _ROWS_MAX))
+
+    def _step_share(self, edge: Edge) -> float:
+        """The share of a repetition's steps that pass the conditions within it."""
+        if edge.test is None:
+            return 1.0
+        if edge.test not in self._step_shares:
+            tests = conjuncts(edge.test)
+            # Without labels of their own, the nodes along a path are taken to be like its ends.
+            around = self.labels.get(edge.right) or self.labels.get(edge.left, ())
+            labels = {name: [*labels_in(tests, name)] or around for name in (FROM, STEP)}
+            step = Estimates(self.statistics, labels, {**self.types, EDGE: edge.types})
+            for test in tests:
+                step.add_predicate(test, free_variables(test))
+            shares = (step.share(test, {}) for test in tests if not isinstance(test, s.HasLabels))
+            self._step_shares[edge.test] = prod(shares)
+        return self._step_shares[edge.test]
 
     def reach(self, edge: Edge, source: str) -> float:
         """The nodes that a search along the edge is expected to reach from ``source``."""
@@ -107,6 +143,10 @@ class Estimates:
                 return prod(self.statistics.share(*reached[name], label) for label in labels)
             case s.Binary("=") if distinct := self._distinct(predicate):
                 return 1.0 / distinct
+            case s.Binary("AND", left, right):
+                return self.share(left, reached) * self.share(right, reached)
+            case s.Binary("OR", left, right) if free_variables(left) and free_variables(right):
+                return 1.0 - (1.0 - self.share(left, reached)) * (1.0 - self.share(right, reached))
         return self._sampled_share(predicate, reached) or self._guessed_share(predicate)
 
     def join_share(self, keys: Iterable[s.Expression], rows: float) -> float:
@@ -147,22 +187,54 @@ class Estimates:
                 count = len(listed.items) if isinstance(listed, s.ListLiteral) else IN_ROWS
                 found = self._values(left, reached)
                 return found and found[0] * min(count / found[1], 1.0)
+            case s.Comparison() | s.Binary("<" | "<=" | ">" | ">=" | "STARTS_WITH"):
+                return self._range_share(predicate, reached)
             case s.IsNull(value, negated) if found := self._values(value, reached):
                 return found[0] if negated else max(1 - found[0], _SHARE_MIN)
         return None
+
+    def _range_share(self, predicate: s.Expression, reached: Reached) -> float | None:
+        """The share that lies in a range. Of two bounds, the lower one gets the share of both."""
+        name = min(free_variables(predicate), default="")
+        if name not in self.tests or (sampled := self._sampled(name)) is None:
+            return None
+        if name not in self._conditions:
+            self._conditions[name] = Conditions(name, self.tests[name], frozenset())
+        conditions, links = self._conditions[name], links_of(predicate)
+        if predicate not in conditions.tests:  # a branch of an OR
+            conditions = conditions.given([predicate])
+        key = next((each.key for each in conditions.comparisons if each.test in links), None)
+        if key is None or key in conditions.equal or not (bounds := conditions.bounds(key)):
+            return None
+        rows = self.statistics.range_rows(*sampled, (key,), conditions.range((key,)))
+        if rows is None:
+            return None
+        if bounds[0].test not in links:
+            return 1.0
+        if name in self.types:
+            total = self.statistics.relationships_of(self.types[name])
+        elif sampled[1] is None and name in reached:  # see ``_values``
+            total = self.nodes(name) * self.statistics.values(*sampled, key)[0]
+        else:
+            total = self.nodes(name)
+        return min(max(rows, 1.0) / total, 1.0)
 
     def _values(self, value: s.Expression, reached: Reached) -> tuple[float, float] | None:
         """See ``Statistics.values``; None unless this is a property of which there is a sample."""
         if not isinstance(value, s.Property) or not isinstance(value.subject, s.Variable):
             return None
-        name, statistics = value.subject.name, self.statistics
-        types = self.types.get(name, ())
-        if len(types) == 1 and statistics.type_count(types[0]) >= _SAMPLED_MIN:
-            # A pattern of one relationship has no order that would be worth this sample.
-            is_alone = len(self.types) == 1
-            return None if is_alone else statistics.values("relationship", types[0], value.key)
-        if name not in self.labels or statistics.nodes < _SAMPLED_MIN:
+        if (sampled := self._sampled(name := value.subject.name)) is None:
             return None
-        present, distinct = statistics.values("node", label := self.label(name), value.key)
+        present, distinct = self.statistics.values(*sampled, value.key)
         # A node that a relationship has led to is probably of the kind that has the property.
-        return 1.0 if label is None and name in reached else present, distinct
+        return 1.0 if sampled[1] is None and name in reached else present, distinct
+
+    def _sampled(self, name: str) -> tuple[str, str | None] | None:
+        """The kind of entity and the label or type of a variable, if it is worth a sample."""
+        types = self.types.get(name, ())
+        if len(types) == 1 and self.statistics.type_count(types[0]) >= _SAMPLED_MIN:
+            # A pattern of one relationship has no order that would be worth this sample.
+            return None if len(self.types) == 1 else ("relationship", types[0])
+        if name not in self.labels or name in self.types or self.statistics.nodes < _SAMPLED_MIN:
+            return None
+        return "node", self.label(name)

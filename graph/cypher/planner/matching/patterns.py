@@ -127,6 +127,7 @@ class PatternSolver:
         self.reached = {name: way for name, way in context.reached.items() if name in scope}
         self.order: list[Edge] = []  # to follow next
         self.clauses = 0
+        self.start: AccessPath | None = None  # the last one that was taken
         self.rechecks = Rechecks(context, scope)
         # The best ways to unbound variables, until something is bound that may give better ones.
         self.ways: dict[str, list[AccessPath]] = {}
@@ -171,6 +172,7 @@ class PatternSolver:
         if not free and is_random(expression):
             free = self.names  # it is asked of each row, and not once before there are rows
         self.graph.predicates.append(Predicate(expression, free))
+        self.estimates.add_predicate(expression, free)
         if isinstance(expression, s.HasLabels) and isinstance(expression.subject, s.Variable):
             known = self.graph.labels.setdefault(expression.subject.name, set())
             known.update(expression.labels)
@@ -293,7 +295,8 @@ class PatternSolver:
         return is_bound and self.clauses > 0
 
     def _filter(self, test: s.Expression, *, is_last: bool = False) -> None:
-        rows = self.plan.rows * self.estimates.share(test, self.reached)
+        is_counted = self.start is not None and self.start.accounts_for(test)
+        rows = self.plan.rows * (1.0 if is_counted else self.estimates.share(test, self.reached))
         # Rules may move a plain filter below the relationships, so it stays an early one there.
         stays_last = is_last and (not self.solved or has_pattern(test))
         if stays_last and self.rechecks.is_last(test):
@@ -573,7 +576,7 @@ class PatternSolver:
 
     def _kept(self, start: AccessPath) -> float:
         """Rows that remain of a start after the predicates that it does not answer itself."""
-        tests = filterfalse(start.answers, self._own_tests(start))
+        tests = filterfalse(start.accounts_for, self._own_tests(start))
         return prod((self.estimates.share(test, {}) for test in tests), start=start.rows)
 
     def _access(self, name: str, bound: set[str]) -> AccessPath:
@@ -591,6 +594,7 @@ class PatternSolver:
         else:
             label = self.estimates.label(start.variable) if start.entity == NODE else None
             self.plan = self.rechecks.lookup(start, label).on(self.plan)
+            self.start = start
             self.graph.discard(start.consumed)
             self._bind(start.variable, Kind.NODE if start.entity == NODE else Kind.RELATIONSHIP)
 

@@ -15,6 +15,7 @@ from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.statements.range_counts import RunValues
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import CypherArgumentError, LimitError
@@ -103,7 +104,7 @@ def rows_of(
         cache={},
         nesting=context.nesting + 1,
     )
-    executable = prepared.shape.executable(context.root)
+    executable = prepared.shape.fitting(context.root, RunValues(inner.parameters, context.now))
     run = Execution(inner, execution.budget, ONE_ROW, execution.chunk_rows, execution.writer)
     for chunk in executable.operator.stream(run):
         execution.budget.check()

@@ -1,0 +1,96 @@
+"""Ranges and prefixes are estimated from their values, and a plan that is far off is replaced."""
+
+from __future__ import annotations
+
+from unittest.mock import patch
+
+import pytest
+from engine_support import Graph
+
+from rayft.graph.cypher.plan.walk import chain_of
+from rayft.graph.cypher.statements import prepared
+from rayft.graph.cypher.statements.range_counts import RangeCounter
+from rayft.graph.engine import Engine, QueryLimits
+from rayft.graph.privileges import Restrictions, privileges
+
+TEXT = "MATCH (a:P) WHERE {} WITH a MATCH (a)-[:KNOWS*1..4]-(b:P {{age: 3}}) RETURN a.id, b.id"
+BY_ID = TEXT.format("a.id > $x")
+
+
+@pytest.fixture(scope="module")
+def people():
+    return Graph(
+        *(f"CREATE INDEX FOR (n:P) ON (n.{key})" for key in ("id", "age", "name", "at")),
+        "UNWIND range(0, 999) AS i CREATE (:P {id: i, score: i, age: i % 25, name: 'p' + i,"
+        " at: datetime() - duration({days: i})})",
+        "MATCH (a:P) UNWIND [7, 31] AS k MATCH (b:P {id: (a.id * k + 1) % 1000})"
+        " CREATE (a)-[:KNOWS {since: a.id}]->(b)",
+    )
+
+
+@pytest.fixture
+def graph(people):
+    graph = people.fork()
+    graph.engine = Engine()
+    return graph
+
+
+def start_of(graph, text, **parameters):
+    """Run a statement, and return the variable with which its plan has begun."""
+    graph.run(text, **parameters)
+    return chain_of(graph.engine.prepare(text).shape.executable(graph.root).plan)[1].variable
+
+
+def estimate_of(graph, text):
+    return graph.result(f"EXPLAIN {text}").plan["args"]["EstimatedRows"]
+
+
+@pytest.mark.parametrize(
+    ("test", "narrow", "wide"),
+    [
+        ("a.id > $x", 997, 10),
+        ("500 <= a.id < $x", 502, 990),
+        ("a.id >= 500 AND $x > a.id", 502, 990),
+        ("a.name STARTS WITH $x", "p997", "p"),
+        ("a.at > datetime() - duration({days: $x})", 2, 900),
+        ("a.score >= 500 AND a.score < $x", 502, 990),
+    ],
+)
+def test_the_values_of_a_range_decide_where_a_pattern_begins(graph, test, narrow, wide):
+    with patch.object(prepared, "plan_query", wraps=prepared.plan_query) as planner:
+        starts = [start_of(graph, TEXT.format(test), x=x) for x in (narrow, wide, narrow, wide)]
+    assert starts == ["a", "b", "a", "b"]
+    assert planner.call_count == 2
+
+
+def test_a_range_that_has_filled_gets_another_plan(graph):
+    assert start_of(graph, BY_ID, x=5_000) == "a"
+    graph.run("MATCH (n:P) SET n.id = n.id + 5000")
+    assert start_of(graph, BY_ID, x=5_000) == "b"
+
+
+def test_a_generated_function_counts_no_range_until_it_runs_too_long(graph):
+    for _ in range(12):
+        graph.run(BY_ID, x=998)
+    with patch.object(RangeCounter, "rows", side_effect=AssertionError):
+        graph.run(BY_ID, x=999)
+    assert start_of(graph, BY_ID, x=0) == "b"
+
+
+def test_a_bound_that_fails_or_is_missing_is_guessed(graph):
+    for bound in ("$missing", "1 / 0"):
+        assert estimate_of(graph, f"MATCH (a:P) WHERE a.id > {bound} RETURN a") == 300
+
+
+def test_conditions_within_a_repetition_reduce_its_paths(graph):
+    text = "MATCH (:P {{id: 1}})-[r:KNOWS WHERE r.since < {}]->{{3}}(b) RETURN b"
+    assert estimate_of(graph, text.format(1_000)) == pytest.approx(8, rel=0.2)
+    assert estimate_of(graph, text.format(500)) == pytest.approx(1, rel=0.5)
+
+
+def test_an_estimate_does_not_show_hidden_entries_of_an_index(graph):
+    graph.run("MATCH (n:P) WHERE n.id < 500 SET n:Secret")
+    rights = Restrictions(privileges("ALL") | privileges("MATCH", labels=("Secret",), denied=True))
+    graph.limits = QueryLimits(restrictions=rights)
+    text = "MATCH (a:P) WHERE a.id < {} RETURN a"
+    assert estimate_of(graph, text.format(500)) == estimate_of(graph, text.format(0)) < 10
