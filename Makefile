@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix reference test macos slow libraries conformance differential restricted both-ways referee fuzz fuzz-bolt simulate life mutations nemesis soak bad-neighbours hosts screenshots bench stored
+.PHONY: verify fix reference test macos slow libraries conformance differential regression restricted both-ways referee fuzz fuzz-bolt simulate life mutations nemesis soak bad-neighbours hosts screenshots bench stored
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -63,6 +63,11 @@ libraries:
 # Random queries, each planned and run in nine ways that must agree.
 differential:
 	$(PYTHON) -m tests.differential --seeds 1000
+
+# Generated statements on this version and on the last two releases: none may start to fail, change
+# its answer, or become three times slower.
+regression:
+	$(PYTHON) -m tests.regression
 
 # Random transactions with random privileges, beside an administrator's without the hidden data.
 restricted:
