@@ -39,6 +39,7 @@ macos:
 slow: libraries
 	# What some examples want besides.
 	$(PYTHON) -m pip install -q build ipykernel 'ray[serve]' onnxruntime 'tokenizers>=1' huggingface_hub
+	$(PYTHON) -m pip install -q s3fs 'moto[s3]' flask flask-cors
 	LIBRARIES=$(LIBRARIES) $(PYTHON) -m pytest -m slow
 
 # Libraries that tests/cluster/test_libraries.py runs on Rayft, in an environment of their own.

@@ -31,7 +31,12 @@ from rayft.actors.cli.transfer.import_plan import (
     open_files,
     save_plan,
 )
-from rayft.actors.cli.transfer.import_source import FileOrAddress, read_source, source_options
+from rayft.actors.cli.transfer.import_source import (
+    FileOrAddress,
+    read_source,
+    source_login,
+    source_options,
+)
 from rayft.actors.cli.transfer.neo4j_admin import translated
 from rayft.actors.cli.transfer.rows_bar import rows_bar
 from rayft.actors.tools.client.cluster_address import ClusterAddress
@@ -45,6 +50,8 @@ from rayft.actors.tools.transfer.plan import SKIPPED_MAX, Plan, carried_out, goe
 from rayft.actors.tools.transfer.refresh.run import RefreshOptions, refresh_plan
 from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX
 from rayft.actors.tools.transfer.script_runner import check_script
+from rayft.actors.tools.transfer.sources.address import SourceAddress, SourceLogin
+from rayft.actors.tools.transfer.sources.external import ExternalSources
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.tools.transfer.unfinished import forget_all, id_at_start, undo_all, unfinished
 from rayft.graph.cypher.runtime.procedure import NOT_FOUND as PROCEDURE_NOT_FOUND
@@ -107,7 +114,7 @@ class _Command(click.Command):
     "An id that repeats in a wide table. It becomes nodes, with the columns that depend on it.",
 )
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
-@_repeated_option("--table", "NAME", "A sheet or table to take from a file that has several.")
+@_repeated_option("--table", "NAME", "A sheet or table to take from a file or database.")
 @_repeated_option("--null", "TEXT", "Text that means a missing value. Detected by default.")
 @click.option("--create-nodes", is_flag=True, help="Create nodes that are referred to but missing.")
 @click.option(
@@ -210,6 +217,9 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     the folder that EXPORT DATABASE of Kuzu or Ladybug writes. An import that was cut off
     goes on where it stopped when you run the same command again.
 
+    FILES may also be tables of Delta Lake or Iceberg, or addresses: postgresql://, mysql://, s3://,
+    https:// and iceberg://. This command reads them, so the servers need no access to them.
+
     The Bolt address of a running Neo4j or Memgraph in place of FILES copies its graph, indexes and
     constraints, and compares the counts.
 
@@ -222,6 +232,7 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     rayft import --mapping shop.yaml --refresh --dry-run
     rayft import --nodes Person=people.csv --id email
     rayft import --nodes Person=people.csv --relationships KNOWS=knows.csv --from a --to b
+    rayft import postgresql://ada@db.example.com/shop --table customers --table orders
     rayft import neo4j://old-host --source-username neo4j
     """
     options = _options(flags)
@@ -239,16 +250,19 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
         if cluster:
             stack.callback(_print_warnings, cluster)
         nested = stores_nested(cluster)
-        found, saved = open_files(() if source else files, flags, options, nested)
+        login = SourceLogin() if source else source_login(flags)
+        external = stack.enter_context(ExternalSources(login))
+        found, saved = open_files(() if source else files, flags, options, nested, external)
         if cluster and cleans and not only_reads:
             _clean(cluster, flags["undo"])
         if source:
             _copy(stack, cluster, source, flags, nested)
-        if not found.paths:
+        if found.is_empty:
             return
         plan = make_plan(
             found, saved, options, cluster, append=flags["append"], refreshes=flags["refresh"]
         )
+        stack.callback(_print_late_notes, plan)
         if flags["save_mapping"]:
             save_plan(plan, flags["save_mapping"])
         if cluster and flags["refresh"]:
@@ -293,7 +307,11 @@ def _source_address(
     of_files = ("nodes", "relationships", "mapping", "save_mapping")
     if addresses and (len(files) > 1 or options != Options() or any(map(flags.get, of_files))):
         raise click.UsageError("A database is copied by itself, without files and their flags.")
-    if not addresses and (flags["source_database"] or flags["source_password_file"]):
+    may_log_in = any(isinstance(given, SourceAddress) for given in files) or any(
+        map(flags.get, of_files)
+    )
+    has_unused_password = flags["source_password_file"] and not may_log_in
+    if not addresses and (flags["source_database"] or has_unused_password):
         raise click.UsageError("Name the database to copy, such as neo4j://old-host.")
     return addresses[0] if addresses else None
 
@@ -309,6 +327,11 @@ def _cluster(
             raise
     click.echo(f"note: {address} cannot be asked, so the graph is taken to be empty", err=True)
     return None
+
+
+def _print_late_notes(plan: Plan) -> None:
+    for note in plan.late_notes():
+        click.echo(f"note: {note}", err=True)
 
 
 def _print_warnings(cluster: Cluster) -> None:
@@ -331,7 +354,7 @@ def _check_refresh(flags: dict[str, Any], *, copies: bool) -> None:
                 "--keep-nodes, --max-removed and --skip-missing-nodes need --refresh."
             )
     elif copies:
-        raise click.UsageError("--refresh takes tables, and no running database.")
+        raise click.UsageError("--refresh takes tables, and no running database of graphs.")
     elif flags["append"] or flags["save_mapping"] or flags["bad_tolerance"] not in (0, SKIPPED_MAX):
         raise click.UsageError("--refresh takes no --append, --save-mapping or --bad-tolerance.")
 

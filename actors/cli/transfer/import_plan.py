@@ -11,33 +11,39 @@ import click
 
 from rayft.actors.cli.command_client import Failed
 from rayft.actors.tools.transfer.cluster import Database
-from rayft.actors.tools.transfer.files import Files, find_files
+from rayft.actors.tools.transfer.files import Files, Location, find_files
 from rayft.actors.tools.transfer.mapping.description import describe
-from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile, save_mapping
+from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
 from rayft.actors.tools.transfer.mapping.options import Choice, Options, Question
 from rayft.actors.tools.transfer.mapping.proposal import Proposal
 from rayft.actors.tools.transfer.plan import Plan, propose_for, saved_proposal
+from rayft.actors.tools.transfer.sources.external import ExternalSources
 
 __all__ = ["confirm", "has_terminal", "make_plan", "open_files", "save_plan"]
 
 
 def save_plan(plan: Plan, path: Path) -> None:
-    save_mapping(path, [(mapped.table, mapped.mapping) for mapped in plan.tables], plan.options)
+    plan.save(path)
     click.echo(f"Wrote {path}. To import by it: rayft import --mapping {path}")
 
 
 def open_files(
-    paths: Sequence[Path], flags: dict[str, Any], options: Options, nested: bool
+    paths: Sequence[Location],
+    flags: dict[str, Any],
+    options: Options,
+    nested: bool,
+    external: ExternalSources,
 ) -> tuple[Files, MappingFile | None]:
     """The files that the command names, or else those that its mapping file names."""
     if not flags["mapping"]:
-        return find_files(paths, flags["nodes"], flags["relationships"], options, nested), None
+        named = flags["nodes"], flags["relationships"]
+        return find_files(paths, *named, options, nested, external), None
     if options != options.of_files() or flags["nodes"] or flags["relationships"]:
         raise click.UsageError(
             "--mapping says what the tables mean; edit it instead of adding flags."
         )
     saved = MappingFile(flags["mapping"])
-    return saved.open_files(paths, options, nested), saved
+    return saved.open_files(paths, options, nested, external), saved
 
 
 def make_plan(

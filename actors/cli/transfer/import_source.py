@@ -7,6 +7,7 @@ server is asked, whatever the scheme: the routing table of a Neo4j in a containe
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -19,22 +20,29 @@ from neo4j.exceptions import AuthError, DriverError, Neo4jError
 from rayft.actors.cli.command_client import Failed, driver_with, note_other_databases, read_password
 from rayft.actors.cli.transfer.rows_bar import rows_bar
 from rayft.actors.launch.flags import flags
-from rayft.actors.tools.client.cluster_address import ClusterAddress
+from rayft.actors.tools.client.cluster_address import SCHEMES, ClusterAddress
 from rayft.actors.tools.transfer.databases.source_graph import SourceGraph
 from rayft.actors.tools.transfer.databases.source_schema import Schema, read_schema
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.sources.address import (
+    PASSWORD_VARIABLE,
+    SourceAddress,
+    SourceLogin,
+    is_address,
+)
 
-__all__ = ["FileOrAddress", "read_source", "source_options"]
+__all__ = ["FileOrAddress", "read_source", "source_login", "source_options"]
 
 USERNAME_VARIABLE: Final = "RAYFT_SOURCE_USERNAME"
-PASSWORD_VARIABLE: Final = "RAYFT_SOURCE_PASSWORD"  # noqa: S105
 
 source_options = flags(
     click.option(
         "--source-username",
         metavar="NAME",
         envvar=USERNAME_VARIABLE,
-        help="User of the database to copy. The password is read from --source-password-file or "
-        f"from the variable {PASSWORD_VARIABLE}, or asked for.  [environment: {USERNAME_VARIABLE}]",
+        help="User of the source database. The password is read from --source-password-file or "
+        f"from the variable {PASSWORD_VARIABLE}, or for Bolt asked for.  "
+        f"[environment: {USERNAME_VARIABLE}]",
     ),
     click.option("--source-password-file", metavar="FILE", help="File with only that password."),
     click.option(
@@ -44,7 +52,7 @@ source_options = flags(
 
 
 class FileOrAddress(click.Path):
-    """An existing path, or the ``ClusterAddress`` of a database."""
+    """An existing path, a ``SourceAddress``, or the ``ClusterAddress`` of a graph database."""
 
     def __init__(self) -> None:
         super().__init__(exists=True, path_type=Path)
@@ -52,6 +60,11 @@ class FileOrAddress(click.Path):
     def convert(self, value: Any, param: Any, ctx: Any) -> Any:
         if not isinstance(value, str) or "://" not in value:
             return super().convert(value, param, ctx)
+        if is_address(value) and value.partition("://")[0] not in SCHEMES:
+            try:
+                return SourceAddress.parse(value)
+            except FileProblem as error:
+                self.fail(str(error))
         if "@" in value:  # the message must not repeat the text
             self.fail(
                 "an address cannot contain a login; use --source-username with "
@@ -63,6 +76,14 @@ class FileOrAddress(click.Path):
             return ClusterAddress.parse(value)
         except ValueError as error:
             self.fail(str(error))
+
+
+def source_login(given: dict[str, Any]) -> SourceLogin:
+    """The login for SQL databases. Nobody is asked, since their drivers may need no password."""
+    name, password = given["source_username"] or "", os.environ.get(PASSWORD_VARIABLE, "")
+    if file := given["source_password_file"]:
+        password = read_password(name, file, "--source-password-file", PASSWORD_VARIABLE)
+    return SourceLogin(name, password)
 
 
 def read_source(

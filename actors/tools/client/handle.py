@@ -470,9 +470,13 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         that are left out cause a ``UserWarning``. The same call continues an interrupted import.
 
         Args:
+            paths: also tables of Delta Lake or Iceberg, and addresses as strings, such as
+                ``"postgresql://ada@host/shop"``, ``"s3://bucket/shop/"`` or ``"https://..."``.
             options: the command's flags about files, with underscores, such as ``delimiter=";"``,
                 ``mapping="shop.yaml"`` or ``undo=True``. ``start`` and ``end`` stand for ``--from``
                 and ``--to``. A flag that may be repeated takes a list or a dictionary, too.
+                ``save_mapping="shop.yaml"`` only writes that file. ``source_password`` is the
+                password of a SQL database.
 
         Raises:
             FrameError: a file cannot be imported, or leaves something open. The message says what

@@ -8,7 +8,7 @@ from __future__ import annotations
 import glob
 import hashlib
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -19,6 +19,9 @@ from rayft.actors.tools.transfer.json_lines import JsonLinesSource, is_graph_rec
 from rayft.actors.tools.transfer.kuzu.schema import Declared, is_export, read_export
 from rayft.actors.tools.transfer.kuzu.tables import KuzuTable
 from rayft.actors.tools.transfer.mapping.options import NODES, RELATIONSHIPS, NamedTable, Options
+from rayft.actors.tools.transfer.sources.address import SourceAddress, is_address
+from rayft.actors.tools.transfer.sources.external import ExternalSources
+from rayft.actors.tools.transfer.sources.sql_tables import TableRequest, means_table
 from rayft.actors.tools.transfer.tables.arrow_tables import ParquetTable, is_part, parts_in
 from rayft.actors.tools.transfer.tables.csv_tables import CsvTable
 from rayft.actors.tools.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
@@ -29,7 +32,7 @@ from rayft.actors.tools.transfer.tables.table import Table, table_name
 from rayft.actors.tools.transfer.tables.workbook_tables import workbook_tables
 from rayft.actors.tools.transfer.text_files import TextFile, open_bytes
 
-__all__ = ["Files", "find_files", "name_of"]
+__all__ = ["Files", "Location", "find_files", "name_of"]
 
 _FORMATS: Final = {
     **dict.fromkeys((".csv", ".tsv", ".txt"), "CSV"),
@@ -52,6 +55,10 @@ _BEGINNINGS: Final = {
 }
 _NO_DATA: Final = ("readme", "license", "licence")
 _DIGEST_BYTES: Final = 1 << 20
+# Labels or a type, and then an address, whose query may have equals signs and commas itself.
+_NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
+
+Location = Path | SourceAddress
 
 
 @dataclass
@@ -66,15 +73,73 @@ class Files:
     nested: bool = False  # whether the database stores maps and nested lists
     # The delimiters and dialects that a mapping has saved, by the name of a file or table.
     layouts: dict[str, Options] = field(default_factory=dict)
+    queries: dict[Path, Mapping[str, str]] = field(default_factory=dict)  # of SQLite files, by name
+    external: ExternalSources | None = None  # without it, only plain local files are read
     _exports: dict[Path, dict[Path, Declared]] = field(default_factory=dict)
 
+    @property
+    def is_empty(self) -> bool:
+        return not (self.paths or self.tables)
+
+    def shown(self, text: str) -> str:
+        """Replace the paths of downloaded files in a text by their addresses."""
+        return self.external.shown(text) if self.external else text
+
     def add(
-        self, group: Sequence[Path], options: Options, kind: str = "", names: Sequence[str] = ()
+        self, group: Sequence[Location], options: Options, kind: str = "", names: Sequence[str] = ()
     ) -> None:
-        """Open a group of files as one input.
+        """Open one input: a group of files, a folder, or a database.
 
         ``kind`` and ``names`` are given by its flag, if any.
         """
+        first, count = group[0], len(self.tables)
+        if len(group) == 1 and isinstance(first, SourceAddress) and not first.has_files:
+            skipped = [text.removesuffix("=skip") for text in options.kind]
+            self.add_database(first, TableRequest(options.table, skipped=skipped), kind, names)
+            return
+        paths = list(map(self.local_path, group))
+        if len(paths) == 1 and not kind and paths[0].is_dir() and not lake_format(paths[0]):
+            exported = [[file] for file in self._export(paths[0])]
+            for files in exported or _groups_in(paths[0], self.notes):
+                self._add_files(files, options)
+        else:
+            self._add_files([file for one in paths for file in _parts(one)], options, kind, names)
+        if self.external:
+            for named in self.tables[count:]:
+                self.external.show_addresses(named.table)
+
+    def add_database(
+        self,
+        address: SourceAddress,
+        request: TableRequest,
+        kind: str = "",
+        names: Sequence[str] = (),
+    ) -> None:
+        """Copy tables from one snapshot of a database."""
+        assert self.external is not None
+        if kind and address.is_database and len(request.names) != 1:
+            raise FileProblem(f"--{kind} takes one table of {address}: name it with --table NAME")
+        tables, notes = self.external.tables_at(address, request, self.nested)
+        self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
+        self.notes += notes
+
+    def local_path(self, location: Location) -> Path:
+        if isinstance(location, Path):
+            return location
+        assert self.external is not None
+        if not location.has_files:
+            raise FileProblem(f"{location} is no file, and cannot be in a group of files")
+        return self.external.local_path(location)
+
+    def _add_files(
+        self, group: list[Path], options: Options, kind: str = "", names: Sequence[str] = ()
+    ) -> None:
+        if self.external:
+            if len(group) == 1 and (lake := self.external.lake_table(group[0], self.nested)):
+                self.tables.append(NamedTable(lake, kind, tuple(names)))
+                return
+            self.external.fetch(group)
+        refuse_lake_files(filter(lake_format, group))
         if (
             len(group) == 1
             and not kind
@@ -107,17 +172,11 @@ class Files:
                 raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
             self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
 
-    def add_path(self, path: Path, options: Options) -> None:
-        """Open a file, or the files of a folder; of an export of Kuzu, those in its schema."""
-        groups = [[path]]
-        if path.is_dir():
-            groups = [[file] for file in self._export(path)] or _groups_in(path, self.notes)
-        for group in groups:
-            self.add(group, options)
-
     def _export(self, folder: Path) -> dict[Path, Declared]:
         """The tables of a folder that Kuzu has exported, by their files; empty for any other."""
         if folder not in self._exports:
+            if self.external and is_export(folder):
+                self.external.fetch(list(folder.iterdir()))
             tables, notes = read_export(folder) if is_export(folder) else ([], [])
             self._exports[folder] = {table.path: table for table in tables}
             self.notes += notes
@@ -132,7 +191,7 @@ class Files:
         if form == "Parquet":
             return [ParquetTable([path], self.nested)]
         if form == "SQLite":
-            return sqlite_tables(path, options.encoding)
+            return sqlite_tables(path, options.encoding, self.queries.get(path, {}))
         if form == "workbook":
             return workbook_tables(path)
         if form == "Cypher":
@@ -149,16 +208,17 @@ class Files:
 
 
 def find_files(
-    paths: Iterable[Path],
+    paths: Iterable[Location],
     nodes: Iterable[str],
     relationships: Iterable[str],
     options: Options,
     nested: bool = False,
+    external: ExternalSources | None = None,
 ) -> Files:
     """Open all files that a command names.
 
     Args:
-        paths: files of any form, and folders of them.
+        paths: files of any form, folders of them, and addresses, which need ``external``.
         nodes: ``Label1:Label2=header.csv,data.csv``, as ``neo4j-admin`` takes them.
         relationships: ``TYPE=header.csv,data.csv``.
         nested: what ``stores_nested`` says of the database.
@@ -166,17 +226,17 @@ def find_files(
     Raises:
         FileProblem: one of them cannot be read, or its form is unknown.
     """
-    files = Files(nested=nested)
+    files = Files(nested=nested, external=external)
     for kind, given in ((NODES, nodes), (RELATIONSHIPS, relationships)):
         for text in given:
             names, group = _group(text)
             labels = names.split(":") if kind == NODES else [names]
             files.add(group, options, kind, [label for label in labels if label])
     for path in paths:
-        files.add_path(path, options)
-    parts = [named.table.part.lower() for named in files.tables]
+        files.add([path], options)
+    parts = [named.table for named in files.tables if named.table.part]
     for name in options.table:
-        if name.lower() not in parts:
+        if not any(means_table(name, table.name, table.part) for table in parts):
             raise FileProblem(f"--table: no file has a sheet or table {name!r}")
     return files
 
@@ -215,18 +275,26 @@ def _form(path: Path) -> str:
     return Path(path.name.removesuffix(".gz")).suffix.lower()
 
 
-def _group(text: str) -> tuple[str, list[Path]]:
+def _group(text: str) -> tuple[str, list[Location]]:
     """Parse ``NAMES=file,file`` into the names and the files, expanding wildcards."""
+    if named := _NAMED_ADDRESS.fullmatch(text):
+        texts = re.split(r",(?=\w+://)", named[2].strip("\"'"))
+        return named[1] or "", [SourceAddress.parse(t) if is_address(t) else Path(t) for t in texts]
     names, _, rest = text.rpartition("=")
-    paths: list[Path] = []
+    paths: list[Location] = []
     for name in rest.strip("\"'").split(","):
         found = sorted(glob.glob(name)) if set(name) & set("*?[+\\") else [name]
         found = found or _matching(Path(name))
         if not found:
             raise FileProblem(f"there are no files {name}")
-        for path in map(Path, found):
-            paths += (path.is_dir() and parts_in(path)) or [path]
+        paths += map(Path, found)
     return names, paths
+
+
+def _parts(path: Path) -> list[Path]:
+    """The files of a Parquet data set, or else the path itself."""
+    is_plain_folder = path.is_dir() and not lake_format(path)
+    return (is_plain_folder and parts_in(path)) or [path]
 
 
 def _matching(pattern: Path) -> list[str]:
@@ -240,14 +308,13 @@ def _matching(pattern: Path) -> list[str]:
 
 def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
     """Group the files of a folder, with a separate header first in its group."""
-    refuse_lake_files(filter(lake_format, (path, *path.iterdir())))
     if parts := parts_in(path):
         return [parts]
     groups: list[list[Path]] = []
     for file in sorted(path.iterdir()):
         if file.name.endswith((HEADER_END, ".args")) or file.name.startswith((".", "~$")):
             continue
-        if file.is_dir() and (parts := parts_in(file)):
+        if file.is_dir() and (parts := [file] if lake_format(file) else parts_in(file)):
             groups.append(parts)
             continue
         if file.is_dir() or _form(file) not in _FORMATS or file.stem.lower() in _NO_DATA:

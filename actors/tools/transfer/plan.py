@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -21,7 +22,7 @@ from rayft.actors.tools.transfer.existing import has_first_nodes
 from rayft.actors.tools.transfer.files import Files, name_of
 from rayft.actors.tools.transfer.importer import Importer, Report
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
-from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
+from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile, save_mapping
 from rayft.actors.tools.transfer.mapping.options import Choice, Options
 from rayft.actors.tools.transfer.mapping.proposal import Proposal, propose
 from rayft.actors.tools.transfer.script_runner import ScriptRunner, check_script
@@ -95,12 +96,18 @@ class Plan:
                 ]
             raise FileProblem("\n".join(lines))
         mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
-        notes = [*files.notes, *proposal.notes]
+        notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
         return cls(files, mapped, options, proposal.is_guessed, append, notes, proposal.offers)
 
     @property
     def sources(self) -> list[Source]:
         return sources_of(self.tables, self.files.graphs)
+
+    def late_notes(self) -> list[str]:
+        """The notes that reading the rows has added. Under a saved mapping, all notes come late."""
+        tables = dict.fromkeys(mapped.table for mapped in self.tables if mapped.table.is_declared)
+        notes = (f"{table.origin}: {note}" for table in tables for note in table.notes)
+        return [note for note in notes if note not in self.notes]
 
     @property
     def row_count(self) -> int:
@@ -118,6 +125,10 @@ class Plan:
         for unused in (',"properties":[]', ',"trims_members":false', ',"keeps_misfits":false'):
             text = text.replace(unused, "")  # an import of an earlier release keeps its name
         return text + " without extra columns" * options.ignore_extra_columns
+
+    def save(self, path: Path) -> None:
+        """Write the mappings to a file. Raises ``FileProblem`` if another kind of file is there."""
+        save_mapping(path, [(one.table, one.mapping) for one in self.tables], self.options)
 
     def refuse_doubles(self, database: Database) -> None:
         """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""
@@ -149,11 +160,21 @@ def carried_out(
         ImportStopped: what was imported stays, and the message says how to go on.
     """
     found, encoding = plan.files, plan.options.encoding
-    scripts = [ScriptRunner(cluster, path, encoding, is_upload=is_upload) for path in found.scripts]
+    # Like an upload, a downloaded script is in a new folder each time.
+    copies = [path for path in found.scripts if is_upload or found.shown(str(path)) != str(path)]
+    scripts = [ScriptRunner(cluster, p, encoding, is_upload=p in copies) for p in found.scripts]
     for path in found.scripts:
         check_script(path, encoding, _CHECKED_STATEMENTS)
     paths = [path for path in found.paths if path not in found.scripts]
-    name = name_of(paths, plan.meaning)
+    digest = found.external.digest if found.external else ""
+    name = name_of(paths, plan.meaning + digest)
+    others = (source for one in plan.tables if not one.table.paths for source in one.table.sources)
+    shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(others)])))[:200]
+    if digest and any(key != name and files == shown for key, files in unfinished(cluster).items()):
+        raise FileProblem(
+            f"an import of {shown} was cut off, and its rows or flags have changed since. Add "
+            "--undo to delete what it imported and begin again, or --forget to keep and update that"
+        )
     if not goes_on(cluster, [name, *(script.name for script in scripts)]):
         plan.refuse_doubles(cluster)
     confirm(plan)
@@ -162,7 +183,6 @@ def carried_out(
     runs: list[Importer | ScriptRunner] = [*scripts]
     if plan.sources:
         with show_progress(plan.row_count) as progress:
-            shown = ", ".join(map(str, paths))[:200]
             importer = Importer(cluster, name, shown, skipped_max=skipped_max, progress=progress)
             report = import_rows(importer, plan.sources)
         runs.insert(0, importer)

@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 import re
 import warnings
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, Final
@@ -22,7 +22,7 @@ from rayft.actors.tools.client.query_runner import QueryRunner
 from rayft.actors.tools.data_frames.frame import FrameError
 from rayft.actors.tools.transfer.cluster import Database, ImportStopped, stores_nested
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.files import find_files
+from rayft.actors.tools.transfer.files import Location, find_files
 from rayft.actors.tools.transfer.mapping.description import describe
 from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
 from rayft.actors.tools.transfer.mapping.options import Choice, Options
@@ -35,6 +35,13 @@ from rayft.actors.tools.transfer.plan import (
 )
 from rayft.actors.tools.transfer.refresh.run import RefreshOptions, refresh_plan
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
+from rayft.actors.tools.transfer.sources.address import (
+    PASSWORD_VARIABLE,
+    SourceAddress,
+    SourceLogin,
+    is_address,
+)
+from rayft.actors.tools.transfer.sources.external import ExternalSources
 from rayft.actors.tools.transfer.unfinished import forget_all, undo_all
 
 __all__ = ["import_files", "refresh_files"]
@@ -44,6 +51,9 @@ _DEFAULTS: Final[dict[str, Any]] = _OPTIONS | {
     "nodes": (),
     "relationships": (),
     "mapping": "",
+    "save_mapping": "",
+    "source_username": "",
+    "source_password": "",
     "append": False,
     "bad_tolerance": SKIPPED_MAX,
     "undo": False,
@@ -62,25 +72,27 @@ def import_files(
     has_files = paths or any(arguments[name] for name in _OF_FILES)
     if not (has_files or arguments["undo"] or arguments["forget"]):
         raise TypeError("import_files needs files or folders")
-    options, files, database = _options(arguments), _existing(paths), BatchWriter(runner)
-    try:
-        lines = _clean(database, arguments)
+    options, database = _options(arguments), BatchWriter(runner)
+    with _sources(arguments) as external:
+        locations = list(map(_location, paths))
+        lines = [] if arguments["save_mapping"] else _clean(database, arguments)
         if not has_files:
             return FileImportSummary(report="\n".join(lines))
-        plan = _plan(database, files, options, arguments)
+        plan = _plan(database, locations, options, arguments, external)
         lines += [line for table in plan.tables for line in describe(table)]
         lines += [f"note: {_reworded(note)}" for note in plan.notes]
         lines += [f"note: to {offer.meaning}, add {_arguments(offer)}" for offer in plan.offers]
+        if target := arguments["save_mapping"]:
+            plan.save(Path(target).expanduser())
+            return FileImportSummary(report="\n".join([*lines, f"Wrote {target}"]))
         most = arguments["bad_tolerance"]
-        with carried_out(database, plan, _progress, skipped_max=most) as report:
-            problems = [_reworded(line) for line in report.problems()]
-    except Refusal as refusal:
-        raise refusal.error from None
-    except (FileProblem, ImportStopped, OSError) as error:
-        raise FrameError(_reworded(str(error))) from None
-    except KeyboardInterrupt as interrupt:
-        interrupt.add_note(_INTERRUPTED)
-        raise
+        try:
+            with carried_out(database, plan, _progress, skipped_max=most) as report:
+                problems = [_reworded(line) for line in report.problems()]
+        except KeyboardInterrupt as interrupt:
+            interrupt.add_note(_INTERRUPTED)
+            raise
+    lines += [f"note: {_reworded(note)}" for note in plan.late_notes()]
     if problems:
         warnings.warn("\n".join(problems), stacklevel=3)
     skipped = report.skipped_count - report.skipped_references
@@ -95,22 +107,32 @@ def refresh_files(
     guards: RefreshOptions,
 ) -> RefreshSummary:
     """Refresh from files and folders, for ``Database.refresh_files``."""
-    known = sorted((*_OPTIONS, *_OF_FILES))
+    known = sorted((*_OPTIONS, *_OF_FILES, "source_username", "source_password"))
     if unknown := [name for name in given if name not in known]:
         raise TypeError(f"refresh_files has no option {unknown[0]}; it has {', '.join(known)}")
     arguments = _DEFAULTS | {name: _checked(name, value) for name, value in given.items()}
     if not (paths or any(arguments[name] for name in _OF_FILES)):
         raise TypeError("refresh_files needs files or folders")
-    options, files, database = _options(arguments), _existing(paths), BatchWriter(runner)
-    try:
-        plan = _plan(database, files, options, arguments, refreshes=True)
+    options, database = _options(arguments), BatchWriter(runner)
+    with _sources(arguments) as external:
+        locations = list(map(_location, paths))
+        plan = _plan(database, locations, options, arguments, external, refreshes=True)
         with notebook_progress(plan.row_count) as progress:
             summary = refresh_plan(database, plan, guards, progress)
+    return replace(summary, notes=tuple(map(_reworded, [*plan.notes, *plan.late_notes()])))
+
+
+@contextmanager
+def _sources(arguments: Mapping[str, Any]) -> Iterator[ExternalSources]:
+    """Provide access to external sources, and translate the import's errors."""
+    password = arguments["source_password"] or os.environ.get(PASSWORD_VARIABLE, "")
+    try:
+        with ExternalSources(SourceLogin(arguments["source_username"], password)) as external:
+            yield external
     except Refusal as refusal:
         raise refusal.error from None
     except (FileProblem, ImportStopped, OSError) as error:
         raise FrameError(_reworded(str(error))) from None
-    return replace(summary, notes=tuple(map(_reworded, plan.notes)))
 
 
 def _options(arguments: Mapping[str, Any]) -> Options:
@@ -120,11 +142,17 @@ def _options(arguments: Mapping[str, Any]) -> Options:
         raise FrameError(_reworded(str(error))) from None
 
 
-def _existing(paths: Sequence[str | os.PathLike[str]]) -> list[Path]:
-    files = [Path(path).expanduser() for path in paths]
-    if missing := [file for file in files if not file.exists()]:
-        raise FrameError(f"{missing[0]} does not exist. Nothing was written.")
-    return files
+def _location(given: str | os.PathLike[str]) -> Location:
+    if is_address(given):
+        return SourceAddress.parse(str(given))
+    path = Path(given).expanduser()
+    if path.exists():
+        return path
+    if re.search(r"\w:/", str(path)):  # the message must not repeat a password
+        raise FrameError(
+            "pass an address as a string that begins with its scheme. Nothing was written."
+        )
+    raise FrameError(f"{path} does not exist. Nothing was written.")
 
 
 _INTERRUPTED: Final = (
@@ -147,7 +175,8 @@ def _checked(name: str, value: Any) -> Any:
     value = os.fspath(value) if isinstance(value, os.PathLike) else value
     if kind is not tuple:
         if not isinstance(value, kind):
-            raise TypeError(f"{name} must be of type {kind.__name__}, not {value!r}")
+            shown = type(value).__name__ if name == "source_password" else repr(value)
+            raise TypeError(f"{name} must be of type {kind.__name__}, not {shown}")
         return value
     if isinstance(value, Mapping):
         return tuple(f"{key}={meaning}" for key, meaning in value.items())
@@ -171,9 +200,10 @@ def _clean(database: Database, arguments: Mapping[str, Any]) -> list[str]:
 
 def _plan(
     database: Database,
-    paths: Sequence[Path],
+    paths: Sequence[Location],
     options: Options,
     arguments: Mapping[str, Any],
+    external: ExternalSources,
     *,
     refreshes: bool = False,
 ) -> Plan:
@@ -184,10 +214,10 @@ def _plan(
             raise FileProblem("a mapping says what the tables mean; edit it instead of adding more")
         saved = MappingFile(Path(arguments["mapping"]).expanduser())
         options = saved.options
-        files = saved.open_files(paths, options, nested)
+        files = saved.open_files(paths, options, nested, external)
         proposal = saved_proposal(files, saved)
     else:
-        files = find_files(paths, *named, options, nested)
+        files = find_files(paths, *named, options, nested, external)
         proposal = propose_for(files, options, database, refreshes=refreshes)
     return Plan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
 

@@ -44,6 +44,7 @@ class MappedTable:
 
     def __init__(self, table: Table, mapping: TableMapping, *, append: bool = False) -> None:
         mapping.validate(table.origin, table.header)
+        table.text_columns = {n for n, column in mapping.columns.items() if column.type == "string"}
         self.table = table
         self.mapping = mapping
         self._own_columns = mapping.own_columns(table.header)
@@ -193,7 +194,7 @@ class _Rows:
     """Converts a block of a table to a batch, and sets aside rows that cannot be imported."""
 
     def __init__(self, table: Table, mapping: TableMapping, block: Block) -> None:
-        self._file = block.file or table.origin
+        self._file = table.addresses.get(block.file, block.file) or table.origin
         self._mapping = mapping
         self._is_text = table.is_text  # blanks around an id are padding in text, and else data
         self._allows_nested = table.allows_nested

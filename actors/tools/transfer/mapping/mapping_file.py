@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any, Literal
@@ -17,9 +17,12 @@ import msgspec
 import yaml
 
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.files import Files
+from rayft.actors.tools.transfer.files import Files, Location
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.tools.transfer.mapping.options import Options
+from rayft.actors.tools.transfer.sources.address import SourceAddress, is_address
+from rayft.actors.tools.transfer.sources.external import ExternalSources
+from rayft.actors.tools.transfer.sources.sql_tables import TableRequest
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column, is_type
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.tools.transfer.tables.table import Table
@@ -63,7 +66,8 @@ class _Entry(_Strict):
     """A table's entry in a mapping file, with the fields of its ``TableMapping``."""
 
     table: str
-    files: tuple[str, ...] = ()
+    files: tuple[str, ...] = ()  # paths or addresses; by default the document's source
+    query: str = ""  # SQL whose result is the table
     delimiter: str = ""
     dialect: str = ""
     # The table's conventions, for the columns that name none of their own.
@@ -84,7 +88,8 @@ class _Entry(_Strict):
     columns: dict[str, str | _Column] = {}
 
 
-class _Document(_Strict):
+class _Document(_Strict, kw_only=True):
+    source: str = ""
     tables: list[_Entry]
     delimiter: str = ""
     encoding: str = ""
@@ -99,16 +104,23 @@ class MappingFile:
         self._path = path
         try:
             document = msgspec.convert(yaml.safe_load(path.read_bytes()), _Document)
+        except yaml.MarkedYAMLError as error:  # its text quotes the line, which may hold a password
+            line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
+            raise FileProblem(f"{path} is no mapping: {error.problem}{line}") from None
         except (yaml.YAMLError, msgspec.ValidationError) as error:
             raise FileProblem(f"{path} is no mapping: {error}") from None
         self._entries = document.tables
+        for entry in self._entries:
+            entry.files = entry.files or tuple(filter(None, [document.source]))
         if {document.dialect, *(entry.dialect for entry in self._entries)} - {"", *DIALECTS}:
             raise FileProblem(f"{path}: the dialect is one of {', '.join(DIALECTS)}")
         self.options = Options(
             document.delimiter, document.encoding, document.dialect, document.ignore_extra_columns
         )
 
-    def open_files(self, paths: Sequence[Path], options: Options, nested: bool) -> Files:
+    def open_files(
+        self, paths: Sequence[Location], options: Options, nested: bool, external: ExternalSources
+    ) -> Files:
         """Open the given files, or else those that the mapping names, as they were read before."""
         options = options.of_files(self.options)
         layouts = {
@@ -116,16 +128,28 @@ class MappingFile:
             for entry in self._entries
             for name in (entry.table, *(Path(file).name for file in entry.files[:1]))
         }
-        files = Files(nested=nested, layouts=layouts)
-        for path in paths:
-            files.add_path(path, options)
-        for names in () if paths else dict.fromkeys(entry.files for entry in self._entries):
-            group = [self._path.parent / name for name in names]
-            if len(group) == 1:
-                files.add_path(group[0], options)
-            elif group:
+        files = Files(nested=nested, layouts=layouts, external=external)
+        for group, entries in self._inputs(paths):
+            first, queries = group[0], {e.table: e.query for e in entries if e.query}
+            if len(group) > 1:
                 files.add(group, options)
+            elif isinstance(first, SourceAddress) and not first.has_files:
+                names = [entry.table for entry in entries if not entry.query]
+                files.add_database(first, TableRequest(names, queries))
+            else:
+                files.queries[path := files.local_path(first)] = queries
+                files.add([path], options)
         return files
+
+    def _inputs(self, given: Sequence[Location]) -> Iterator[tuple[list[Location], list[_Entry]]]:
+        """Yield each input with the entries whose tables it may have."""
+        for location in given:
+            own = [entry for entry in self._entries if entry.files == (str(location),)]
+            yield [location], own or self._entries
+        for names in () if given else dict.fromkeys(e.files for e in self._entries if e.files):
+            folder = self._path.parent
+            group = [SourceAddress.parse(n) if is_address(n) else folder / n for n in names]
+            yield group, [entry for entry in self._entries if entry.files == names]
 
     def mappings(self, tables: Sequence[Table]) -> list[tuple[Table, TableMapping]]:
         """Pair each mapping with its table.
@@ -135,8 +159,16 @@ class MappingFile:
         found = []
         for entry in self._entries:
             named = [table for table in tables if table.name == entry.table]
+            named = named or [table for table in tables if table.part == entry.table]
+            named = [table for table in named if table.query == entry.query]
+            if entry.query and not named:
+                raise FileProblem(
+                    f"{self._path}: the query of {entry.table!r} needs PostgreSQL, MySQL or SQLite "
+                    "as its source, and a name that no other query has"
+                )
             own = [Path(name).name for name in entry.files]
-            named = [t for t in named if [path.name for path in t.sources] == own] or named
+            named = [t for t in named if [Path(one).name for one in t.sources] == own] or named
+            named = [table for table in named if tuple(table.sources) == entry.files] or named
             if len(named) != 1:
                 there = ", ".join(table.name for table in tables) or "none"
                 raise FileProblem(
@@ -181,7 +213,7 @@ class MappingFile:
         mapping.validate(table.origin, table.header)
         used = [c for one in (*mapping.ends, *mapping.references) for c in one.columns]
         used += [*mapping.label_columns, mapping.type_column]
-        for name in table.header:
+        for name in () if entry.query else table.header:  # a query names its columns itself
             if name not in columns and name not in used:
                 raise FileProblem(
                     f"{self._path} does not list the column {name!r} of {table.origin}. Give it a "
@@ -202,7 +234,11 @@ def save_mapping(
     entries = []
     for table, mapping in tables:
         values: dict[str, Any] = msgspec.to_builtins(replace(mapping, columns={}))
-        values["files"] = [os.path.relpath(file, path.parent) for file in table.sources]
+        values["files"] = [
+            one if isinstance(one, str) else os.path.relpath(one, path.parent)
+            for one in table.sources
+        ]
+        values["query"] = table.query
         entry = msgspec.convert({"table": table.name, **values}, _Entry)
         columns = {name: mapping.column(name) for name in table.header}
         entry.delimiter = "" if options.delimiter or table.delimiter == "," else table.delimiter
@@ -217,8 +253,17 @@ def save_mapping(
         entry.keep_blanks = table.is_text and not mapping.column(table.header[0]).trimmed
         entries.append(entry)
     whole = _Document(
-        entries, options.delimiter, options.encoding, options.dialect, options.ignore_extra_columns
+        tables=entries,
+        delimiter=options.delimiter,
+        encoding=options.encoding,
+        dialect=options.dialect,
+        ignore_extra_columns=options.ignore_extra_columns,
     )
+    sources = {name for entry in entries for name in entry.files}
+    if len(sources) == 1 and is_address(min(sources)):
+        whole.source = min(sources)
+        for entry in entries:
+            entry.files = ()
     document = msgspec.json.decode(msgspec.json.encode(whole))
     for written in document["tables"]:
         ends = written.get("start"), written.get("end")

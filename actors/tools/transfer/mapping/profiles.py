@@ -88,6 +88,7 @@ class Profile:
             self.columns[name] = replace(
                 column, name=stored, type=kind, trimmed=trimmed, trims_members=members
             )
+        table.text_columns = {n for n, column in self.columns.items() if column.type == "string"}
         if not self.is_neo4j:
             self._refuse_missing_header()
             self._read()
@@ -358,7 +359,8 @@ def _is_gremlin(named: NamedTable, options: Options) -> bool:
 def _header(named: NamedTable, options: Options) -> list[Column]:
     table = named.table
     if table.is_declared:
-        return list(map(Column, table.header))
+        types = table.column_types
+        return [Column(n, type=types.get(n, NATIVE), declared=n in types) for n in table.header]
     renamed = {column_in(table, text.partition("=")[0]) for text in options.column}
     cells = zip(table.raw_header, table.header, strict=True)
     header = [None if name in renamed else cell for cell, name in cells]

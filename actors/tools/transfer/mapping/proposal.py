@@ -130,7 +130,9 @@ def _subjects(tables: Sequence[Table]) -> list[names.Words]:
     Tables such as ``orders_2023`` and ``orders_2024`` share one if they have the same columns.
     """
     pairs = list(zip(tables, names.subjects([table.name for table in tables]), strict=True))
-    headers = Counter(subject for subject, _ in {(s, frozenset(t.header)) for t, s in pairs})
+    # The tables of a database have their own keys, however alike they are.
+    shapes = {(s, frozenset(t.header), t.part if t.is_declared else "") for t, s in pairs}
+    headers = Counter(subject for subject, *_ in shapes)
     return [s if headers[s] == 1 else names.words(table.name) or s for table, s in pairs]
 
 
@@ -458,7 +460,8 @@ class _Proposer:
                     f"{column!r} fits no key, and stays a property; --reference says otherwise"
                 )
         order = {name: place for place, name in enumerate(table.header)}
-        draft.references = dict(sorted(draft.references.items(), key=lambda item: order[item[0]]))
+        places = sorted(draft.references, key=lambda name: order.get(name, len(order)))
+        draft.references = {name: draft.references[name] for name in places}
 
     def _find_composite_references(self) -> None:
         """Find the foreign keys of several columns that no database has declared."""
@@ -494,19 +497,34 @@ class _Proposer:
         """Turn a database's declared foreign keys into references, and return their columns."""
         table = draft.profile.table
         for foreign in table.foreign_keys or ():
-            for other in self._drafts:
-                there = other.profile.table
-                if there.paths != table.paths or there.name.lower() != foreign.table.lower():
-                    continue
-                key = tuple(column_in(there, name) for name in foreign.key) or there.primary_key
-                first = foreign.columns[0]
-                if first in flagged or not all(key) or len(key) != len(foreign.columns):
-                    continue
-                kind = names.reference_type(first if len(key) == 1 else "", other.subject)
-                stored = tuple(other.profile.columns[name].name for name in key)
-                reference = Reference(foreign.columns, other.labels[0], stored, type=kind)
-                draft.references[foreign.columns[first in draft.references and -1]] = reference
+            first = foreign.columns[0]
+            if first not in flagged and (target := self._declared_target(table, foreign)):
+                label, subject, key = target
+                kind = names.reference_type(first if len(key) == 1 else "", subject)
+                places = (first, *reversed(foreign.columns))  # foreign keys may share columns
+                place = next(
+                    (one for one in places if one not in draft.references), f"{first} {label}"
+                )
+                draft.references[place] = Reference(foreign.columns, label, key, type=kind)
         return {name for foreign in table.foreign_keys or () for name in foreign.columns}
+
+    def _declared_target(
+        self, table: Table, foreign: ForeignKey
+    ) -> tuple[str, names.Words, tuple[str, ...]] | None:
+        """The label, subject and key properties of the nodes that a foreign key refers to."""
+        for other in self._drafts:
+            there = other.profile.table
+            if there.sources == table.sources and there.name.lower() == foreign.table.lower():
+                key = tuple(column_in(there, name) for name in foreign.key) or there.primary_key
+                if not all(key) or len(key) != len(foreign.columns):
+                    return None
+                stored = tuple(other.profile.columns[name].name for name in key)
+                return other.labels[0], other.subject, stored
+        (subject,) = names.subjects([foreign.table])  # an earlier import may have brought the table
+        label = names.label_of(subject)
+        if table.is_declared and {*foreign.key} <= {*self._graph.properties.get(label, ())}:
+            return label, subject, foreign.key
+        return None
 
     def _ask_for_target(
         self, draft: Draft, column: str, candidates: Sequence[Target], flag: str

@@ -7,28 +7,37 @@ metadata says which rows count, so these files must never be read as plain Parqu
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
 from rayft.actors.tools.transfer.entities import FileProblem
 
-__all__ = ["DELTA", "ICEBERG", "lake_format", "refuse_lake_files"]
+__all__ = [
+    "DELTA",
+    "ICEBERG",
+    "ICEBERG_METADATA",
+    "METADATA_FOLDERS",
+    "lake_format",
+    "refuse_lake_files",
+]
 
 DELTA: Final = "Delta Lake"
 ICEBERG: Final = "Iceberg"
-_METADATA_FOLDERS: Final = {"_delta_log": DELTA, ".hoodie": "Hudi"}
+METADATA_FOLDERS: Final = {"_delta_log": DELTA, "metadata": ICEBERG, ".hoodie": "Hudi"}
+# The name of a file with one version of an Iceberg table, whose number is the first group.
+ICEBERG_METADATA: Final = re.compile(r"v?(\d+)(-[\da-f-]+)?(\.gz)?\.metadata\.json(\.gz)?")
 
 
 def lake_format(folder: Path) -> str:
     """The table format of a folder; empty for an ordinary folder."""
-    for name, found in _METADATA_FOLDERS.items():
+    for name, found in METADATA_FOLDERS.items():
         if os.path.isdir(folder / name):
-            return found
-    metadata = folder / "metadata"
-    return (
-        ICEBERG if os.path.isdir(metadata) and any(metadata.glob("[v0-9]*.metadata.json*")) else ""
-    )
+            names = (path.name for path in (folder / name).glob("*.metadata.json*"))
+            if found != ICEBERG or any(map(ICEBERG_METADATA.fullmatch, names)):
+                return found
+    return ""
 
 
 def refuse_lake_files(folders: Iterable[Path]) -> None:
@@ -36,7 +45,10 @@ def refuse_lake_files(folders: Iterable[Path]) -> None:
     absolute = {folder.resolve() for folder in set(folders)}
     for folder in sorted(absolute.union(*(one.parents for one in absolute))):
         if found := lake_format(folder):
+            remedy = "Export its current rows as Parquet, and import those"
+            if found in (DELTA, ICEBERG):
+                remedy = "Give that folder to rayft import or import_files, which read its metadata"
             raise FileProblem(
                 f"{folder} is a table of {found}, whose files also hold deleted and replaced rows. "
-                "Export its current rows as Parquet, and import those"
+                f"{remedy}"
             )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from itertools import groupby
 from pathlib import Path
@@ -34,9 +34,16 @@ SELECT id, "table", "from", "to" FROM pragma_foreign_key_list(?) ORDER BY id, se
 
 
 class _SqliteTable(Table):
-    def __init__(self, path: Path, name: str, database: sqlite3.Connection, encoding: str) -> None:
+    def __init__(
+        self, path: Path, name: str, database: sqlite3.Connection, encoding: str, query: str = ""
+    ) -> None:
+        self.query = query
+        rows_of = f"(\n{query.strip().rstrip(';')}\n)" if query else _quoted(name)
         columns = database.execute(_COLUMNS, [name]).fetchall()
-        ((count,),) = database.execute(f"SELECT count(*) FROM {_quoted(name)}")  # noqa: S608
+        if query:
+            result = database.execute(f"SELECT * FROM {rows_of} LIMIT 0")  # noqa: S608
+            columns = [(column[0], "", 0) for column in result.description]
+        ((count,),) = database.execute(f"SELECT count(*) FROM {rows_of}")  # noqa: S608
         super().__init__(name, f"{path}[{name}]", [row[0] for row in columns], count, [path])
         self.part = name
         self._encoding = encoding
@@ -46,14 +53,15 @@ class _SqliteTable(Table):
         self.primary_key = tuple(header for place, header in keyed if place)
         spelled = {header.lower(): header for header in self.header}
         foreign_keys = []
-        for _, group in groupby(database.execute(_FOREIGN_KEYS, [name]), lambda row: row[0]):
+        declared = [] if query else database.execute(_FOREIGN_KEYS, [name]).fetchall()
+        for _, group in groupby(declared, lambda row: row[0]):
             rows = list(group)
             own = tuple(spelled[row[2].strip().lower()] for row in rows)
             key = tuple(row[3] for row in rows if row[3])
             foreign_keys.append(ForeignKey(own, rows[0][1], key))
             cells |= _as_the_key_is_spelled(database, [row[2] for row in rows], rows[0][1], key)
         self.foreign_keys = tuple(foreign_keys)
-        self._select = f"SELECT {', '.join(cells.values())} FROM {_quoted(name)} AS own"  # noqa: S608
+        self._select = f"SELECT {', '.join(cells.values())} FROM {rows_of} AS own"  # noqa: S608
 
     def _text(self, data: bytes) -> str:
         """Decode a cell. SQLite stores whatever bytes a program has given it as text."""
@@ -104,16 +112,17 @@ def _quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
 
 
-def sqlite_tables(path: Path, encoding: str = "") -> list[Table]:
-    """All tables of a file. Raises ``FileProblem`` if it cannot be read or has none."""
+def sqlite_tables(path: Path, encoding: str, queries: Mapping[str, str]) -> list[Table]:
+    """All tables of a file, and the results of queries by their names. Raises ``FileProblem``."""
     with _opened(path) as database:
         listed = dict(database.execute(_TABLES))
         virtual = [name for name, text in listed.items() if text.startswith("CREATE VIRTUAL")]
         shadows = [m[0] for m in map(_SHADOW.fullmatch, listed) if m and m[1] in virtual]
-        names = [name for name in listed if name not in (*virtual, *shadows)]
-        if not names:
+        names = [name for name in listed if name not in (*virtual, *shadows, *queries)]
+        if not (names or queries):
             raise FileProblem(f"{path} is empty: it has no tables")
         tables: list[Table] = [_SqliteTable(path, name, database, encoding) for name in names]
+        tables += [_SqliteTable(path, n, database, encoding, sql) for n, sql in queries.items()]
     tables[0].notes += [f"the virtual table {name!r} was left out" for name in virtual]
     return tables
 

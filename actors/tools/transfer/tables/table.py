@@ -47,6 +47,7 @@ class Table:
     allows_nested = False  # whether the database that it goes to stores maps and nested lists
     null_marks: frozenset[str] = frozenset()  # if the format has its own, so that no others count
     part = ""  # the name of the sheet or table, in a file that can have several
+    query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()
     is_numbered = False  # whether that key only gives the rows' positions, and is no property
     ends: tuple[ForeignKey, ...] = ()  # of relationships; each names a table by its ``origin``
@@ -67,7 +68,11 @@ class Table:
         self.header = _distinct(header)
         self.row_count = row_count  # an estimate, unless ``is_counted``
         self.paths = list(paths)
-        self.sources = self.paths  # what a mapping file names in order to open the table again
+        # The files, folder or address that a mapping file names in order to open the table again.
+        self.sources: Sequence[Path | str] = self.paths
+        self.addresses: dict[str, str] = {}  # of those ``paths`` that are downloaded copies
+        self.column_types: dict[str, str] = {}  # that a database has declared
+        self.text_columns: set[str] = set()  # whose mapping asks for the source's own text
         self.notes: list[str] = []
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 

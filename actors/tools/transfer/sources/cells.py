@@ -1,0 +1,170 @@
+"""Converts the cells of a source's column to property values: exactly, or with a note.
+
+Databases send decimals, dates, arrays and JSON as text, because Arrow's types cannot hold all their
+values. Arrow parses an ordinary batch at once (``packed``). Only a batch with a special value, such
+as ``infinity``, is converted cell by cell.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from decimal import Decimal
+from functools import cache
+from typing import Any, Final
+
+from rayft.actors.tools.data_frames.arrow_values import array_cells, array_values
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.actors.tools.transfer.tables.native_values import native_value
+from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, JSON, parse_scalar
+from rayft.graph.storage.base.keys import INT64_MAX, INT64_MIN
+
+__all__ = ["BYTES", "DECIMAL", "FLAG", "OTHER", "TIME_SPAN", "CellReader", "SourceType"]
+
+# Types of sources, besides those of ``typed_text.py``.
+DECIMAL: Final = "decimal"
+BYTES: Final = "bytes"  # in hexadecimal after \x
+FLAG: Final = "flag"  # an integer whose 0 and 1 are Booleans
+TIME_SPAN: Final = "time span"  # a time of day, or a duration if no day has that time
+OTHER: Final = "other"  # the graph has no such type
+
+_INFINITE: Final = {"infinity": "9999-12-31 23:59:59.999999", "-infinity": "0001-01-01 00:00:00"}
+_DATED: Final = ("date", "localdatetime", "datetime")
+_ORDINARY_DAY: Final = re.compile(r"\d{4}-(?!00)\d\d-(?!00)\d\d(?!.*BC)")
+# What all cells of a batch must match so that Arrow's cast gives the values of ``_decimal``.
+_INTEGER: Final = r"^-?\d{1,18}$"
+_SHORT_FRACTION: Final = r"^-?[\d.]{1,16}$"  # a double holds any 15 digits
+
+
+@dataclass(frozen=True, slots=True)
+class SourceType:
+    """What the text in a column stands for. Without a name, Arrow's own type says it."""
+
+    name: str = ""
+    is_array: bool = False  # each cell is a JSON array of such values
+
+
+class CellReader:
+    """Reads one column. ``note`` is given a kind of change to its values, and an example."""
+
+    def __init__(self, kind: SourceType, nested: bool, note: Callable[[str, str], None]) -> None:
+        self._kind = kind
+        self._nested = nested
+        self._note = note
+
+    def packed(self, array: Any) -> Any:
+        """Parse a batch of text into an Arrow type, if that type holds all its cells exactly."""
+        arrow, name = needed("pyarrow"), self._kind.name
+        types = {
+            "long": arrow.int64(),
+            "double": arrow.float64(),
+            "date": arrow.date32(),
+            "localdatetime": arrow.timestamp("us"),
+            "datetime": arrow.timestamp("us", "UTC"),
+        }
+        if self._kind.is_array or not arrow.types.is_string(array.type):
+            return array
+        if name == DECIMAL and _all_match(array, _INTEGER):
+            name = "long"
+        if name in types and (name not in _DATED or _all_match(array, "^[1-9]")):
+            with suppress(arrow.ArrowInvalid):
+                return array.cast(types[name])
+        return array
+
+    def cells(self, array: Any, *, keeps_text: bool) -> Sequence[Any]:
+        """The values of a batch. With ``keeps_text``, text stays as the source has written it."""
+        arrow, kind = needed("pyarrow"), self._kind
+        if arrow.types.is_decimal(array.type):
+            array, kind = array.cast(arrow.string()), SourceType(DECIMAL)
+        is_text = arrow.types.is_string(array.type)
+        if not is_text and "decimal" in str(array.type):
+            return array_values(array, lambda leaf: list(self.cells(leaf, keeps_text=False)))
+        if not is_text or keeps_text or kind in (SourceType(), SourceType("string")):
+            return array_cells(array)
+        if kind == SourceType(DECIMAL):
+            if _all_match(array, _INTEGER):
+                return array_cells(array.cast(arrow.int64()))
+            if _all_match(array, _SHORT_FRACTION) and _all_match(array, r"\."):
+                return array_cells(array.cast(arrow.float64()))
+        convert = cache(self._array if kind.is_array else self._value)  # columns repeat values
+        return [None if cell is None else convert(cell, kind.name) for cell in array_cells(array)]
+
+    def _array(self, text: str, name: str) -> Any:
+        def members(value: Any) -> Any:
+            if type(value) is list:
+                return list(map(members, value))
+            return self._value(value, name) if type(value) is str else value
+
+        values = members(json.loads(text, parse_int=str, parse_float=str))
+        if {int, float} <= set(map(type, values)):  # a stored list has one type of number
+            values = [self._decimal(f"{one}.0") if type(one) is int else one for one in values]
+        try:
+            return native_value(values, self._nested)
+        except ValueError:
+            self._note("has arrays that need the option nestedProperties; they are JSON text", text)
+            return text
+
+    def _value(self, cell: str, name: str) -> Any:
+        if name in ("long", DECIMAL):
+            return self._decimal(cell)
+        if name == "double":
+            return float(cell)
+        if name == BYTES:
+            return bytes.fromhex(cell[2:])
+        if name == FLAG:
+            return cell == "1" if cell in ("0", "1") else int(cell)
+        if name == JSON and not self._nested:
+            self._note("has JSON, which stays text without the option nestedProperties", "")
+            return cell
+        if name != OTHER:
+            with suppress(ValueError, RecursionError):
+                return self._parsed(cell, name)
+        self._note("has values that no type of the graph holds; they stay text", cell)
+        return cell
+
+    def _parsed(self, text: str, name: str) -> Any:
+        if name == JSON:
+            if text == "null":
+                self._note("has JSON's null, which is a missing value", "")
+            value = json.loads(text, parse_int=self._decimal, parse_float=self._decimal)
+            return native_value(value, nested=True)
+        if name in _DATED:
+            return self._moment(text, name)
+        if name == TIME_SPAN:
+            hours, minutes, seconds = text.lstrip("-").split(":")
+            sign, name = "-" * text.startswith("-"), "localtime"
+            if sign or int(hours) >= 24:
+                text, name = f"PT{sign}{hours}H{sign}{minutes}M{sign}{seconds}S", "duration"
+        return parse_scalar(text, name, DEFAULT_READING)
+
+    def _moment(self, text: str, name: str) -> Any:
+        if text.startswith("0000-00-00"):
+            self._note("has the date 0000-00-00, which is a missing value", "")
+            return None
+        if text in _INFINITE:  # so that comparisons with other dates keep their results
+            self._note(f"has {text}, which becomes {_INFINITE[text][:10]}", "")
+            text = _INFINITE[text][: 10 if name == "date" else None]
+        if not _ORDINARY_DAY.match(text):
+            raise ValueError(text)
+        return parse_scalar(text.removesuffix("+00"), name, DEFAULT_READING)
+
+    def _decimal(self, text: str) -> int | float | str:
+        exact = Decimal(text)
+        is_integer, number = exact.as_tuple().exponent == 0, float(exact)
+        if is_integer and INT64_MIN <= exact <= INT64_MAX:
+            return int(exact)
+        if is_integer or (exact.is_finite() and math.isinf(number)):  # it may be a key
+            self._note("has numbers beyond 64 bits; they stay text", text)
+            return text
+        if exact.is_finite() and Decimal(repr(number)) != exact:
+            self._note("has decimals that a Float rounds; the type string keeps all digits", text)
+        return number
+
+
+def _all_match(texts: Any, pattern: str) -> bool:
+    compute = needed("pyarrow.compute")
+    return bool(compute.all(compute.match_substring_regex(texts, pattern)).as_py())

@@ -1,0 +1,143 @@
+"""Copies of files from S3 and the web in a temporary folder, where the usual readers take them.
+
+A folder of S3 first becomes a tree of empty files. So the rules for local folders decide what it
+holds, and only the files that an import opens are downloaded.
+"""
+
+from __future__ import annotations
+
+import base64
+import mimetypes
+import shutil
+import tempfile
+import urllib.request
+import weakref
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path, PurePosixPath
+from typing import Any, Final
+from urllib.parse import quote, unquote
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.sources.address import SourceAddress, library, reading
+from rayft.actors.tools.transfer.tables.lake_folders import METADATA_FOLDERS
+
+__all__ = ["Downloads"]
+
+_SILENCE_SECONDS_MAX: Final = 60
+_OBJECTS_MAX: Final = 200_000  # below one address, since each becomes a local file
+
+
+class Downloads:
+    """The temporary folder of one import, which ``close`` deletes."""
+
+    def __init__(self) -> None:
+        self._folder = Path(tempfile.mkdtemp(prefix="rayft-import-")).resolve()
+        self.close = weakref.finalize(self, shutil.rmtree, self._folder, ignore_errors=True)
+        self._buckets = self._folder / "s3"
+        self._addresses = {f"{self._buckets}/": "s3://"}  # by the local path that stands for each
+        self._pending: set[Path] = set()
+
+    def shown(self, text: str) -> str:
+        """Replace the paths of copies in a text by their addresses, without secrets."""
+        for path, address in self._addresses.items():
+            text = text.replace(path, address)
+        return text
+
+    def local_path(self, address: SourceAddress) -> Path:
+        """The file or folder that stands for an address. Raises ``FileProblem``."""
+        with reading(str(address), address):
+            return self._list(address) if address.scheme == "s3" else self._from_web(address)
+
+    def fetch(self, paths: Iterable[Path]) -> None:
+        """Download those of some files that are still empty. Raises ``FileProblem``."""
+        for path in sorted(self._pending.intersection(paths)):
+            with reading(url := self.shown(str(path))):
+                self._s3.get_file(url, str(path))
+            self._pending.remove(path)
+
+    @cached_property
+    def _s3(self) -> Any:
+        s3fs = library("s3fs", "S3", "s3fs")
+        return s3fs.S3FileSystem(skip_instance_cache=True, use_listings_cache=False)
+
+    def _list(self, address: SourceAddress) -> Path:
+        top = f"{address.host}{address.path}".rstrip("/")
+        is_file = False
+        with suppress(FileNotFoundError, PermissionError):  # the listing then gives the reason
+            is_file = not address.path.endswith("/") and self._s3.info(top)["type"] == "file"
+        keys = [top] if is_file else self._s3.find(top)
+        if not keys:
+            raise FileNotFoundError("there is no such file or folder")
+        if len(keys) > _OBJECTS_MAX:
+            raise FileProblem(f"{address} has over {_OBJECTS_MAX:,} files: name folders within it")
+        if any(key.endswith(".parquet") for key in keys):
+            keys += self._metadata_above(top)
+        paths = [self._path_of(key) for key in keys if not key.endswith("/")]
+        for folder in {path.parent for path in paths}:
+            folder.mkdir(parents=True, exist_ok=True)
+        for path in paths:
+            if not path.exists():  # an empty object may mark a folder
+                path.touch()
+                self._pending.add(path)
+        self.fetch(self._path_of(top).glob("*.cypher"))  # the schema of an export of Kuzu
+        return self._path_of(top)
+
+    def _metadata_above(self, key: str) -> list[str]:
+        """The objects that show whether a key lies within a table of a data lake."""
+        found = []
+        for parent in PurePosixPath(key).parents[:-1]:
+            for name in METADATA_FOLDERS:
+                with suppress(FileNotFoundError, PermissionError):
+                    entries = self._s3.ls(f"{parent}/{name}", detail=True)
+                    found += [entry["name"] for entry in entries if entry["type"] == "file"]
+        return found
+
+    def _path_of(self, key: str) -> Path:
+        if {"", ".", ".."} & set(key.split("/")):
+            raise FileProblem(f"s3://{key} cannot be imported: its name has //, /./ or /../")
+        return self._buckets / key
+
+    def _from_web(self, address: SourceAddress) -> Path:
+        target = f"{address.path}?{address.query}" if address.query else address.path
+        url = f"{address.scheme}://{address.host}" + quote(target, safe="%/?&=:;,+@!$'()*[]")
+        request = urllib.request.Request(url, headers={"User-Agent": "rayft"})  # noqa: S310
+        if address.user or address.password:
+            login = base64.b64encode(f"{address.user}:{address.password}".encode()).decode()
+            request.add_unredirected_header("Authorization", f"Basic {login}")
+        opener = urllib.request.build_opener(_EncryptedRedirects)
+        with opener.open(request, timeout=_SILENCE_SECONDS_MAX) as response:
+            path = self._folder / str(len(self._addresses)) / _file_name(address, response.headers)
+            path.parent.mkdir()
+            self._addresses[str(path)] = str(address)
+            with path.open("w+b") as file:
+                shutil.copyfileobj(response, file)
+                file.seek(0)
+                beginning = file.read(256).lstrip().lower()
+            if response.length:  # urllib takes an early end of the connection for that of the file
+                raise OSError(f"the connection ended {response.length:,} bytes too early")
+        if beginning.startswith((b"<!doctype html", b"<html")):
+            raise ValueError("the answer is a web page. Use the address of the raw file")
+        return path
+
+
+class _EncryptedRedirects(urllib.request.HTTPRedirectHandler):
+    """Follows redirects, except from HTTPS to an address without encryption."""
+
+    def redirect_request(self, req: Any, *rest: Any, **named: Any) -> Any:
+        following = super().redirect_request(req, *rest, **named)
+        if following and following.type not in (req.type, "https"):
+            raise OSError("it redirects to an address without encryption")
+        return following
+
+
+def _file_name(address: SourceAddress, headers: Any) -> str:
+    """A name whose stem names the table, and whose ending tells the format."""
+    name = PurePosixPath(unquote(address.path)).name.lstrip(".") or "table"
+    given = PurePosixPath(headers.get_filename("")).suffix
+    if PurePosixPath(name).suffix:
+        return name
+    ending = given or mimetypes.guess_extension(headers.get_content_type()) or ""
+    # Only the user's own address may say that a file is a script, which would be run.
+    return name if ending.lower().startswith((".cy", ".cql")) else name + ending

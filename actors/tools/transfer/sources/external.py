@@ -1,0 +1,112 @@
+"""The sources of one import other than plain local files, and their temporary copies."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+from rayft.actors.tools.transfer.cluster import ImportStopped
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.sources.address import SourceAddress, SourceLogin, reading
+from rayft.actors.tools.transfer.sources.downloads import Downloads
+from rayft.actors.tools.transfer.sources.lakes import LakeReader, current_metadata
+from rayft.actors.tools.transfer.sources.mysql import MysqlConnection
+from rayft.actors.tools.transfer.sources.postgresql import PostgresConnection
+from rayft.actors.tools.transfer.sources.spool import Spool
+from rayft.actors.tools.transfer.sources.sql_tables import SqlConnection, TableRequest, sql_tables
+from rayft.actors.tools.transfer.tables.lake_folders import (
+    DELTA,
+    ICEBERG,
+    ICEBERG_METADATA,
+    lake_format,
+)
+from rayft.actors.tools.transfer.tables.table import Table
+
+__all__ = ["ExternalSources"]
+
+
+class ExternalSources:
+    """Opens databases, lake tables and remote files. Leaving its ``with`` block deletes the copies.
+
+    Only clients make one. An upload to a server gets none, because the metadata of a lake table can
+    name any file or URL. Methods raise ``FileProblem``.
+    """
+
+    def __init__(self, login: SourceLogin) -> None:
+        self._login = login
+        self._downloads: Downloads | None = None
+        self._spool: Spool | None = None
+
+    def __enter__(self) -> ExternalSources:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if isinstance(error, FileProblem | ImportStopped):
+            error.args = (self.shown(str(error)),)
+        for copies in (self._downloads, self._spool):
+            if copies:
+                copies.close()
+
+    @property
+    def digest(self) -> str:
+        """A digest of the rows of all databases and lake tables; empty if there are none."""
+        return self._spool.digest.hexdigest() if self._spool else ""
+
+    def shown(self, text: str) -> str:
+        """Replace the paths of downloaded files in a text by their addresses."""
+        return self._downloads.shown(text) if self._downloads else text
+
+    def local_path(self, address: SourceAddress) -> Path:
+        """The local stand-in for a file or folder. ``fetch`` must precede reading a file."""
+        self._downloads = self._downloads or Downloads()
+        return self._downloads.local_path(address)
+
+    def fetch(self, paths: list[Path]) -> None:
+        if self._downloads:
+            self._downloads.fetch(paths)
+
+    def show_addresses(self, table: Table) -> None:
+        """Let messages and mappings name a downloaded table by its address."""
+        shown = self.shown
+        table.origin = shown(table.origin)
+        table.ends = tuple(replace(end, table=shown(end.table)) for end in table.ends)
+        table.addresses = {str(path): shown(str(path)) for path in table.paths}
+        table.sources = [s if shown(str(s)) == str(s) else shown(str(s)) for s in table.sources]
+
+    def _opened_spool(self) -> Spool:
+        self._spool = self._spool or Spool()
+        return self._spool
+
+    def tables_at(
+        self, address: SourceAddress, request: TableRequest, nested: bool
+    ) -> tuple[list[Table], list[str]]:
+        """The tables of a database or the one in a catalog, and notes on those left out."""
+        if not address.is_database:
+            table = LakeReader(self._opened_spool(), nested).iceberg_in_catalog(address)
+            table.sources = [str(address)]
+            return [table], []
+        address = address.with_login(self._login)
+        connect = MysqlConnection if address.scheme == "mysql" else PostgresConnection
+        with reading(str(address), address):
+            connection: SqlConnection = connect(address)
+            with closing(connection):
+                return sql_tables(connection, address, request, self._opened_spool(), nested)
+
+    def lake_table(self, path: Path, nested: bool) -> Table | None:
+        """The table in a folder, or of an Iceberg metadata file; None for any other path."""
+        is_metadata = (
+            ICEBERG_METADATA.fullmatch(path.name) and path.resolve().parent.name == "metadata"
+        )
+        if not is_metadata and lake_format(path) not in (DELTA, ICEBERG):
+            return None
+        folder = path.resolve().parents[1] if is_metadata else path.resolve()
+        reader, location = LakeReader(self._opened_spool(), nested), self.shown(str(folder))
+        if lake_format(path) == DELTA:
+            table = reader.delta(folder.name, location)
+        else:
+            file, notes = (path.resolve(), []) if is_metadata else current_metadata(folder)
+            table = reader.iceberg(folder.name, location, self.shown(str(file)))
+            table.notes += notes
+        table.origin, table.sources = str(path), [path]
+        return table

@@ -1,0 +1,115 @@
+"""The current rows of Delta Lake and Iceberg tables, as deltalake and pyiceberg read them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final
+
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.sources.address import SourceAddress, library, reading
+from rayft.actors.tools.transfer.sources.cells import DECIMAL, SourceType
+from rayft.actors.tools.transfer.sources.spool import Spool, SpooledTable
+from rayft.actors.tools.transfer.tables.lake_folders import ICEBERG_METADATA
+from rayft.actors.tools.transfer.tables.table import Table
+
+__all__ = ["LakeReader", "current_metadata"]
+
+# s3fs finds endpoint and login as for any other file, and asks nobody else for a bucket's region.
+_ICEBERG_IO: Final = {"py-io-impl": "pyiceberg.io.fsspec.FsspecFileIO"}
+
+
+class LakeReader:
+    """Copies tables into a spool. Locations are paths or URLs. Methods raise ``FileProblem``."""
+
+    def __init__(self, spool: Spool, nested: bool) -> None:
+        self._spool = spool
+        self._nested = nested
+
+    def delta(self, name: str, location: str) -> Table:
+        arrow, deltalake = (
+            library(module, f"the Delta Lake table {location}", "deltalake pyarrow")
+            for module in ("pyarrow", "deltalake")
+        )
+        options = None
+        endpoint = os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL")
+        if endpoint and location.startswith("s3://"):
+            is_plain = str(endpoint.startswith("http:")).lower()
+            options = {"AWS_ENDPOINT_URL": endpoint, "AWS_ALLOW_HTTP": is_plain}
+        with reading(f"the Delta Lake table {location}"):
+            table = deltalake.DeltaTable(location, storage_options=options)
+            # Unlike Arrow's data sets, this engine applies deletion vectors and renamed columns.
+            # With one partition, it reads one file at a time.
+            engine = deltalake.QueryBuilder({"datafusion.execution.target_partitions": "1"})
+            rows = engine.register("t", table).execute("SELECT * FROM t")
+            batches = arrow.RecordBatchReader.from_stream(rows)
+            return self._copied(name, location, batches.schema, batches)
+
+    def iceberg(self, name: str, location: str, metadata_file: str) -> Table:
+        with reading(f"the Iceberg table {location}"):
+            io = _iceberg("io").load_file_io(_ICEBERG_IO)
+            file = io.new_input(metadata_file)
+            metadata = _iceberg("serializers").FromInputFile.table_metadata(file)
+            catalog = _iceberg("catalog.noop").NoopCatalog(name)
+            table = _iceberg("table").StaticTable((name,), metadata, metadata_file, io, catalog)
+            return self._of_iceberg(name, location, table)
+
+    def iceberg_in_catalog(self, address: SourceAddress) -> Table:
+        """Read ``iceberg://CATALOG/NAMESPACE.TABLE``. pyiceberg's configuration has the catalog."""
+        identifier = address.path.strip("/")
+        with reading(f"the Iceberg table {address}"):
+            table = _iceberg("catalog").load_catalog(address.host).load_table(identifier)
+            return self._of_iceberg(identifier.rpartition(".")[2], str(address), table)
+
+    def _of_iceberg(self, name: str, origin: str, table: Any) -> Table:
+        scan, schema = table.scan(), table.schema()
+        reader = _iceberg("io.pyarrow").ArrowScan(table.metadata, table.io, schema, scan.row_filter)
+        # Given all files at once, pyiceberg reads them into memory as fast as it can.
+        batches = (one for task in scan.plan_files() for one in reader.to_record_batches([task]))
+        copied = self._copied(name, origin, schema.as_arrow(), batches)
+        key = schema.identifier_field_names()
+        if key <= set(copied.header):
+            copied.primary_key = tuple(column for column in copied.header if column in key)
+        return copied
+
+    def _copied(self, name: str, origin: str, schema: Any, batches: Iterable[Any]) -> Table:
+        arrow = needed("pyarrow")
+        # A slice of a view keeps the bytes of all its rows.
+        plain = {arrow.string_view(): arrow.string(), arrow.binary_view(): arrow.binary()}
+        schema = arrow.schema([(one.name, plain.get(one.type, one.type)) for one in schema])
+
+        def flat(table: Any) -> Any:
+            while not self._nested and any(map(arrow.types.is_struct, table.schema.types)):
+                table = table.flatten()
+            return table
+
+        types = {
+            one.name: SourceType(DECIMAL if arrow.types.is_decimal(one.type) else "")
+            for one in flat(arrow.Table.from_batches([], schema)).schema
+        }
+        pieces = (flat(arrow.Table.from_batches([batch]).cast(schema)) for batch in batches)
+        return SpooledTable(name, origin, types, pieces, self._spool, self._nested)
+
+
+def _iceberg(module: str) -> ModuleType:
+    return library(f"pyiceberg.{module}", "an Iceberg table", "pyiceberg pyarrow")
+
+
+def current_metadata(folder: Path) -> tuple[Path, list[str]]:
+    """The metadata file for the folder of an Iceberg table, and a note if that is uncertain."""
+    matches = (ICEBERG_METADATA.fullmatch(path.name) for path in (folder / "metadata").iterdir())
+    versions = {match[0]: int(match[1]) for match in matches if match}
+    highest = max(versions.values())
+    newest = [name for name, version in versions.items() if version == highest]
+    remedy = "name the current metadata file, or iceberg://CATALOG/NAMESPACE.TABLE"
+    # Two first versions are left by a table that was dropped and created again.
+    if len(newest) > 1 or list(versions.values()).count(0) > 1:
+        raise FileProblem(
+            f"only its catalog knows the state of the Iceberg table {folder}: {remedy}"
+        )
+    # Without a catalog, a commit is the rename to v<N>.metadata.json.
+    note = f"{newest[0]} is read as its newest state. If a commit may have failed, {remedy}"
+    return folder / "metadata" / newest[0], [] if newest[0].startswith("v") else [note]

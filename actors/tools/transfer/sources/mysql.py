@@ -1,0 +1,175 @@
+"""MySQL and MariaDB as a source, through PyMySQL and an unbuffered cursor.
+
+The driver's conversions are switched off: Arrow parses whole columns faster, and ``cells.py`` deals
+with the values that Python lacks, such as the date 0000-00-00.
+"""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Any, Final
+from urllib.parse import unquote, urlsplit
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.sources.address import (
+    CONNECT_TIMEOUT_SECONDS,
+    SourceAddress,
+    library,
+)
+from rayft.actors.tools.transfer.sources.cells import (
+    DECIMAL,
+    FLAG,
+    OTHER,
+    TIME_SPAN,
+    SourceType,
+)
+from rayft.actors.tools.transfer.sources.sql_tables import Relation, SelectedColumn
+from rayft.actors.tools.transfer.tables.table import ForeignKey
+from rayft.actors.tools.transfer.typed_text import JSON
+
+__all__ = ["MysqlConnection"]
+
+_PACKAGES: Final = "pymysql pyarrow"
+_FETCHED_ROWS: Final = 1_000
+_SILENCE_SECONDS_MAX: Final = 900  # a query may sort for a long time before its first row
+_PARAMETERS: Final = ("unix_socket", "ssl_mode", "ssl_ca", "ssl_cert", "ssl_key")
+_SSL_MODES: Final = ("DISABLED", "PREFERRED", "REQUIRED", "VERIFY_CA", "VERIFY_IDENTITY")
+# By the protocol's name of a type: the expression that reads it, and what it stands for.
+_TYPES: Final = {
+    **dict.fromkeys(("TINY", "SHORT", "INT24", "LONG", "YEAR"), ("{}", "long")),
+    # An unsigned BIGINT may not fit into an Integer.
+    **dict.fromkeys(("LONGLONG", "DECIMAL", "NEWDECIMAL"), ("{}", DECIMAL)),
+    "FLOAT": ("{} + 0e0", "double"),  # the server prints only six digits of a FLOAT
+    "DOUBLE": ("{}", "double"),
+    "DATE": ("{}", "date"),
+    "DATETIME": ("{}", "localdatetime"),
+    "TIMESTAMP": ("CONCAT({}, '+00')", "datetime"),
+    "TIME": ("{}", TIME_SPAN),
+    "BIT": ("{} + 0", DECIMAL),
+    "JSON": ("{}", JSON),
+    "GEOMETRY": ("ST_AsText({})", OTHER),
+}
+_SNAPSHOT: Final = (
+    "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+    "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
+)
+_SETTINGS: Final = (
+    f"SET time_zone = '+00:00', lock_wait_timeout = 60, sql_select_limit = {2**64 - 1}"
+)
+_RELATIONS: Final = """
+SELECT t.table_schema, t.table_name, t.table_type, e.transactions
+FROM information_schema.tables t LEFT JOIN information_schema.engines e ON e.engine = t.engine
+WHERE t.table_schema = DATABASE() AND t.table_type <> 'SEQUENCE' ORDER BY 2
+"""
+_KEYS: Final = """
+SELECT table_name, constraint_name, referenced_table_name, column_name, referenced_column_name
+FROM information_schema.key_column_usage WHERE table_schema = DATABASE()
+  AND (constraint_name = 'PRIMARY' OR referenced_table_schema = DATABASE())
+ORDER BY table_name, constraint_name, ordinal_position
+"""
+
+
+class MysqlConnection:
+    """A ``SqlConnection``. The constructor raises ``FileProblem`` for a wrong address."""
+
+    def __init__(self, address: SourceAddress) -> None:
+        self._arrow = library("pyarrow", "MySQL", _PACKAGES)
+        driver = library("pymysql", "MySQL", _PACKAGES)
+        self._type_names = {getattr(driver.FIELD_TYPE, name): name for name in _TYPES}
+        parameters = {name.replace("-", "_"): value for name, value in address.parameters.items()}
+        if parameters.keys() - {*_PARAMETERS, "user", "password", "charset"}:
+            raise FileProblem(f"an address of MySQL takes only {', '.join(_PARAMETERS)}")
+        if not address.path.strip("/"):
+            raise FileProblem(f"{address} names no database: add /NAME after the host")
+        server = urlsplit(f"//{address.host}")
+        self._connection = driver.connect(
+            host=server.hostname,
+            port=server.port or 3306,
+            unix_socket=parameters.get("unix_socket"),
+            user=address.user or None,
+            password=address.password.encode(),
+            database=unquote(address.path.strip("/")),
+            charset="utf8mb4",
+            conv=driver.converters.encoders,
+            init_command=_SETTINGS,
+            cursorclass=driver.cursors.SSCursor,
+            connect_timeout=CONNECT_TIMEOUT_SECONDS,
+            read_timeout=_SILENCE_SECONDS_MAX,
+            **_encryption(parameters),
+        )
+        self._cursor = self._connection.cursor()
+
+    def close(self) -> None:
+        # PyMySQL cannot abandon a result: its destructors would read the rest from a closed socket.
+        if result := getattr(self._connection, "_result", None):
+            result.unbuffered_active = False
+        self._connection.close()
+
+    def stream(self, query: str) -> Iterator[Any]:
+        self._cursor.execute(query)
+        names = [column[0] for column in self._cursor.description]
+        while rows := self._cursor.fetchmany(_FETCHED_ROWS):
+            arrays = list(map(self._arrow.array, zip(*rows, strict=True)))
+            yield self._arrow.Table.from_arrays(arrays, names)
+
+    def _rows(self, query: str) -> list[tuple[Any, ...]]:
+        self._cursor.execute(query)
+        return list(self._cursor.fetchall())
+
+    def relations(self) -> list[Relation]:
+        found = {}
+        for schema, name, kind, has_transactions in self._rows(_RELATIONS):
+            why = "views" if "VIEW" in kind else ""
+            found[name] = Relation(name, _quoted(name), f"{schema}.{name}", why)
+            if has_transactions == "NO":
+                found[name].note = "its storage engine has no snapshots, so its rows may be newer"
+        for (name, _, other), rows in groupby(self._rows(_KEYS), lambda row: row[:3]):
+            columns, key = zip(*(row[3:] for row in rows), strict=True)
+            if name in found and other:
+                found[name].foreign_keys.append(ForeignKey(columns, other, key))
+            elif name in found:
+                found[name].primary_key = columns
+        return list(found.values())
+
+    def begin_snapshot(self, relations: Sequence[Relation]) -> None:
+        for statement in _SNAPSHOT:
+            self._cursor.execute(statement)
+
+    def columns(self, relation: Relation) -> list[SelectedColumn]:
+        selected = "*"
+        if relation.qualified_name:  # a star would leave out invisible columns, which may be keys
+            names = [row[0] for row in self._rows(f"SHOW COLUMNS FROM {relation.sql}")]
+            selected = ", ".join(map(_quoted, names))
+            # MariaDB adds the hidden end of a row's lifetime to the key of a versioned table.
+            relation.primary_key = tuple(name for name in relation.primary_key if name in names)
+        self._rows(f"SELECT {selected} FROM {relation.sql} AS q LIMIT 0")  # noqa: S608
+        columns = []
+        for name, code, _, length, *_ in self._cursor.description:
+            type_name = self._type_names.get(code, "")
+            sql, kind = _TYPES.get(type_name, ("{}", ""))
+            if length == 1 and type_name in ("TINY", "BIT"):  # BOOLEAN is TINYINT(1)
+                sql, kind = "{} + 0", FLAG
+            columns.append(SelectedColumn(name, sql.format(f"q.{_quoted(name)}"), SourceType(kind)))
+        return columns
+
+
+def _encryption(parameters: dict[str, str]) -> dict[str, Any]:
+    """The driver's arguments for ``ssl_mode``, which means what it does in MySQL's own client."""
+    default = "VERIFY_CA" if "ssl_ca" in parameters else "PREFERRED"
+    mode = parameters.get("ssl_mode", default).upper()
+    if mode not in _SSL_MODES:
+        raise FileProblem(f"ssl_mode is one of {', '.join(_SSL_MODES)}")
+    if mode == "DISABLED" or (mode == "PREFERRED" and "ssl_cert" not in parameters):
+        return {"ssl_disabled": mode == "DISABLED"}
+    context = ssl.create_default_context(cafile=parameters.get("ssl_ca"))
+    context.check_hostname = mode == "VERIFY_IDENTITY"
+    context.verify_mode = ssl.CERT_REQUIRED if mode.startswith("VERIFY") else ssl.CERT_NONE
+    if "ssl_cert" in parameters:
+        context.load_cert_chain(parameters["ssl_cert"], parameters.get("ssl_key"))
+    return {"ssl": context}
+
+
+def _quoted(name: str) -> str:
+    return "`" + name.replace("`", "``") + "`"

@@ -1,0 +1,140 @@
+"""Tables that are streamed from their source once, into a compressed temporary file.
+
+An import reads each table several times, and needs the same rows in the same order. The copy also
+keeps the source's snapshot short, and a source that fails does so before the first write.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.sources.cells import DECIMAL, FLAG, CellReader, SourceType
+from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE
+from rayft.actors.tools.transfer.tables.table import Table, block_rows
+from rayft.actors.tools.transfer.typed_text import JSON
+from rayft.graph.errors import GraphError
+
+__all__ = ["Spool", "SpooledTable"]
+
+_BLOCK_BYTES: Final = 16 * 2**20  # from this size on, a block does not wait for more rows
+_EXAMPLE_CHARS: Final = 40
+# The type in a mapping for a type of a source. Others are found from the converted cells.
+_COLUMN_TYPES: Final = {
+    **{name: name for name in ("boolean", "double", "long", "string")},
+    **dict.fromkeys((DECIMAL, FLAG, JSON), NATIVE),
+}
+
+
+class Spool:
+    """A file of Arrow tables. It has no name, so that even a killed import leaves nothing."""
+
+    def __init__(self) -> None:
+        self._file = tempfile.TemporaryFile(prefix="rayft-import-")  # noqa: SIM115
+        self.digest = hashlib.sha256()  # of all rows, by which an interrupted import is recognized
+
+    def close(self) -> None:
+        self._file.close()
+
+    def append(self, table: Any) -> range:
+        """Write a table, and return its place in the file."""
+        arrow = needed("pyarrow")
+        options = arrow.ipc.IpcWriteOptions(compression="lz4", use_threads=False)
+        sink, start = arrow.BufferOutputStream(), self._file.tell()
+        with arrow.ipc.new_stream(sink, table.schema, options=options) as stream:
+            stream.write_table(table)
+        data = sink.getvalue()
+        self.digest.update(data)
+        self._file.write(data)
+        self._file.flush()
+        return range(start, start + len(data))
+
+    def read(self, place: range) -> Any:
+        ipc, data = needed("pyarrow").ipc, os.pread(self._file.fileno(), len(place), place.start)
+        return ipc.open_stream(data, options=ipc.IpcReadOptions(use_threads=False)).read_all()
+
+
+class SpooledTable(Table):
+    """A table with declared types. The constructor reads all ``pieces``, which are Arrow tables."""
+
+    is_declared = True
+
+    def __init__(
+        self,
+        name: str,
+        origin: str,
+        types: Mapping[str, SourceType],
+        pieces: Iterable[Any],
+        spool: Spool,
+        nested: bool,
+    ) -> None:
+        super().__init__(name, origin, (), 0)
+        self.header, self.raw_header = list(types), list(types)
+        self.allows_nested = nested
+        self.column_types = {
+            column: NATIVE if kind.is_array else _COLUMN_TYPES[kind.name]
+            for column, kind in types.items()
+            if kind.is_array or kind.name in _COLUMN_TYPES
+        }
+        self._spool = spool
+        self._readers = [
+            CellReader(kind, nested, partial(_add_note, self.notes, set(), column))
+            for column, kind in types.items()
+        ]
+        self._places: list[range] = []
+        for block in self._in_blocks(pieces):
+            self._places.append(spool.append(self._packed(block)))
+            self.row_count += len(block)
+
+    def _packed(self, table: Any) -> Any:
+        pairs = zip(self._readers, table.columns, strict=True)
+        arrays = [reader.packed(column.combine_chunks()) for reader, column in pairs]
+        return needed("pyarrow").Table.from_arrays(arrays, self.header)
+
+    def _in_blocks(self, pieces: Iterable[Any]) -> Iterator[Any]:
+        """Cut and join pieces of any size to blocks, each of which becomes one write."""
+        arrow, size = needed("pyarrow"), 0
+        waiting: Any = ()
+        for piece in filter(len, pieces):
+            size = size or block_rows(self._first_numbers(piece))
+            if len(waiting):
+                piece = arrow.concat_tables([waiting, piece], promote_options="permissive")
+            while len(piece) >= size or (len(piece) and piece.nbytes >= _BLOCK_BYTES):
+                yield piece.slice(0, size)
+                piece = piece.slice(min(size, len(piece)))
+            waiting = piece
+        if len(waiting):
+            yield waiting
+
+    def _first_numbers(self, piece: Any) -> list[Any]:
+        """The cells of the first row, without any conversion that could cause a note."""
+        pairs = zip(self._readers, self._packed(piece.slice(0, 1)).columns, strict=True)
+        return [reader.cells(column, keeps_text=True) for reader, column in pairs]
+
+    def blocks(self) -> Iterator[Block]:
+        done = 0
+        for place in self._places:
+            table, columns = self._spool.read(place), []
+            for name, reader in zip(self.header, self._readers, strict=True):
+                try:
+                    columns.append(reader.cells(table[name], keeps_text=name in self.text_columns))
+                except (GraphError, ValueError, OverflowError) as error:
+                    raise FileProblem(f"{self.origin}: column {name!r}: {error}") from None
+            yield Block(np.arange(done + 1, done + len(table) + 1), columns)
+            done += len(table)
+
+
+def _add_note(notes: list[str], known: set[str], column: str, change: str, example: str) -> None:
+    if change not in known:
+        known.add(change)
+        shown = f" (such as {example[:_EXAMPLE_CHARS]!r})" if example else ""
+        notes.append(f"{column!r} {change}{shown}")
