@@ -120,8 +120,13 @@ def _group() -> None:
 def _servers(group: int | None, address: str) -> None:
     """Show the servers of the cluster."""
     with _asking(address) as ask:
-        rows = _rows_of_all_groups(ask) if group is None else _rows(partial(ask, group=group))
+        rows, problems = (
+            _rows_of_all_groups(ask) if group is None else (_rows(partial(ask, group=group)), [])
+        )
+    if rows:
         _print_table(["group"] * ("group" in rows[0]) + SERVER_COLUMNS, rows)
+    if problems:
+        raise NotNow("\n".join(problems))
 
 
 @_group.command("status")
@@ -160,10 +165,7 @@ def _statuses_by(ask: Ask) -> dict[int, ClusterStatus]:
         return {FIRST_GROUP: replace(status, problems=status.problems or ("no server answers",))}
     if not groups:
         return {FIRST_GROUP: _status_by(ask, *_rows_and_storage(ask))}
-    for _ in range(LOOKS_FOR_LEADER):
-        if not all(group["leader"] for group in groups):
-            time.sleep(POLL_SECONDS)
-            groups = _groups(ask) or groups
+    groups = _after_elections(ask, groups)
     return together({group["group"]: _status_of_group(ask, group) for group in groups})
 
 
@@ -173,7 +175,7 @@ def _status_of_group(ask: Ask, group: dict[str, Any]) -> ClusterStatus:
     known = [(server, None) for server in group["servers"]]
     rows = [dict(row) for row in rows_without_leader(known, storage)]
     if any(server == group["leader"] for server, _, _ in storage):
-        with suppress(NotNow):
+        with suppress(Failed):  # the leader was lost just now
             rows = _rows(ask)
     status = _status_by(ask, rows, storage, with_databases=group["group"] == FIRST_GROUP)
     if group["status"] == "behind":
@@ -358,7 +360,9 @@ class _Running:
     def rows(self) -> list[dict[str, Any]] | None:
         try:
             with _asking(self._address) as ask:
-                rows = _rows_of_all_groups(ask)
+                rows, problems = _rows_of_all_groups(ask)
+            if problems:
+                raise NotNow(problems[0])
         except (Failed, Unknown):
             if self._answered:
                 return None
@@ -466,15 +470,28 @@ def _groups(ask: Ask) -> list[dict[str, Any]]:
     return [dict(zip(columns, row, strict=True)) for row in rows] if len(rows) > 1 else []
 
 
-def _rows_of_all_groups(ask: Ask) -> list[dict[str, Any]]:
-    """The rows of SHOW SERVERS. If there are several groups, each row names its own."""
-    rows = []
-    for number in (group["group"] for group in _groups(ask)):
+def _after_elections(ask: Ask, groups: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The rows of SHOW GROUPS again, after a short wait if one of these has no leader."""
+    for _ in range(LOOKS_FOR_LEADER):
+        if not all(group["leader"] for group in groups):
+            time.sleep(POLL_SECONDS)
+            groups = _groups(ask) or groups
+    return groups
+
+
+def _rows_of_all_groups(ask: Ask) -> tuple[list[dict[str, Any]], list[str]]:
+    """The rows of SHOW SERVERS, and why groups are left out. Each row names its group, if any."""
+    rows, problems = [], []
+    for group in (groups := _after_elections(ask, _groups(ask))):
+        number = group["group"]
+        if not group["leader"]:
+            problems.append(f"group {number}: no server leads. rayft status shows which answer.")
+            continue
         try:
             rows += [{"group": number, **row} for row in _rows(partial(ask, group=number))]
-        except NotNow as error:
-            raise NotNow(f"group {number}: {error.message}") from None
-    return rows or _rows(ask)
+        except Failed as error:
+            problems.append(f"group {number}: {error.message.removeprefix(f'Group {number}: ')}")
+    return rows if groups else _rows(ask), problems
 
 
 def _wait_for(ask: Ask, server_id: int, old_id: int, timeout: float) -> None:

@@ -1,7 +1,8 @@
 """``rayft backup`` and ``rayft restore``. ``backup/schedule.py`` has the schedule.
 
 Both connect over Bolt to any one server (``--address``). Exit status: 0 done; 1 certainly not done;
-2 called wrongly; 3 a restore was done in part, or its last answer was lost.
+2 called wrongly; 3 a restore was done in part, or its last answer was lost, or a backup lacks a
+group.
 
 Neither reads NEO4J_DATABASE: a variable that is set for other programs must not make a backup leave
 databases out.
@@ -13,8 +14,8 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
-from dataclasses import dataclass
-from datetime import timedelta
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
@@ -37,7 +38,7 @@ from rayft.actors.cli.command_client import (
 )
 from rayft.actors.cli.stop_signals import run_until_stopped
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
 from rayft.actors.database.storage.backup_manifest import Job, Wanted
@@ -50,16 +51,18 @@ from rayft.actors.tools.backup.files import (
 )
 from rayft.actors.tools.backup.group_logs import ClusterArchiver, of_group, with_log_of
 from rayft.actors.tools.backup.incremental import IncrementalBackup
-from rayft.actors.tools.backup.joining import cluster_rows
+from rayft.actors.tools.backup.joining import GroupUnavailable, cluster_rows
 from rayft.actors.tools.backup.leases import Lease
 from rayft.actors.tools.backup.listing import backup_outlines, log_heads, outline_of
 from rayft.actors.tools.backup.locations import Location, location_of, resolve
 from rayft.actors.tools.backup.log_archive import AnswerOfLog
+from rayft.actors.tools.backup.lost_group import GroupArchive, restore_lost_group
 from rayft.actors.tools.backup.point_in_time import (
     chains_of,
     moment_of,
+    moment_text,
 )
-from rayft.actors.tools.backup.remote_directory import further_groups, listed, system_of
+from rayft.actors.tools.backup.remote_directory import Run, further_groups, listed, system_of
 from rayft.actors.tools.backup.restoring import (
     NEVER_SAVED,
     Choice,
@@ -70,6 +73,7 @@ from rayft.actors.tools.backup.restoring import (
 from rayft.actors.tools.backup.saved import SavedBackup, opened_saved
 from rayft.actors.tools.backup.schedule import BackupMetrics, Schedule
 from rayft.actors.tools.backup.scratch import Scratch
+from rayft.actors.tools.backup.unused_log import dropped_with_their_groups, later_writes
 from rayft.actors.tools.backup.verification import restorable_moments
 from rayft.bolt import status as codes
 
@@ -185,7 +189,8 @@ def _backup(
 
     The backup contains all databases at one moment, with their settings, aliases and denials. Any
     server can make it, not only the leader. If the cluster has several groups, the backup has one
-    moment for each group.
+    moment for each group. A backup into a folder leaves out a group that does not answer, and says
+    so; the exit status is then 3.
 
     TARGET is a file, or a URL that ends with .backup. Or it is a folder for several backups, each
     named after its time: a directory, or a URL such as s3://bucket/folder. The backups in a folder
@@ -306,7 +311,10 @@ def _verify_log(location: Location, names: Sequence[str], group: int, prefix: st
 def _verify_file(location: Location, name: str) -> None:
     with opened_saved(location, name) as saved:
         saved.verify()
-    click.echo(f"{saved.name} is valid: {_described(saved.contents.head)}")
+    missing = saved.contents.missing_groups
+    click.echo(f"{saved.name} is valid: {_described(saved.contents.head, is_whole=not missing)}")
+    for group in missing:
+        _warn(f"warning: it lacks the databases of group {group}, which did not answer")
     _note_omissions(location, name)
 
 
@@ -320,14 +328,16 @@ class _FolderBackups:
     self_contained: bool
     repeats: bool
     archiver: ClusterArchiver | None = None
+    missing: dict[int, str] = field(default_factory=dict)  # the groups that the last backup lacks
 
     def make(self, name: str, lease: Lease, job: Job) -> BackupHead:
         location, archived = lease.location, self.archiver.archived_in if self.archiver else None
         shared = None if self.self_contained else IncrementalBackup(lease, _warn)
         wanted = structs.replace(self.wanted, job=job)
         known = None if shared is None else shared.known
+        self.missing = {}
         try:
-            with _rows(self.addresses, self.database, wanted, archived, known) as (
+            with _rows(self.addresses, self.database, wanted, archived, known, self.missing) as (
                 rows,
                 show,
             ):
@@ -336,10 +346,12 @@ class _FolderBackups:
             if not self.repeats:
                 raise
             raise BackupRefused(error.message) from None
-        text = f"{location.describe(name)}: {_described(head)}"
+        text = f"{location.describe(name)}: {_described(head, is_whole=not self.missing)}"
         if shared is not None and isinstance(head, BlocksHead):
             text += f", {shared.new_bytes / 2**20:,.1f} MiB of new blocks"
         _say(text)
+        for reason in self.missing.values():
+            _warn(f"warning: the backup lacks the databases of {reason}")
         _note_omissions(location, name)
         if self.repeats:
             self.addresses[1:] = _other_addresses(self.addresses[0])
@@ -383,9 +395,12 @@ def _into_folder(
         forget_dropped=forget,
         metrics=metrics,
         archiver=archiver,
+        is_partial=lambda: bool(maker.missing),
     )
     if every is None:
         schedule.once()
+        if maker.missing:
+            raise Unknown(f"the backup was made without group {listed([*map(str, maker.missing)])}")
         return
 
     def repeat() -> None:
@@ -473,11 +488,13 @@ def _rows(
     wanted: Wanted,
     archived: Callable[[int], int] | None = None,
     known: bytes | None = None,
+    missing: dict[int, str] | None = None,
 ) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
     """The parts of a new backup, from the first server that answers; and a progress bar.
 
     The backup of ``system`` is that of all databases. A server must have applied its group's log
     as far as it is ``archived``. With ``known`` it is asked for the blocks not named there.
+    With ``missing``, groups that do not answer are left out, and entered there.
     """
     address = _first_that_answers(addresses)
 
@@ -497,7 +514,8 @@ def _rows(
                 records = run(system_of(group) if group else database)
             except Neo4jError as error:
                 if group:
-                    raise Failed(of_group(group, f"{error.message}")) from error
+                    reason = f"{error.message}".partition(" Nothing was done")[0].rstrip(".")
+                    raise GroupUnavailable(of_group(group, reason)) from error
                 if database != SYSTEM_DATABASE or error.code != codes.UNSUPPORTED_COMMAND:
                     raise
                 records = run(None)  # a release with one database refuses it on ``system``
@@ -506,7 +524,7 @@ def _rows(
     with (
         connected(address) as driver,
         _refusals(address),
-        closing(cluster_rows(begin)) as rows,
+        closing(cluster_rows(begin, missing=missing)) as rows,
         _bar() as show,
     ):
         yield checked_rows(rows, wanted), show
@@ -555,6 +573,15 @@ def _answers(address: str) -> bool:
     help="If SOURCE holds the backups of several clusters: the one to restore. The first digits of "
     "its id are enough.",
 )
+@click.option(
+    "--lost_group",
+    "--lost-group",
+    metavar="N",
+    type=click.IntRange(1, GROUP_MAX),
+    help="Give up group N for good, which must have no leader, and restore its databases into the "
+    "other groups, up to their last archived write. With --database: give nothing up, but restore "
+    "that database from the archive of group N.",
+)
 def _restore(
     source: str,
     address: str,
@@ -565,6 +592,7 @@ def _restore(
     branches: bool,
     until: str | None,
     cluster: str | None,
+    lost_group: int | None,
 ) -> None:
     """Restore the databases in SOURCE into a running cluster, and create those that it lacks.
 
@@ -574,17 +602,24 @@ def _restore(
     """
     if "" in (database, target):
         raise click.UsageError("--database and --as need a name")
+    if lost_group and (users or (not database and (target or replace))):
+        raise click.UsageError(
+            "--lost_group excludes --users, and needs --database for --as or --replace"
+        )
     choice = Choice(database or "", target or "", replace, users, branches)
     try:
         moment = None if until is None or until.lower() == "latest" else moment_of(until)
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--until") from None
     location, name = resolve(source)
-    if name and (until or cluster):
-        flag = "--until" if until else "--cluster"
+    if name and (until or cluster or lost_group):
+        flag = "--until" if until else "--cluster" if cluster else "--lost_group"
         raise Failed(f"{flag} needs the directory or URL where `backup --every` keeps its backups")
     remedy = "Say which one to restore with --cluster ID, or name a file"
     names = [name] if name else choosing.backups_of_one_cluster(location, cluster, remedy)
+    if lost_group:
+        _restore_group(location, names, lost_group, moment, choice, address)
+        return
     ends = None
     if not name and moment is None:
         for note in choosing.only_in_older_backups(location, names):
@@ -593,29 +628,75 @@ def _restore(
         moment = max(ends.values(), default=None)
     if moment is not None:
         with choosing.state_at(location, names, moment, choice, click.echo, ends) as saved:
+            _warn_of_unused_log(location, saved, names)
             _send(saved, address, choice)
         return
     with opened_saved(location, names[-1]) as saved:
-        notes = [] if name else list(choosing.later_transactions(location, saved, names[-1]))
+        end = _warn_of_unused_log(location, saved, names)
         _send(saved, address, choice)
-    for note in notes:
-        _say(note)
+    if end is not None and not name:
+        _say(
+            "left out: the transactions after this backup, which are archived up to "
+            f"{moment_text(end)}. --until latest restores them, too"
+        )
 
 
-def _send(saved: SavedBackup, address: str, choice: Choice) -> None:
-    click.echo(f"{saved.name}: {_described(saved.contents.head)}")
+def _warn_of_unused_log(
+    location: Location, saved: SavedBackup, names: Sequence[str]
+) -> datetime | None:
+    """Warn of archived writes that a state lacks, and return up to when they are archived."""
+    ends, contents = {}, saved.contents
+    with suppress(BackupRefused):  # a single file's folder need not be readable
+        ends = later_writes(location, contents, names)
+        for text in dropped_with_their_groups(location, contents, names):
+            _warn(f"warning: {text}")
+    for group, end in ends.items():
+        text = f"the archive has later writes than this restore uses, up to {moment_text(end)}"
+        _warn(f"warning: {of_group(group, text)}")
+    return max(ends.values(), default=None)
+
+
+def _restore_group(
+    location: Location,
+    names: Sequence[str],
+    group: int,
+    moment: datetime | None,
+    choice: Choice,
+    address: str,
+) -> None:
+    if choice.only:
+        with choosing.last_state_of_group(location, names, group, moment) as (saved, _):
+            _send(saved, address, choice)
+        return
+    with (
+        _restoring(address) as (run, show),
+        GroupArchive(location, names, group, moment) as archive,
+    ):
+        restore_lost_group(archive, run, _say, show)
+
+
+@contextmanager
+def _restoring(address: str) -> Iterator[tuple[Run, ShowProgress]]:
+    """A function that runs the statements of a restore, and a progress bar."""
     address = served(address, writes=True)
     with connected(address) as driver, _bar() as show:
 
         def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Any]:
-            ends = statement == "RESTORE DATABASE END"
+            ends = statement == "RESTORE DATABASE END" or statement.startswith("DROP GROUP")
             with _refusals(address, ends=ends), driver.session(database=database) as session:
                 return list(session.run(statement, parameters))
 
         try:
-            restored = restore_backup(saved, run, choice, show)
+            yield run, show
         except PartlyRestored as error:
             raise Unknown(f"{error}.") from None
+
+
+def _send(saved: SavedBackup, address: str, choice: Choice) -> None:
+    contents = saved.contents
+    click.echo(f"{saved.name}: {_described(contents.head, is_whole=not contents.missing_groups)}")
+    with _restoring(address) as (run, show):
+        restored = restore_backup(saved, run, choice, show)
     with suppress(OSError):  # the exit status must say that it was done
         _report(restored)
 
@@ -685,12 +766,12 @@ def _bar() -> Iterator[Callable[[int, int], None]]:
         yield lambda done, size: progress.update(task, completed=done, total=size or None)
 
 
-def _described(head: BackupHead) -> str:
+def _described(head: BackupHead, *, is_whole: bool = True) -> str:
     scope = ""
     if isinstance(head, DatabasesHead) and head.only:
         scope = f"only the database {head.only}, with "
     elif isinstance(head, DatabasesHead) and head.databases > 1:
-        scope = f"all {head.databases} databases, with "
+        scope = f"{'all' if is_whole else 'only'} {head.databases} databases, with "
     return (
         f"{scope}{head.nodes} nodes and {head.relationships} relationships of cluster "
         f"{head.cluster_id}, as of log index {head.index}, made {head.created}, "

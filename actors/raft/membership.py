@@ -15,7 +15,8 @@ A witness has 128 added to its role. Versions that know no witnesses refuse such
 
 An id belongs to one server with one history. Those up to ``last_used_id`` that are not members
 have been members, or have been passed over, and never become one again: a server that returns
-under an old id without its disk would break promises that it no longer remembers.
+under an old id without its disk would break promises that it no longer remembers. A caller that
+prevents this by other means may lift the rule (``AddMember.any_id``).
 """
 
 from __future__ import annotations
@@ -159,9 +160,10 @@ class Membership:
     # Changing, by one server each
 
     def with_added(self, member: MemberEntry) -> Membership:
-        """Return this membership with a new member, whose id was never used."""
-        assert member.server_id > self.last_used_id, member
-        return Membership((*self.members, member), member.server_id)
+        """Return this membership with a new member."""
+        assert self.get(member.server_id) is None, member
+        members = sorted((*self.members, member), key=lambda one: one.server_id)
+        return Membership(tuple(members), max(member.server_id, self.last_used_id))
 
     def with_removed(self, server_id: int) -> Membership:
         """Return this membership without a member, which completes any replacement of it."""

@@ -110,7 +110,8 @@ def _is_address(address: str) -> bool:
 
 
 def _added(membership: Membership, change: AddMember) -> Membership | RefusalReason:
-    if change.server_id <= membership.last_used_id:
+    lowest_id = 1 if change.any_id else membership.last_used_id + 1
+    if change.server_id < lowest_id or change.server_id in membership.ids:
         return RefusalReason.ID_USED
     if change.role is MemberRole.VOTER:
         # It has nothing yet: as a voter it would only be in the way until it has everything.
@@ -234,6 +235,8 @@ def sync_members(state: State, leadership: Leadership) -> None:
     for peer in progress:
         if peer not in members:
             leadership.removed.setdefault(peer, 0)
+        else:  # it may have been added again
+            leadership.removed.pop(peer, None)
     leadership.errands = state.id not in state.membership.voters or any(
         member.role is MemberRole.JOINING or member.replaces for member in state.membership.members
     )

@@ -271,6 +271,10 @@ class AddMember:
     """Take in a server as LEARNER or as JOINING.
 
     ``replaces``, ``witness``: JOINING only; see MemberEntry.
+
+    ``any_id`` admits an id up to ``last_used_id``. The caller must then make sure that no server
+    returns under its id without its disk, and must not act on ``SoftState.removed``, which is also
+    true while such a server applies the entries from before its addition.
     """
 
     server_id: int
@@ -278,6 +282,7 @@ class AddMember:
     address: str = ""
     replaces: int = 0
     witness: bool = False
+    any_id: bool = False
 
 
 @dataclass(frozen=True, slots=True)

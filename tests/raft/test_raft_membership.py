@@ -227,6 +227,15 @@ def test_an_id_is_not_used_twice() -> None:
     assert change(core, AddMember(5, L)) is None
 
 
+def test_a_caller_that_vouches_for_the_disk_may_add_any_id() -> None:
+    core = grown()
+    assert change(core, RemoveMember(3)) is None
+    matched(core, 2)
+    assert change(core, AddMember(2, L, any_id=True)) is RefusalReason.ID_USED
+    assert change(core, AddMember(3, L, any_id=True)) is None
+    assert (core.membership.ids, core.membership.last_used_id) == ((1, 2, 3, 4), 4)
+
+
 def test_somebody_always_votes() -> None:
     core = leader(voters=(1,))
     assert change(core, RemoveMember(1)) is RefusalReason.LAST_VOTER

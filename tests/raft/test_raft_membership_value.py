@@ -129,7 +129,8 @@ def test_an_added_server_uses_up_all_ids_below_its_own() -> None:
     grown = THREE.with_added(M(7, J, "a:1", 3))
     assert (grown.ids, grown.last_used_id) == ((1, 2, 3, 7), 7)
     with pytest.raises(AssertionError):
-        grown.with_added(M(5, L))
+        grown.with_added(M(7, L))
+    assert grown.with_added(M(5, L)).last_used_id == 7
     assert grown.with_removed(7).last_used_id == 7
 
 

@@ -104,6 +104,7 @@ class CreateDatabase(_Change, frozen=True):
     dialect: str | None = None
     group: int | None = None  # None for the emptiest
     reachable: tuple[int, ...] = ()  # the further groups that have a leader
+    full: tuple[int, ...] = ()  # the groups that refuse new data
     branches: tuple[str, ...] = ()  # as in ``DropDatabase``
 
 
@@ -349,11 +350,18 @@ def _group_for(
             raise no_group(change.group)
         if group.draining:
             raise refused(f"Group {group.number} is being emptied, and takes no new databases")
+        if group.number in change.full:
+            raise refused(
+                f"Group {group.number} is full, and takes no new databases. Free some space there, "
+                "or leave the option group out",
+                codes.DATABASE_UNAVAILABLE,
+            )
         return group.number
     if not catalog.further:
         return FIRST_GROUP
     counts = Counter(record.group for record in directory if not record.is_branch)
-    usable = (one for one in catalog.groups if one.number in (FIRST_GROUP, *change.reachable))
+    with_room = {FIRST_GROUP, *change.reachable}.difference(change.full) or {FIRST_GROUP}
+    usable = [one for one in catalog.groups if one.number in with_room] or catalog.groups[:1]
     return min(usable, key=lambda one: (one.draining, counts[one.number])).number
 
 
@@ -392,6 +400,8 @@ def _alter(
     for field in ("nested_properties", "dialect"):
         if (value := getattr(change, field)) is not UNSET:
             values[field] = value
+    if change.online:
+        values["lost_group"] = 0
     altered = structs.replace(found, **values)
     if altered == found and change.fallback in (None, directory.inherited):
         return None

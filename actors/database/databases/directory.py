@@ -75,6 +75,8 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     # The group that holds it, and how often it has moved. A branch is where its parent is.
     group: int = FIRST_GROUP
     move_count: int = 0
+    # The group that was given up with its graph. It awaits a restore until START DATABASE.
+    lost_group: int = 0
 
     @property
     def is_branch(self) -> bool:
@@ -87,7 +89,9 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
 
     def stored_fields(self) -> tuple[Any, ...]:
         """The fields as they are written. Those about groups are left out until they are used."""
-        return structs.astuple(self)[: None if self.group or self.move_count else -2]
+        if self.lost_group:
+            return structs.astuple(self)
+        return structs.astuple(self)[: -1 if self.group or self.move_count else -3]
 
 
 # The database that every cluster begins with, and the only one that formats 1 to 3 know.

@@ -136,7 +136,7 @@ class Backups:
         # A restore must recognize the cluster of one database, whichever group has held that.
         if is_of_further_group := bool(only and databases.directory.group):
             place = replace(place, cluster_id=databases.users_cluster_id)
-        numbers = {record.number for record in directory if databases.directory.holds(record)}
+        numbers = {record.number for record in directory if databases.get(record.number)}
         branches = tuple(
             b for b in databases.directory.branches if b.parent in numbers and not past
         )
@@ -168,7 +168,7 @@ class Backups:
             known, wanted = parameters.get("known"), self._wanted(context, log_format)
             manifest = None if wanted is None else selection.manifest(wanted)
             if manifest and not only and parameters.get("group") == directory.group:
-                saved = directory.with_records(filter(directory.holds, directory))
+                saved = directory.with_records(one for one in directory if one.number in graphs)
                 manifest = as_part(manifest, directory, saved, graph_of, place)
             elif directory.catalog.further or directory.group:
                 if parameters.get("joins") is not True:

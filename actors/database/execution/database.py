@@ -13,6 +13,9 @@ A branch begins as a fork of its parent's view. It keeps a second fork as its *b
 merges. The base is a ``Database`` that no directory lists, so checkpoints treat it like any other.
 Idle branches and bases are closed at any size, since they share with others what is slow to open.
 
+A database of another group has no ``Database`` here, and so no graph that could be taken for its
+own. Only ``Databases.find`` returns it, as a ``RemoteDatabase``.
+
 A database is *suspended* on a server that could not apply an entry to it, because a block is
 damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/``) or restored.
 """
@@ -65,7 +68,7 @@ from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Writ
 from rayft.graph.storage.writes.compaction import adopt_pieces, compact, is_mostly_garbage
 from rayft.graph.storage.writes.growth import data_bytes
 
-__all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph", "owner_of"]
+__all__ = ["READ_ONLY", "Database", "Databases", "RemoteDatabase", "View", "open_graph", "owner_of"]
 
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
 # Databases in each comparison of digests besides those that were written.
@@ -117,6 +120,12 @@ class _Unreadable(Struct):
 
     def open(self, lend: Lender | None = None) -> Root:
         raise self.new_error()
+
+
+class RemoteDatabase(Struct, frozen=True):
+    """A database that another group holds. This server has only its record."""
+
+    record: DatabaseRecord
 
 
 class Database:
@@ -307,7 +316,12 @@ class Database:
         if self.moved_to is not None:
             return elsewhere(self.moved_to)
         state = "has been dropped or replaced"
-        if not self.dropped:
+        if (lost := self.record.lost_group) and not self.dropped:
+            state = (
+                f"was lost with group {lost}, and waits for its restore: rayft restore BACKUPS "
+                f"--lost_group {lost}"
+            )
+        elif not self.dropped:
             state = f"is stopped. START DATABASE `{self.name}` starts it"
         return GraphError(
             ErrorText(f"The database '{self.name}' {state}."),
@@ -469,7 +483,7 @@ class Database:
 
 
 class Databases:
-    """All databases of a server, as the committed directory lists them.
+    """The databases that a server's group holds, according to the committed directory.
 
     Only the state machine's thread changes it. Any thread may look up a database.
     """
@@ -501,11 +515,14 @@ class Databases:
         self._last_compared = 0
 
     def __iter__(self) -> Iterator[Database]:
-        return iter(list(self._by_number.values()))
+        """Yield the databases by ascending number, which is the same order on all servers."""
+        return (database for _, database in sorted(self._by_number.copy().items()))
 
     @property
     def default(self) -> Database:
-        return self.named(FIRST.name)
+        """The default database; in a further group, which never holds that, ``system``."""
+        found = self.find(FIRST.name)
+        return found if isinstance(found, Database) else self.system
 
     @property
     def dropped_count(self) -> int:
@@ -532,18 +549,27 @@ class Databases:
         return [database, *(self._by_number[record.number] for record in branches)]
 
     def get(self, number: int) -> Database | None:
-        """The database with a number, or the base of a branch."""
+        """The database with a number, or the base of a branch, if this group holds it."""
         if number >= 0:
             return self._by_number.get(number)
         branch = self._by_number.get(~number)
         return branch and branch.base
 
     def named(self, name: str) -> Database:
+        """Do as ``find``, but raise ``Redirect`` for a database of another group."""
+        found = self._by_name.get(name) or self.find(name)
+        if isinstance(found, RemoteDatabase):
+            raise elsewhere(found.record.group)
+        return found
+
+    def find(self, name: str) -> Database | RemoteDatabase:
         """The database with a name or alias. Raises ``GraphError`` if there is none."""
         found = self._by_name
         if (database := found.get(name)) is not None:
             return database
         while (record := self.directory.named(name)) is not None:
+            if not self.directory.holds(record):
+                return RemoteDatabase(record)
             if (database := self._by_number.get(record.number)) is not None:
                 if name in record.names:
                     found[name] = database
@@ -662,7 +688,7 @@ class Databases:
         closed = [one for one in oldest if not one.is_open][:_CLOSED_COMPARED]
         chosen = dict.fromkeys(chain(closed, (one for one in oldest if one.is_open), waiting))
         written = [database.record.number for database in islice(chosen, count)]
-        return sorted({self.default.record.number, *written, *others} - {SYSTEM.number})
+        return sorted({self.directory.default.number, *written, *others} - {SYSTEM.number})
 
     def compared(self, number: int) -> None:
         """Record that all servers take the digest of a database now."""
@@ -676,8 +702,13 @@ class Databases:
         stored = []
         for record in change.stored:
             database = self._by_number.get(record.number)
+            if not self.directory.holds(record):
+                stored.append(structs.replace(record, ttl_runs=None))
+                continue
             if database is None:
                 database = self._add(structs.replace(record, ttl_runs=None))
+                if record.lost_group:  # a checkpoint may have its graph from an earlier stay
+                    database.reset(database.record, Root.empty())
                 try:
                     self._fork(database, origin())
                 except DamageError:
@@ -691,21 +722,29 @@ class Databases:
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
         self._set_directory(directory, change.dropped)
 
-    def replace(self, records: Sequence[DatabaseRecord], roots: Roots) -> None:
-        """Give a database that has moved, and then its branches, new objects with these graphs.
+    def join_group(self, group: int, next_number: int) -> None:
+        """Become a further group, which does not hold the database that every log begins with."""
+        directory = Directory(self.directory, next_number, group=group)
+        self._set_directory(directory, [FIRST.number])
+
+    def hand_over(self, database: Database, moved: DatabaseRecord) -> None:
+        """Give up a database and its branches, which have moved as the record ``moved`` says.
 
         Transactions keep the old objects, so that none of them writes if the database comes back.
         """
-        old = self.with_branches(self._by_number[records[0].number])
-        for database in old:
-            database.moved_to = records[0].group
-            self._drop(database)
+        family = self.with_branches(database)
+        for one in family:
+            one.moved_to = moved.group
+        numbers = tuple(one.record.number for one in family)
+        self._set_directory(self.directory.changed(DirectoryChange((moved,), numbers[1:])), numbers)
+
+    def take_in(self, records: Sequence[DatabaseRecord], roots: Roots) -> None:
+        """Hold a database that has moved here, and then its branches, with these graphs."""
         for record in records:
             database = self._add(record)
             for one in filter(None, (database.base, database)):
                 one.reset(one.record, roots[one.record.number])
-        gone = tuple(branch.record.number for branch in old[1:])
-        self._set_directory(self.directory.changed(DirectoryChange(tuple(records), gone)), gone)
+        self._set_directory(self.directory.changed(DirectoryChange(tuple(records))), ())
 
     def _add(self, record: DatabaseRecord) -> Database:
         database = self._by_number[record.number] = Database(record, self)
@@ -735,6 +774,8 @@ class Databases:
         for number in dropped:
             if (database := self._by_number.pop(number, None)) is not None:
                 self._drop(database)
+            elif number in self.stored:  # release 0.6.0 stored an empty graph for one that had left
+                self.unsaved[number] = None
 
     def _drop(self, database: Database) -> None:
         for listed in (self.branched, self.uncompacted, self.uncompared, self.unswept):
@@ -772,20 +813,23 @@ class Databases:
         suspended: Iterable[int] = (),
     ) -> None:
         """Take the databases of a snapshot or a backup."""
-        gone = [number for number in self._by_number if directory.numbered(number) is None]
+        held = {record.number: record for record in filter(directory.holds, directory)}
+        gone = [number for number in self._by_number if number not in held]
         for number in gone:
+            if (moved := directory.numbered(number)) is not None:
+                self._by_number[number].moved_to = moved.group
             self._by_number[number].drop()  # while its graph is still stored
         self.stored, own = (roots, {}) if isinstance(roots, StoredRoots) else ({}, roots)
         self.pasts.shelf.restore(self.stored, own)
-        for record in directory:  # a parent comes before its branches
+        for record in held.values():  # a parent comes before its branches
             database = self._by_number.get(record.number) or self._add(record)
             database.reset(record, own.get(record.number))
             if database.base is not None:
                 database.base.reset(database.base.record, own.get(~record.number))
-        for number, nodes, relationships in branch_ids:
+        for number, nodes, relationships in (ids for ids in branch_ids if ids[0] in held):
             self._by_number[number].branch_ids = nodes, relationships
             self.branched[self._by_number[number]] = None
         self._set_directory(directory, gone)
         self.pasts.restore(())
-        for number in suspended:
+        for number in sorted(held.keys() & suspended):
             self.suspend(self._by_number[number])

@@ -33,7 +33,7 @@ from rayft.actors.database.execution.context import (
     RequestContext,
     Unanswered,
 )
-from rayft.actors.database.execution.database import Database, Databases, View
+from rayft.actors.database.execution.database import Database, Databases, RemoteDatabase, View
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.failures import (
     failure,
@@ -58,7 +58,7 @@ from rayft.actors.database.groups.status import awaiting_since
 from rayft.actors.database.past.states import Window
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.dialects import DIALECTS
-from rayft.actors.database.rpc.redirects import moving
+from rayft.actors.database.rpc.redirects import elsewhere, moving
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import (
     ANY_STALENESS,
@@ -191,13 +191,16 @@ class Executor:
             if (begun_in := self.databases.get(number)) is not None:
                 name = begun_in.name
         name = name or self.guard.home_database(request)
-        # A database's language is in its record, which is the first group's to change.
-        if self.databases.directory.catalog.version and (
-            type(request) is not SetLanguage or SEPARATOR in name
-        ):
+        if SEPARATOR in name:
             self.databases.check_held(name)
-        database = self.databases.named(name)
-        if database is not self.databases.system:
+        database = self.databases.find(name)
+        if isinstance(database, RemoteDatabase):
+            if type(request) is not SetLanguage:
+                raise elsewhere(database.record.group)
+            # A database's language is in its record, which is the first group's to change.
+            self.guard.check_access(request, database.record)
+            database = self.databases.system
+        elif database is not self.databases.system:
             self.guard.check_access(request, database.record)
         if not database.record.online and type(request) in (Begin, FindDatabase):
             raise database.unavailable()

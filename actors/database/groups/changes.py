@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from typing import Final, TypeAlias
+from uuid import UUID, uuid5
 
 from msgspec import Struct, structs
 
@@ -16,10 +17,19 @@ from rayft.actors.database.databases.catalog import (
     numbers_of,
 )
 from rayft.actors.database.databases.changes import no_group, refused
-from rayft.actors.database.databases.directory import Directory
-from rayft.actors.database.moves.queue import without_group
+from rayft.actors.database.databases.directory import Directory, DirectoryChange
+from rayft.actors.database.moves.queue import settle_moves, without_group
 
-__all__ = ["ChangeHosts", "CreateGroup", "DropGroup", "GroupChange", "Members", "decide_group"]
+__all__ = [
+    "ChangeHosts",
+    "CreateGroup",
+    "DropGroup",
+    "GiveUpGroup",
+    "GroupChange",
+    "Members",
+    "decide_giving_up",
+    "decide_group",
+]
 
 # The size of a group whose servers are not named.
 _SERVERS: Final = 3
@@ -45,6 +55,18 @@ class ChangeHosts(Struct, frozen=True, tag=True):
     added: dict[int, str] = {}
     removed: tuple[int, ...] = ()
     started: bool = False
+    joining: bool = False  # the added hosts have low ids, and are no members yet
+
+
+class GiveUpGroup(Struct, frozen=True, tag=True):
+    """Drop a lost group, and give its databases to other groups, empty and stopped."""
+
+    number: int
+    uuid: str  # from which those of the empty databases are derived
+    heirs: tuple[int, ...]  # the groups that serve, and have room
+    moved: dict[
+        int, bool
+    ] = {}  # by the id of each of its running moves: whether that counts as done
 
 
 GroupChange: TypeAlias = CreateGroup | DropGroup | ChangeHosts
@@ -61,8 +83,9 @@ class Members(Struct, frozen=True):
         """What the entry of a running group lacks. A server that is to join stays in it."""
         left_out = self.witnesses if group.number == FIRST_GROUP else ()
         wanted = {one: address for one, address in self.addresses.items() if one not in left_out}
-        added = {one: address for one, address in wanted.items() if one not in group.servers}
-        gone = tuple(one for one in group.servers if one not in wanted and one <= self.last_used_id)
+        listed = [one for one in group.servers if one not in group.joining]
+        added = {one: address for one, address in wanted.items() if one not in listed}
+        gone = tuple(one for one in listed if one not in wanted and one <= self.last_used_id)
         started = group.started or self.last_used_id > 0
         is_right = started == group.started and not added and not gone
         return None if is_right else ChangeHosts(group.number, added, gone, started)
@@ -118,7 +141,11 @@ def _with_hosts(catalog: Catalog, group: GroupRecord, change: ChangeHosts) -> Ca
     known = {server: address for server, address in change.added.items() if address}
     servers = dict.fromkeys((*group.servers, *change.added))
     kept = tuple(server for server in servers if server not in change.removed)
-    group = structs.replace(group, servers=kept, started=group.started or change.started)
+    waiting = (
+        {*group.joining, *change.added} if change.joining else {*group.joining} - {*change.added}
+    )
+    joining, started = tuple(sorted(waiting & {*kept})), group.started or change.started
+    group = structs.replace(group, servers=kept, joining=joining, started=started)
     return _with_addresses(catalog.with_group(group), catalog.addresses | known)
 
 
@@ -136,8 +163,41 @@ def _drop(group: GroupRecord, directory: Directory) -> Catalog:
     if held := [one.name for one in directory if one.group == number and not one.is_branch]:
         raise refused(
             f"Group {number} has the databases {', '.join(held[:10])}. Move them away first: "
-            f"DEALLOCATE DATABASES FROM GROUP {number}"
+            f"DEALLOCATE DATABASES FROM GROUP {number}. If the group is lost, run: "
+            f"rayft restore BACKUPS --lost_group {number}"
         )
     catalog = without_group(directory, number)
     others = tuple(one for one in catalog.groups if one is not group)
     return _with_addresses(structs.replace(catalog, groups=others), catalog.addresses)
+
+
+def decide_giving_up(change: GiveUpGroup, directory: Directory) -> DirectoryChange:
+    """The change that gives a group up. Raises ``GraphError`` if it is refused.
+
+    The databases keep their numbers, and thus their privileges, aliases and settings.
+    """
+    lost = change.number
+    if (group := directory.catalog.group(lost)) is None:
+        raise no_group(lost)
+    settled = settle_moves(directory, lost, change.moved)
+    directory = directory.changed(settled)
+    stored = {record.number: record for record in settled.stored}
+    counts = Counter(record.group for record in directory if not record.is_branch)
+    heirs = [one for one in directory.catalog.groups if one.number in {*change.heirs} - {lost}]
+    for record in (one for one in directory if one.group == lost and not one.is_branch):
+        if not heirs:
+            raise refused(f"No other group has a leader and room for the databases of group {lost}")
+        heir = min(heirs, key=lambda one: (one.draining, counts[one.number])).number
+        counts[heir] += 1
+        stored[record.number] = structs.replace(
+            record,
+            uuid=str(uuid5(UUID(change.uuid), str(record.number))),
+            capture="OFF",
+            ttl_runs=None,
+            online=False,
+            group=heir,
+            move_count=record.move_count + 1,
+            lost_group=record.lost_group or lost,
+        )
+    emptied = DirectoryChange(tuple(stored.values()))
+    return structs.replace(emptied, catalog=_drop(group, directory.changed(emptied)))

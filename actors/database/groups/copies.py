@@ -193,8 +193,8 @@ def fitted(copy: Copy, own: SharedState) -> Copy | None:
         return None
     if now.started and not version:  # a copy would bring its databases back empty
         raise refused(
-            f"Group {copy.group} has lost its directories. Put them back, or else drop its "
-            "databases and the group, and restore a backup",
+            f"Group {copy.group} has lost its directories. Put them back, or else give it up: "
+            f"rayft restore BACKUPS --lost_group {copy.group}",
             codes.DATABASE_UNAVAILABLE,
         )
     if version and (was is None or was.uuid != now.uuid):
@@ -222,6 +222,8 @@ def _placed(record: DatabaseRecord, directory: Directory, group: int) -> Databas
         return record
     if own.created_ms != record.created_ms and group in (own.group, record.group):
         raise diverged(group)
+    if record.lost_group and own.group != group and own.move_count < record.move_count:
+        return record  # its group was given up, and it begins empty in another one
     if (own.group == group) != (record.group == group) and own.move_count < record.move_count:
         raise refused(  # a move ends only after both of its groups have logged it
             f"Group {group} has lost the move of the database '{record.name}' to group "

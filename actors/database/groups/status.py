@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from math import inf
 
 from msgspec import Struct
 
@@ -18,6 +19,22 @@ class GroupStatus(Struct, frozen=True):
     catalog: Catalog
     members: Members
     databases: dict[int, int] = {}  # how many each group has, if that was asked
+    # Servers before ``formats.LOST_GROUPS`` leave the remaining fields out.
+    format: int = 0  # of the group's log
+    free_bytes: int | None = None  # the least free disk space of a voter, without its reserve
+    is_full: bool = False  # the leader refuses writes that add data, for lack of disk or memory
+    sizes: dict[int, int] = {}  # the estimated bytes of the databases that were asked for
+    arrived_bytes: int = 0  # of the database that is moving to this group
+    log_index: int = 0  # of the last applied command
+    archived_index: int = 0  # the last entry that `backup --every` has; 0 if there is no archive
+    archive_has_stopped: bool = False
+
+    @property
+    def room_bytes(self) -> float:
+        """The disk space that new databases may use."""
+        if self.is_full:
+            return 0
+        return inf if self.free_bytes is None else self.free_bytes
 
 
 def awaiting(groups: Iterable[int]) -> bytes:

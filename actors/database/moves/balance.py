@@ -1,52 +1,72 @@
 """Chooses the fewest moves that empty the draining groups, or that even all groups out.
 
 Groups are compared by their numbers of databases, as they are for a new database. The newest
-databases move first, since they tend to be the smallest.
+databases move first, since they tend to be the smallest. A database goes only to a group that has
+room for it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from math import inf
+from types import MappingProxyType
 
 from rayft.actors.database.databases.catalog import Catalog
 from rayft.actors.database.databases.changes import no_group, refused
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE, DatabaseRecord
+from rayft.actors.database.moves.space import needed_bytes
 
 __all__ = ["planned"]
 
 
 def planned(
-    records: Iterable[DatabaseRecord], catalog: Catalog, emptied: int | None = None
+    records: Iterable[DatabaseRecord],
+    catalog: Catalog,
+    emptied: int | None = None,
+    room: Mapping[int, float] | None = None,
+    sizes: Mapping[int, int] = MappingProxyType({}),
 ) -> dict[int, int]:
     """The targets of the databases that are to move, by their numbers. Raises ``GraphError``.
 
     With ``emptied``, only the databases of that group move. Moves in the queue count as done.
+    ``room`` has the free bytes of each group that serves; the others neither give nor get
+    databases. ``sizes`` has the bytes of the databases.
     """
     if emptied is not None and catalog.group(emptied) is None:
         raise no_group(emptied)
     counts = {one.number: 0 for one in catalog.groups if not one.draining and one.number != emptied}
     if not counts:
         raise refused("No other group takes databases. CREATE GROUP makes one")
-    movable: dict[int, list[int]] = {group.number: [] for group in catalog.groups}
+    free = {one.number: inf for one in catalog.groups} if room is None else dict(room)
+    counts = {group: 0 for group in counts if group in free}
+    movable: dict[int, list[DatabaseRecord]] = {group.number: [] for group in catalog.groups}
     queued = {one.database: one.target for one in catalog.moves if not one.failure}
     for record in records:
         if (group := queued.get(record.number, record.group)) in counts:
             counts[group] += 1
         if record.name != DEFAULT_DATABASE and record.number not in queued:
-            movable.setdefault(group, []).append(record.number)
+            movable.setdefault(group, []).append(record)
     targets: dict[int, int] = {}
 
-    def move(number: int) -> None:
-        target = targets[number] = min(counts, key=counts.__getitem__)
-        counts[target] += 1
+    def place(record: DatabaseRecord, count_max: float = inf) -> bool:
+        """Give a database to the emptiest group with room and at most ``count_max`` databases."""
+        size = sizes.get(record.number, 0)
+        fitting = [g for g in counts if counts[g] <= count_max and free[g] >= needed_bytes(size)]
+        if fitting:
+            target = targets[record.number] = min(fitting, key=counts.__getitem__)
+            counts[target] += 1
+            free[target] -= size
+        return bool(fitting)
 
-    for group in movable.keys() - counts.keys() if emptied is None else [emptied]:
-        for number in reversed(movable[group]):
-            move(number)
+    for group in (movable.keys() & free.keys()) - counts.keys() if emptied is None else [emptied]:
+        for record in reversed(movable[group]):
+            if not place(record):
+                raise refused(
+                    f"No group with a leader has room for the database '{record.name}' of group "
+                    f"{group}. SHOW GROUPS YIELD * shows their free space"
+                )
     while emptied is None and (sources := [group for group in counts if movable[group]]):
         source = max(sources, key=counts.__getitem__)
-        if counts[source] - min(counts.values()) <= 1:
-            break
-        move(movable[source].pop())
-        counts[source] -= 1
+        if place(movable[source].pop(), counts[source] - 2):
+            counts[source] -= 1
     return targets

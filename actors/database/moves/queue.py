@@ -6,7 +6,7 @@ in the queue until both groups are done with it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final, TypeAlias
 
 from msgspec import Struct, structs
@@ -23,6 +23,7 @@ __all__ = [
     "MoveChange",
     "SetDraining",
     "decide_moves",
+    "settle_moves",
     "without_group",
 ]
 
@@ -79,6 +80,19 @@ def decide_moves(change: MoveChange, directory: Directory) -> DirectoryChange | 
         if not move.failure and (record := directory.numbered(move.database)) is not None:
             stored.append(structs.replace(record, group=move.target, move_count=move.count))
     return None if catalog == directory.catalog else DirectoryChange((*stored,), catalog=catalog)
+
+
+def settle_moves(directory: Directory, lost: int, moved: Mapping[int, bool]) -> DirectoryChange:
+    """End the moves of a lost group. ``moved`` says by their ids which running ones are done."""
+    kept = (m for m in directory.catalog.moves if m.id or lost not in (m.source, m.target))
+    catalog, stored = structs.replace(directory.catalog, moves=tuple(kept)), []
+    for identity, is_done in moved.items():
+        end = EndMove(identity) if is_done else FailMove(identity, f"Group {lost} was given up")
+        decided = decide_moves(end, directory.changed(DirectoryChange(catalog=catalog)))
+        if decided is not None:
+            catalog = decided.catalog or catalog
+            stored += list(decided.stored)
+    return DirectoryChange(tuple(stored), catalog=catalog)
 
 
 def without_group(directory: Directory, number: int) -> Catalog:

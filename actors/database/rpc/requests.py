@@ -304,6 +304,7 @@ class Administer(Request, kw_only=True, tag=22):
     query: str
     repeated: bool = False  # an earlier leader may have executed it
     with_notes: bool = False  # SHOW SERVERS adds the column ``notes``
+    any_id: bool = False  # see ``raft.messages.AddMember``
 
 
 class Restart(Request, tag=23):
@@ -469,6 +470,7 @@ class ReadCatalog(StateRequest, kw_only=True, tag=60):
     """Ask for a ``groups.status.GroupStatus``, as JSON. With ``read_only`` it comes at once."""
 
     with_counts: bool = False
+    sizes_of: list[int] = []  # the numbers of databases; only with ``read_only``
 
 
 class ChangeGroups(Request, kw_only=True, tag=61):
@@ -491,7 +493,10 @@ class TakeCopy(Request, kw_only=True, tag=63):
 
 
 class KeepCatalog(Request, kw_only=True, tag=64):
-    """Have a host's server of the first group store the catalog (``storage/catalog_file.py``)."""
+    """Have a host's server of the first group store the catalog (``storage/catalog_file.py``).
+
+    The reply lists the directories of dropped groups that the host still has.
+    """
 
     catalog: bytes
 

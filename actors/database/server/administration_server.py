@@ -25,7 +25,7 @@ directory, from another address than before has moved, which is noted in the sam
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import Place
@@ -289,7 +289,7 @@ class Administrator:
         if isinstance(statement, TransferTo):
             self._transfer(pending, statement.server_id)
             return
-        change = self._change(statement)
+        change = self._change(statement, any_id=pending.request.any_id)
         if change is None:  # the server to be added has not come yet
             self._wait(pending, None)
             return
@@ -303,15 +303,15 @@ class Administrator:
         pending.proposed = True
         self._core.step(TransferLeadership(self._keep(pending), target))
 
-    def _change(self, statement: ServerAction) -> MembershipChange | None:
+    def _change(self, statement: ServerAction, *, any_id: bool) -> MembershipChange | None:
         """The membership change for a statement; None while the new server has not appeared."""
         match statement:
             case AddServer(server_id, address, learner, witness):
                 role = MemberRole.LEARNER if learner else MemberRole.JOINING
-                return self._addition(server_id, address, role, 0, witness=witness)
+                return self._addition(AddMember(server_id, role, address, 0, witness, any_id))
             case ReplaceServer(old_id, server_id, address, witness):
                 role = MemberRole.JOINING
-                return self._addition(server_id, address, role, old_id, witness=witness)
+                return self._addition(AddMember(server_id, role, address, old_id, witness, any_id))
             case RemoveServer(server_id):
                 return RemoveMember(server_id)
             case PromoteServer(server_id):
@@ -321,23 +321,20 @@ class Administrator:
             case _:
                 raise AssertionError(statement)
 
-    def _addition(
-        self, server_id: int, address: str, role: MemberRole, replaces: int, *, witness: bool
-    ) -> MembershipChange | None:
-        membership = self._core.membership
-        if server_id > membership.last_used_id:  # else the core says what is wrong
-            known = self.met.get(server_id)
-            if known is None or not known.alive or not known.place.directory:
-                self.wanted[server_id] = address
-                return None
-            if known.witness != witness:
-                self._send(server_id, KindWanted(witness))
-                return None
-            self.wanted.pop(server_id, None)
-            directory = known.place.directory
-        else:
-            directory = ""
-        return AddMember(server_id, role, Place(address, directory).text(), replaces, witness)
+    def _addition(self, added: AddMember) -> AddMember | None:
+        """An addition with the name of the server's directory; None until that server runs."""
+        membership, server_id = self._core.membership, added.server_id
+        if server_id <= membership.last_used_id and not added.any_id:
+            return added  # the core says what is wrong
+        known = self.met.get(server_id)
+        if known is None or not known.alive or not known.place.directory:
+            self.wanted[server_id] = added.address
+            return None
+        if known.witness != added.witness:
+            self._send(server_id, KindWanted(added.witness))
+            return None
+        self.wanted.pop(server_id, None)
+        return replace(added, address=Place(added.address, known.place.directory).text())
 
     def _is_settled(self) -> bool:
         """Whether an entry of this leader's own term is committed, and the membership with it."""

@@ -47,6 +47,7 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS, Request, StateRequest
 from rayft.actors.database.server.administration_server import AdminRequest
+from rayft.actors.database.server.group_status import group_status
 from rayft.actors.database.server.outcome_reply import outcome_reply
 from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.database.state_machine.state_machine import StateMachine
@@ -418,9 +419,8 @@ class Dispatcher:
 
     def _show_language(self, context: RequestContext) -> Reply:
         self._bind_loosely(context)
-        is_system = context.database.record is SYSTEM
-        database = self._machine.replica.database if is_system else context.database
-        return _packed(context, database.record.language)
+        record, default = context.database.record, self._executor.databases.directory.default
+        return _packed(context, (default if record is SYSTEM else record).language)
 
     def _storage_info(self, context: RequestContext) -> Reply | None:
         self._bind_loosely(context)
@@ -454,14 +454,17 @@ class Dispatcher:
         return None
 
     def _read_catalog(self, context: RequestContext) -> Reply | None:
-        request, sharing = context.request_as(requests.ReadCatalog), self._machine.commands.sharing
+        request = context.request_as(requests.ReadCatalog)
 
         def reply() -> Reply:
-            return _packed(context, json.encode(sharing.status(with_counts=request.with_counts)))
+            return _packed(context, json.encode(group_status(request, self._machine)))
 
         self._require_graph()
         if not self._machine.replica.cluster_id:
             raise NotLeader("This server is no member yet.")
+        if request.sizes_of:
+            self._executor.scheduler.long(lambda _: reply(), context)
+            return None
         if request.read_only:
             return reply()
 
@@ -497,8 +500,9 @@ class Dispatcher:
         formats.require(formats.REPAIR, machine.replica.format, "An erasure")
         number = None
         if request.only and machine.has_graph:
-            named = machine.replica.databases.named(request.only)
-            number = (named.parent or named).record.number  # a branch has its parent's blocks
+            record = machine.replica.databases.find(request.only).record
+            # A branch has its parent's blocks.
+            number = record.number if record.parent is None else record.parent
 
         def answer(*result: Any) -> None:
             self._executor.reply(context, _packed(context, list(result)))
@@ -511,7 +515,7 @@ class Dispatcher:
 
 def _check_before_first_copy(request: Request) -> None:
     """Refuse what needs users or databases, of which a new group knows none yet."""
-    if type(request) in _IN_DATABASE:
+    if type(request) in _IN_DATABASE or type(request) is requests.BackupLog:
         raise GraphError(
             f"Group {request.group} has no databases yet: it is starting, or has lost its "
             "directories. Nothing was done.",

@@ -30,7 +30,13 @@ from rayft.graph.storage.writes.growth import graph_bytes
 
 _PACKER = Packer()
 
-__all__ = ["acknowledged", "raft_info", "restarting", "server_status", "storage_info"]
+__all__ = [
+    "acknowledged",
+    "raft_info",
+    "restarting",
+    "server_status",
+    "storage_info",
+]
 
 # Each one becomes two series of metrics.
 LARGEST_DATABASES = 20
@@ -74,9 +80,9 @@ def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str
     }
 
 
-def acknowledged(request: Request) -> Reply:
-    """The reply to a request that has no result."""
-    return Reply(request.id, Status.DONE, body=_PACKER.pack(True))
+def acknowledged(request: Request, result: list[str]) -> Reply:
+    """The reply to a request whose result is a list of texts."""
+    return Reply(request.id, Status.DONE, body=_PACKER.pack(result))
 
 
 def restarting(request: Request, server_id: int) -> Reply:
@@ -92,9 +98,7 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
     """
     databases, guard = machine.replica.databases, machine.executor.guard
     listed = (one for one in list(databases.open) if one.record.number >= 0)
-    roots = (
-        (one.recent_root(), one.record) for one in listed if databases.directory.holds(one.record)
-    )
+    roots = ((one.recent_root(), one.record) for one in listed if not one.dropped)
     sizes = [(root.node_count, root.relationship_count, record) for root, record in roots]
     largest: list[list[Any]] = []
     for nodes, relationships, record in sorted(sizes, key=lambda size: -size[0] - size[1]):

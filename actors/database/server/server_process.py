@@ -172,7 +172,7 @@ class ServerProcess:
             tell_unheard=self._transport.announce_unheard,
             tell_readers=self._transport.announce_readers,
             removed=self._removed,
-            dismiss=lambda peer: self._transport.dismiss(peer, _left_text(peer)),
+            dismiss=self._dismiss,
             new_engine=engine_with_tasks(),
             reader_launcher=launcher,
             cores=usable_cores(),
@@ -302,7 +302,7 @@ class ServerProcess:
             return
         if server_id == self._settings.server_id:
             return
-        if self._assembly.server.was_removed(server_id):
+        if self._retires_ids and self._assembly.server.was_removed(server_id):
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
             return
         if max(newcomer.format, sender.format_in_force) < OLDEST_PEER:
@@ -417,17 +417,29 @@ class ServerProcess:
 
     # ----------------------------------------------------------------- callbacks
 
+    @property
+    def _retires_ids(self) -> bool:
+        """Whether a low id that is no member's means a removed server, as in the first group.
+
+        A further group may add any host. Its removed servers are ended by the catalog instead.
+        """
+        return not self._settings.group
+
+    def _dismiss(self, peer: int) -> None:
+        if self._retires_ids:
+            self._transport.dismiss(peer, _left_text(peer))
+
     def _removed(self) -> None:
         """Stop for good, because this server has applied its own removal."""
-        server_id = self._settings.server_id
-        self._end(REMOVED, removed_text(server_id, self._settings.directory))
+        if self._retires_ids:
+            self._end(REMOVED, removed_text(self._settings.server_id, self._settings.directory))
 
     def _inform(self, request: Request) -> Reply:
         if isinstance(request, requests.RaftInfo):
             return raft_info(request, self._assembly.core, self._assembly.replica)
         if isinstance(request, requests.KeepCatalog):
             self._catalog_file.keep(Catalog.decode(request.catalog))
-            return acknowledged(request)
+            return acknowledged(request, list(map(str, self._catalog_file.dropped_directories())))
         server_id, machine = self._settings.server_id, self._assembly.machine
         if isinstance(request, requests.Restart):
             log.info("an operator wants a restart")

@@ -162,11 +162,13 @@ class CommandQueue:
             else:
                 self._change_databases(context, change)
             return
-        if isinstance(request, SetLanguage) and context.database.record.number:
-            self._change_databases(
-                context, AlterDatabase(context.database.name, language=request.version)
-            )
-            return
+        if isinstance(request, SetLanguage):
+            name = request.database or executor.guard.home_database(request)
+            if (record := replica.databases.find(name).record).number:
+                self._change_databases(
+                    context, AlterDatabase(record.name, language=request.version)
+                )
+                return
         if request.group != FIRST_GROUP:
             raise elsewhere(FIRST_GROUP)
         if isinstance(request, (Register, SetLanguage)):
@@ -215,9 +217,12 @@ class CommandQueue:
             )
         if any(record.dialect for record in decided.stored):
             formats.require(formats.DIALECT_OPTION, replica.format, "The option dialect")
-        creates = any(replica.databases.get(record.number) is None for record in decided.stored)
-        if self._writer.room.disk_refusal and creates and not decided.dropped:
-            raise no_room(self._writer.room.disk_refusal)
+        room, directory = self._writer.room, replica.databases.directory
+        new = [record for record in decided.stored if directory.numbered(record.number) is None]
+        # The record of another group's database fits into the disks' reserve.
+        fits = all(record.group != FIRST_GROUP and room.has_disk_reserve() for record in new)
+        if room.disk_refusal and not fits and not decided.dropped:
+            raise no_room(room.disk_refusal)
         self._propose_directory(context, DatabasesChanged(decided, transaction_id(context)))
 
     def _propose_directory(self, context: RequestContext, command: log_commands.Command) -> None:

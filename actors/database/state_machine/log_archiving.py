@@ -62,6 +62,7 @@ class LogArchiving:
         self._pending: LogArchived | None = None  # since the last note; the least of several
         self._proposed_at = -NOTE_SECONDS
         self._heard = -1, 0.0  # the term in which an archive last asked, and until when that counts
+        self._reported_index = 0  # what an archive has last told this server
         self.lost = 0  # what followed this index was dropped before it was archived
 
     def submit(self, context: RequestContext) -> None:
@@ -83,6 +84,7 @@ class LogArchiving:
         # Who has more than there is keeps another cluster's log, and learns it from the answer.
         if 0 < index <= replica.applied_index:
             self._note(LogArchived(index, time_ms))
+            self._reported_index = index
             seconds = SILENT_SECONDS if after >= 0 else 0.0  # it wants no more entries
             self._heard = replica.leading_term, self._runtime.clock() + seconds
         cluster_id, whole_index = replica.cluster_id, replica.whole_index
@@ -117,6 +119,11 @@ class LogArchiving:
         archived = self._replica.archived
         behind = self._runtime.time_of_day() - archived.time_ms / 1000
         return archived.index if behind < GIVEN_UP_SECONDS else 0
+
+    @property
+    def archived_index(self) -> int:
+        """Like ``awaited_index``, but with the newest report, which may not be in the log yet."""
+        return self.awaited_index and max(self.awaited_index, self._reported_index)
 
     @property
     def has_stopped(self) -> bool:

@@ -423,8 +423,7 @@ class Replica:
     def _take_copy(self, copy: Copy) -> None:
         databases, users = self.databases, copy.users_after(self.users)
         if databases.directory.group != copy.group:  # it is the group's first copy
-            first = numbers_of(copy.group).start
-            databases.directory = Directory(databases.directory, first, group=copy.group)
+            databases.join_group(copy.group, numbers_of(copy.group).start)
         self._change_databases(structs.replace(copy.databases, catalog=copy.catalog))
         self.users, self.functions = users, copy.functions_after(self.functions)
 
@@ -448,14 +447,15 @@ class Replica:
 
     def _without_missing_branches(self, change: DirectoryChange) -> DirectoryChange:
         stored = tuple(record for record in change.stored if not record.is_branch)
-        dropped = tuple(number for number in change.dropped if self.databases.get(number))
+        dropped = tuple(filter(self.databases.directory.numbered, change.dropped))
         return structs.replace(change, stored=stored, dropped=dropped)
 
     def _change_databases(self, change: DirectoryChange) -> None:
         if not self.has_branches:
             change = self._without_missing_branches(change)
         for number in change.dropped:
-            self._led.pop(self._numbered(number), None)
+            if (database := self.databases.get(number)) is not None:
+                self._led.pop(database, None)
             self._written_at.pop(number, None)
             self.pasts.end(number)
         for record in change.stored:  # it may be new, or a branch that begins anew
@@ -478,9 +478,7 @@ class Replica:
         """Erase a database's past. If it keeps one, that begins with its committed graph."""
         self.pasts.end(number)
         database = self.databases.get(number)
-        if database is None or not self.databases.directory.holds(database.record):
-            return
-        if database.record.past_seconds:
+        if database is not None and database.record.past_seconds:
             with self._unless_damaged(database):
                 self.pasts.begin(
                     number,
@@ -567,30 +565,33 @@ class Replica:
             self.arrivals.add(command.records)
             return
         move, stage = command.transit.move, command.transit.stage
-        database = self.databases.get(move.database)  # it may have been dropped meanwhile
-        if database is not None and stage in (Stage.LEFT, Stage.SERVING):
-            for one in self.databases.with_branches(database):
-                self._led.pop(one, None)
-                self._written_at.pop(one.record.number, None)
-                self.pasts.end(one.record.number)
-            self._written_at[move.database] = self.applied_index
+        record = self.databases.directory.numbered(move.database)  # it may have been dropped
+        if record is not None and stage in (Stage.LEFT, Stage.SERVING):
             record = structs.replace(
-                database.record, group=move.target, move_count=move.count, ttl_runs=None
+                record, group=move.target, move_count=move.count, ttl_runs=None
             )
-            if command.manifest is None:
-                self.databases.replace([record], {record.number: Root.empty()})
-            else:
+            if (database := self.databases.get(move.database)) is not None:
+                self._leave(database, record)
+            if command.manifest is not None:
                 self._arrive(record, command.manifest, move.source)
         self.databases.transit = command.transit
         if stage in (Stage.SERVING, Stage.DISCARDED):
             self.arrivals.clear()
+
+    def _leave(self, database: Database, moved: DatabaseRecord) -> None:
+        for one in self.databases.with_branches(database):
+            self._led.pop(one, None)
+            self._written_at.pop(one.record.number, None)
+            self.pasts.end(one.record.number)
+        self._written_at[moved.number] = self.applied_index
+        self.databases.hand_over(database, moved)
 
     def _arrive(self, record: DatabaseRecord, manifest: MoveManifest, source: int) -> None:
         databases, index, roots = self.databases, self.applied_index, self.arrivals.graphs(manifest)
         records = manifest.records_with(record)[: None if self.has_branches else 1]
         self._written_at |= {one.number: index for one in records}
         self.outcomes.names.take(manifest.keys, index, is_whole=manifest.has_all_keys)
-        databases.replace(records, roots)
+        databases.take_in(records, roots)
         family = databases.with_branches(self._numbered(record.number))
         if any(manifest.branch_ids):
             family[0].branch_ids, databases.branched[family[0]] = manifest.branch_ids, None
@@ -705,7 +706,7 @@ class Replica:
         if self.databases.suspended and self.format < formats.REPAIR:
             return None
         self.pasts.save()
-        default = self.database.record
+        default = self.databases.directory.default
         meta = SnapshotMeta(
             self.applied_index,
             self.applied_term,

@@ -193,6 +193,12 @@ class RoomWatch:
         """A description of this server's shortage of memory; empty if there is none."""
         return self._own.memory_trouble(self._clock())
 
+    @property
+    def free_disk_bytes(self) -> int | None:
+        """The least free disk space of a voter, without the reserve; None before any report."""
+        free = [room.disk_free for _, room in self._voters() if room.when]
+        return max(min(free) - limits.DISK_FREE_BYTES_MIN, 0) if free else None
+
     def troubles(self) -> dict[int, list[ServerNote]]:
         """The notes on each server's shortage of disk space or memory, by server id."""
         now, rooms = self._clock(), list(self._rooms.items())
@@ -295,14 +301,16 @@ class RoomWatch:
                 raise no_room(_memory_text(server, memory, size_bytes))
 
     def _disk_refusal(self) -> ErrorText | None:
-        voters = self._host.voters()
+        voters, directory = self._host.voters(), self._replica.databases.directory
+        group = f" of group {directory.group}" if directory.catalog.further else ""
         if self._own.disk_full:
-            return _disk_text(f"server {self._host.server_id}, which leads,", self._own.disk_free)
+            leader = f"server {self._host.server_id}{group}, which leads,"
+            return _disk_text(leader, self._own.disk_free)
         full = {server: room.disk_free for server, room in self._voters() if room.disk_full}
         if not full or 2 * (len(voters) - len(full)) > len(voters):
             return None
         names = ", ".join(str(server) for server in sorted(full))
-        return _disk_text(f"each of the servers {names}", min(full.values()))
+        return _disk_text(f"each of the servers {names}{group}", min(full.values()))
 
     def successor(self) -> int:
         """The server that should take over from this leader, whose disk is nearly full, or 0.

@@ -10,7 +10,13 @@ from rayft.actors.base import formats
 from rayft.actors.base.addresses import Place
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.groups.changes import GroupChange, Members, decide_group
+from rayft.actors.database.groups.changes import (
+    GiveUpGroup,
+    GroupChange,
+    Members,
+    decide_giving_up,
+    decide_group,
+)
 from rayft.actors.database.groups.copies import Copy, SharedState, difference, fitted
 from rayft.actors.database.groups.status import GroupStatus
 from rayft.actors.database.moves.queue import MoveChange, decide_moves
@@ -69,9 +75,13 @@ class Sharing:
             copy = fitted(Copy.decode(request.copy), replica.shared)
             return None if copy is None else StateCopied(copy, transaction_id(context))
         change = json.decode(
-            context.request_as(requests.ChangeGroups).change, type=GroupChange | MoveChange
+            context.request_as(requests.ChangeGroups).change,
+            type=GroupChange | GiveUpGroup | MoveChange,
         )
         directory = replica.databases.directory
+        if isinstance(change, GiveUpGroup):
+            formats.require(formats.LOST_GROUPS, replica.format, "Giving up a group")
+            return DatabasesChanged(decide_giving_up(change, directory), transaction_id(context))
         if isinstance(change, MoveChange):
             decided = decide_moves(change, directory)
             return None if decided is None else DatabasesChanged(decided, transaction_id(context))

@@ -184,6 +184,13 @@ class Contents:
         return self.manifest.groups if self.manifest else ()
 
     @property
+    def missing_groups(self) -> list[int]:
+        """The groups that did not answer, and whose databases the backup therefore lacks."""
+        saved = {state.number for state in self.groups}
+        further = self.directory.catalog.further if saved else ()
+        return [group.number for group in further if group.number not in saved]
+
+    @property
     def chosen(self) -> DatabaseRecord | None:
         """The database that was saved alone. The head's index is in the log of its group."""
         is_alone = isinstance(self.head, DatabasesHead) and self.head.only

@@ -6,7 +6,6 @@ The host's server of the first group writes the file. The supervisor and the gat
 from __future__ import annotations
 
 import os
-import shutil
 import threading
 from contextlib import suppress
 from pathlib import Path
@@ -14,7 +13,8 @@ from pathlib import Path
 from msgspec import DecodeError
 
 from rayft.actors.base.errors import DirectoryRefused
-from rayft.actors.base.group_places import group_directories
+from rayft.actors.base.group_places import group_directory
+from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
 
@@ -37,6 +37,7 @@ class CatalogFile:
     def __init__(self, directory: DataDirectory) -> None:
         self._directory = directory
         self._lock = threading.Lock()
+        self._reported: set[Path] = set()  # the directories whose failed removal is in the log
         self.catalog = stored_catalog(directory.path)
 
     def keep(self, catalog: Catalog) -> None:
@@ -47,14 +48,58 @@ class CatalogFile:
                     self._directory.disk.replace(_NAME, catalog.encode())
                 self.catalog = catalog
 
+    def dropped_directories(self) -> list[Path]:
+        """This host's directories of dropped groups that may still hold data."""
+        catalog = self.catalog
+        dropped = (number for number in range(catalog.next_group) if catalog.group(number) is None)
+        paths = (group_directory(self._directory.path, number) for number in dropped)
+        return list(filter(_may_hold_data, paths))
+
     def remove_dropped(self) -> None:
         """Remove this host's directories of dropped groups, once their servers have ended."""
-        catalog = self.catalog
-        if len(catalog.groups) == catalog.next_group:
-            return
-        for number, path in group_directories(self._directory.path).items():
-            if number < catalog.next_group and catalog.group(number) is None:
-                with suppress(DirectoryRefused, OSError):
-                    os.close(DataDirectory.lock(path))
-                    shutil.rmtree(path)
-                    path.parent.rmdir()
+        for path in self.dropped_directories():
+            try:
+                os.close(DataDirectory.lock(path.resolve(strict=True)))
+                _remove_contents(path)
+            except (DirectoryRefused, OSError) as error:
+                if path not in self._reported:
+                    self._reported.add(path)
+                    log.warning("a dropped group's files remain", path=str(path), reason=str(error))
+                continue
+            with suppress(OSError):  # an empty mount point stays, as do other servers' directories
+                (path.unlink if path.is_symlink() else path.rmdir)()
+                path.parent.rmdir()
+
+
+def _contents(directory: Path) -> list[Path]:
+    return [path for path in directory.iterdir() if path.name != "lost+found"]
+
+
+def _may_hold_data(directory: Path) -> bool:
+    try:
+        return bool(_contents(directory))
+    except FileNotFoundError:  # a dangling link may lead to a disk that is not mounted
+        return any(one.is_symlink() and not one.exists() for one in (directory, directory.parent))
+    except OSError:
+        return True
+
+
+def _remove_contents(directory: Path) -> None:
+    """Empty a directory, which may be a symbolic link. Raises ``OSError`` if anything remains.
+
+    A link inside it may lead to the files of others, so it is left to the operator.
+    """
+    errors = []
+    for path in _contents(directory):
+        try:
+            if path.is_symlink():
+                raise OSError(f"{path} is a symbolic link")
+            if path.is_dir():
+                _remove_contents(path)
+                path.rmdir()
+            else:
+                path.unlink()
+        except OSError as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]

@@ -35,7 +35,6 @@ from rayft.actors.tools.backup.locations import Location
 from rayft.actors.tools.backup.point_in_time import (
     Plan,
     chains_of,
-    has_changes,
     moment_text,
     plan_restore,
     replay,
@@ -48,7 +47,7 @@ from rayft.actors.tools.backup.scratch import Scratch
 __all__ = [
     "backups_by_cluster",
     "backups_of_one_cluster",
-    "later_transactions",
+    "last_state_of_group",
     "latest_moment",
     "latest_moments",
     "only_in_older_backups",
@@ -113,34 +112,45 @@ def only_in_older_backups(location: Location, names: Sequence[str]) -> Iterator[
         seen |= things
 
 
-def later_transactions(location: Location, backup: SavedBackup, name: str) -> Iterator[str]:
-    """A sentence about the archived transactions that came after a backup, if there are any."""
-    ends, contents = [], backup.contents
-    for group in [state.number for state in contents.groups] or [FIRST_GROUP]:
-        folder, (cluster_id, index) = (
-            with_log_of(location, group),
-            contents.log_of(group) or ("", 0),
-        )
-        logs = log_heads(folder).readable
-        clusters = {cluster_id, *(head.cluster_id for head in logs.values() if head.backup == name)}
-        files = [(n, h) for n, h in logs.items() if h.cluster_id in clusters and h.last > index]
-        if has_changes(folder, files, index):
-            ends.append(chains_of(files)[-1].end)
-    if ends:
-        end = moment_text(max(ends))
-        yield (
-            f"left out: the transactions after this backup, which are archived up to {end}. "
-            "--until latest restores them, too"
-        )
+def _with_group(location: Location, names: Sequence[str], group: int) -> list[str]:
+    """These backups without those that lack a further group. Unreadable ones stay."""
+    outlines = backup_outlines(location).readable if group else {}
+    return [name for name in names if name not in outlines or outlines[name].log_of(group)]
+
+
+@contextmanager
+def last_state_of_group(
+    location: Location, names: Sequence[str], group: int, moment: datetime | None = None
+) -> Iterator[tuple[SavedBackup, datetime]]:
+    """One group's databases at a moment, or else at the end of its archive; and that time.
+
+    No other group's log is read. The state has branches if the group's last backup has them.
+    """
+    folder, names = with_log_of(location, group), _with_group(location, names, group)
+    if not names:
+        raise BackupRefused(f"no backup in {location.describe()} has group {group}")
+    outlines = backup_outlines(location).readable
+    manifest = outlines[names[-1]].manifest if names[-1] in outlines else None
+    choice = Choice(branches=bool(manifest and manifest.holds.branches))
+    end = moment or latest_moment(folder, names, choice, group)
+    plans = _plans(folder, names, end) if end else [_plan_without_log(folder, names[-1], group)]
+    end = end or plans[0].made
+    with temporary_file() as file:
+        _write_by_any(folder, plans, end, choice, file)
+        yield SavedBackup(file, f"group {group} as of {moment_text(end)}"), end
 
 
 def latest_moments(location: Location, names: Sequence[str], choice: Choice) -> dict[int, datetime]:
     """The ``latest_moment`` of each group whose log goes on behind the newest backup."""
     outlines, ends = backup_outlines(location).readable, {}
-    states = next((outlines[name].groups for name in reversed(names) if name in outlines), ())
-    for group in [state.number for state in states] or [FIRST_GROUP]:
+    newest = next((outlines[name] for name in reversed(names) if name in outlines), None)
+    further = newest.directory.catalog.further if newest else ()
+    for group in (FIRST_GROUP, *(one.number for one in further)):
         try:
-            if end := latest_moment(with_log_of(location, group), names, choice, group):
+            having = _with_group(location, names, group)
+            if having and (
+                end := latest_moment(with_log_of(location, group), having, choice, group)
+            ):
                 ends[group] = end
         except BackupRefused as error:
             raise BackupRefused(of_group(group, str(error))) from None
@@ -198,7 +208,8 @@ def state_at(
 
     def write_group(group: int, file: Path) -> None:
         folder, end = with_log_of(location, group), moment if ends is None else ends.get(group)
-        plans = _plans(folder, names, end) if end else [_plan_without_log(folder, names[-1], group)]
+        newest = (_with_group(location, names, group) or names)[-1]
+        plans = _plans(folder, names, end) if end else [_plan_without_log(folder, newest, group)]
         for text in _write_by_any(folder, plans, end or moment, choice, file):
             report(of_group(group, text))
 

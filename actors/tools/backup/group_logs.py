@@ -30,7 +30,7 @@ def with_log_of(location: Location, group: int) -> Location:
 
 def of_group(group: int, text: str) -> str:
     """A message that names its group, unless that is the first."""
-    return f"group {group}: {text}" if group else text
+    return f"group {group}: {text.replace(f'Group {group}: ', '')}" if group else text
 
 
 class _WithGroupLog:
@@ -128,11 +128,18 @@ class ClusterArchiver(LogArchiver):
     def before_backup(self) -> None:
         super().before_backup()
         for archiver in self._further.values():
-            archiver.before_backup()
+            if archiver.is_failing:
+                archiver.skip_backup()
+            else:
+                archiver.before_backup()
 
     def backup_made(self, name: str, made: BackupHead) -> str:
         with self._further_lock, damage_refused(name):
-            for state in outline_of(self._location, name).groups if self._further else ():
-                if archiver := self._further.get(state.number):
-                    archiver.backup_made(name, replace(made, index=state.index))
+            states = outline_of(self._location, name).groups if self._further else ()
+            indexes = {state.number: state.index for state in states}
+            for group, archiver in self._further.items():
+                if group in indexes and not archiver.is_failing:
+                    archiver.backup_made(name, replace(made, index=indexes[group]))
+                else:
+                    archiver.backup_missed()
             return super().backup_made(name, made)

@@ -12,7 +12,7 @@ all groups are asked again.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import replace
 from hashlib import sha256
@@ -33,7 +33,7 @@ from rayft.actors.database.storage.backup_file import (
 from rayft.actors.database.storage.backup_manifest import Manifest, graph_records
 from rayft.actors.tools.backup.files import BackupRefused, damage_refused, temporary_file
 
-__all__ = ["GroupMissing", "Part", "cluster_rows", "join"]
+__all__ = ["GroupMissing", "GroupUnavailable", "Part", "cluster_rows", "join"]
 
 # A move has no holder for less than a second, unless a leader is lost just then.
 ATTEMPTS_MAX = 60
@@ -56,6 +56,10 @@ class GroupMissing(_Unsettled):
         self.group = record.group
 
 
+class GroupUnavailable(BackupRefused):
+    """A further group has not begun its part. A ``Begin`` raises this."""
+
+
 class Part:
     """One group's backup, of which only the outline has been read. Raises ``CorruptionError``."""
 
@@ -70,10 +74,11 @@ class Part:
 
 
 def cluster_rows(
-    begin: Begin, pause: Callable[[float], None] = time.sleep
+    begin: Begin, pause: Callable[[float], None] = time.sleep, missing: dict[int, str] | None = None
 ) -> Generator[bytes, None, None]:
     """Yield the bytes of one backup, however many groups the cluster has.
 
+    With ``missing``, an unavailable group is left out, and is entered there with the reason.
     Raises ``BackupRefused``, and what ``begin`` raises.
     """
     for attempt in range(1, ATTEMPTS_MAX + 1):
@@ -86,10 +91,19 @@ def cluster_rows(
                     return
             numbers = [group.number for group in reversed(catalog.groups)]
             try:
-                parts = {n: Part(results.enter_context(begin(n, {"group": n}))) for n in numbers}
+                parts = {}
+                for number in [n for n in numbers if n not in (missing or ())]:
+                    try:
+                        parts[number] = Part(
+                            results.enter_context(begin(number, {"group": number}))
+                        )
+                    except GroupUnavailable as error:
+                        if missing is None:
+                            raise
+                        missing[number] = str(error)
                 _check_first_is_newest(parts)
                 _check_none_left_out(parts)
-                joined = join(parts)
+                joined = join(parts, missing=missing or ())
             except _Unsettled:
                 if attempt == ATTEMPTS_MAX:
                     raise
@@ -129,18 +143,22 @@ def _check_none_left_out(parts: Mapping[int, Part]) -> None:
                 raise _Unsettled(f"the database {record.name} is being replaced")
 
 
-def join(parts: Mapping[int, Part], only: str = "") -> Iterator[bytes]:
+def join(
+    parts: Mapping[int, Part], only: str = "", missing: Container[int] = ()
+) -> Iterator[bytes]:
     """The bytes of one backup with the databases of all parts.
 
     Raises ``BackupRefused`` at once if a database is in no part. With ``only``, the name of one
-    database, the others may be missing.
+    database, the others may be missing. So may those of the groups in ``missing``.
     """
     first, records = parts[FIRST_GROUP], []
     for listed in first.directory:
         try:
             if (held := _newest_copy(listed, parts)) is not None:
                 records.append(_with_own_fields(listed, held))
-        except _Unsettled:
+        except _Unsettled as error:
+            if isinstance(error, GroupMissing) and error.group in missing:
+                continue
             if not only or only.lower() in listed.names:
                 raise
     directory = first.directory.with_records(records)

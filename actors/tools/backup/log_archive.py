@@ -191,6 +191,19 @@ class LogArchiver:
                 self._report(f"the log is not archived at present: {error}")
             return self._written.cluster_id
 
+    def backup_missed(self) -> None:
+        """Note that the new backup lacks this log's group. Another is wanted when that is back."""
+        self.wants_backup, self._unconnected = False, bool(self._trouble)
+
+    @property
+    def is_failing(self) -> bool:
+        """Whether the last attempt to archive the log has failed."""
+        return bool(self._trouble)
+
+    def skip_backup(self) -> None:
+        """Do as ``before_backup`` for a log that is failing, without waiting for its leader."""
+        self._connects = False
+
     # ----------------------------------------------------------------- following
 
     def _follow(self) -> None:

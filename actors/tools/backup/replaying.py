@@ -76,7 +76,7 @@ class ReplayedBackup(Replica):
             self.format, directory = formats.GROUPS, state.own_directory(directory)
             records = [*directory, *(one for one in records if one.is_branch)]
         # These had left or were dropped by the end of the backup, which therefore lacks them.
-        lacking = [r.number for r in records if directory.holds(r) and r.number not in roots]
+        lacking = [r.number for r in records if r.number not in roots]
         listed = sorted((one for one in records if one.number >= 0), key=lambda one: one.number)
         self.databases.restore(directory.with_records(listed), roots, suspended=lacking)
         scratch.graphs = {}
@@ -98,12 +98,13 @@ class ReplayedBackup(Replica):
     def _apply_move(self, command: BlocksArrived | MoveAdvanced) -> None:
         transit = command.transit if isinstance(command, MoveAdvanced) else None
         database = transit and self.databases.get(transit.move.database)
-        if transit and database and transit.stage is Stage.SERVING:
+        record = transit and self.databases.directory.numbered(transit.move.database)
+        if transit and record and transit.stage is Stage.SERVING:
             self._departed.pop(transit.move.database, None)
             try:
                 self.arrivals.check(transit.top)
             except CorruptionError:
-                raise GraphError(f"the move of {database.name} began before that backup") from None
+                raise GraphError(f"the move of {record.name} began before that backup") from None
         elif transit and database and transit.stage is Stage.LEFT and not database.is_suspended:
             kept = self._departed[transit.move.database] = {}
             for one in self.databases.with_branches(database):
@@ -115,8 +116,8 @@ class ReplayedBackup(Replica):
         self.has_branches = False
 
     def _has_graph(self, record: DatabaseRecord) -> bool:
-        databases = self.databases
-        return databases.directory.holds(record) and record.number not in databases.suspended
+        database = self.databases.get(record.number)
+        return database is not None and not database.is_suspended
 
     def _without_missing_branches(self, change: DirectoryChange) -> DirectoryChange:
         known = super()._without_missing_branches(change)

@@ -11,7 +11,7 @@ database has to be created. A copy under another name gets no aliases, and is on
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
@@ -41,7 +41,15 @@ from rayft.actors.tools.backup.remote_directory import (
 from rayft.actors.tools.backup.saved import SavedBackup, SavedGraph
 from rayft.actors.tools.backup.upload import Uploader
 
-__all__ = ["NEVER_SAVED", "Choice", "PartlyRestored", "Restored", "check_holds", "restore_backup"]
+__all__ = [
+    "NEVER_SAVED",
+    "Choice",
+    "PartlyRestored",
+    "Restored",
+    "check_holds",
+    "reason_of",
+    "restore_backup",
+]
 
 NEVER_SAVED = "user-defined functions, past states, captured changes"
 
@@ -68,7 +76,7 @@ class Restored:
     head: BackupHead
     names: tuple[str, ...]  # of the databases in the cluster that were restored
     remarks: tuple[str, ...]  # what else the user should know
-    warnings: tuple[str, ...] = ()  # who may now read what was hidden
+    warnings: tuple[str, ...] = ()  # who may now read what was hidden, and which data is lacking
 
 
 def restore_backup(
@@ -96,7 +104,23 @@ def restore_backup(
     if restore.is_whole and (others := sorted(set(restore.existing.values()) - set(names))):
         restore.remarks.append(f"not in the backup, and left as they are: {listed(others)}")
     remarks = (*restore.remarks, *restore.access.remarks, *_left_out(contents, choice))
-    return Restored(contents.head, names, remarks, tuple(restore.access.warnings))
+    warnings = (*restore.access.warnings, *_lost_data(contents, restore.targets, choice))
+    return Restored(contents.head, names, remarks, warnings)
+
+
+def _lost_data(
+    contents: Contents, chosen: Iterable[DatabaseRecord], choice: Choice
+) -> Iterator[str]:
+    for group in () if choice.only else contents.missing_groups:
+        yield (
+            f"the backup lacks the databases of group {group}, which did not answer. With its "
+            "folder, --until latest takes them from an earlier backup and the archived log"
+        )
+    for record in (one for one in chosen if one.lost_group):
+        yield (
+            f"{record.name} was waiting for its restore when it was saved, and may be empty. "
+            f"--lost_group {record.lost_group} --database {record.name} restores its data"
+        )
 
 
 def check_holds(backup: SavedBackup, choice: Choice) -> None:
@@ -245,7 +269,7 @@ class _Restore:
             self._command(SET_FALLBACK)
         except Exception as error:  # the graph is restored, and the command must say so
             self.remarks.append(
-                f"the option fallback of neo4j was not set ({_reason(error)}). An upgrade from a "
+                f"the option fallback of neo4j was not set ({reason_of(error)}). An upgrade from a "
                 f"release with one database sets it; otherwise run: {SET_FALLBACK}"
             )
         else:
@@ -277,7 +301,7 @@ class _Restore:
         """Say what was done before an error."""
         empty = [name for name in self.created if name not in self.done]
         done = f" ({listed(self.done)})" if self.done else ""
-        text = f"{_reason(error)}. Restored before that: {len(self.done):,} of "
+        text = f"{reason_of(error)}. Restored before that: {len(self.done):,} of "
         text += f"{len(self.targets):,} databases{done}"
         for option, names in self.altered.items():
             text += f"; {option} was set for {listed(names)}"
@@ -285,7 +309,8 @@ class _Restore:
         return f"{text}To complete the restore, run it again with --replace"
 
 
-def _reason(error: Exception) -> str:
+def reason_of(error: Exception) -> str:
+    """The cause in an error's message, without its outcome."""
     text = str(getattr(error, "message", None) or error)
     return text.removesuffix(" Nothing was done.").rstrip(".")
 

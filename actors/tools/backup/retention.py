@@ -6,7 +6,8 @@
 2. the same job made it: a schedule with the same interval, or else a single run;
 3. N newer backups of that job stay, not counting the extra ones that the log asked for; and
 4. each thing in it (every database, the users, the branches) is also in a backup that stays, and
-   that is not of an earlier state.
+   that is not of an earlier state; and
+5. it is not the last one from which the archived log of a missing or lost group leads on.
 
 Only a run that archives the log deletes log files. It leaves every job the log from the job's
 oldest backup to its newest, and every other backup the files that lead on from it.
@@ -17,10 +18,11 @@ remains unknown counts as this run's, so that such backups expire, too.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from math import inf
+from types import MappingProxyType
 
 from msgspec import structs
 
@@ -54,9 +56,16 @@ class Verdict:
 
 
 def decide_retention(
-    backups: Mapping[str, Contents], logs: Mapping[str, LogHead], newest: str, policy: Policy
+    backups: Mapping[str, Contents],
+    logs: Mapping[str, LogHead],
+    newest: str,
+    policy: Policy,
+    log_bases: Mapping[int, Container[str]] = MappingProxyType({}),
 ) -> Verdict:
-    """Decide on the readable files of a folder, the oldest first. ``newest`` was just made."""
+    """Decide on the readable files of a folder, the oldest first. ``newest`` was just made.
+
+    ``log_bases`` names, by further group, the backups from which its archived log leads on.
+    """
     log_clusters = {head.backup: head.cluster_id for head in logs.values()}
     by_maker: dict[str, list[str]] = {}
     for name, backup in backups.items():
@@ -71,11 +80,17 @@ def decide_retention(
     start = _first_kept(own, backups, policy)
     held: dict[Hashable, tuple[int, ...]] = {}  # the newest state in which a thing is kept
     expired, last_copies = [], []
+    unsaved = {record.lost_group for record in backups[newest].directory if record.lost_group}
+    unsaved.update(backups[newest].missing_groups)
     for place, name in reversed(list(enumerate(own))):
         things, state = _things(backups[name]), _state_of(backups[name])
         lacking = {thing: text for thing, text in things.items() if held.get(thing, ()) < state}
         if policy.forget_dropped and backups[name].manifest and backups[newest].manifest:
             lacking = {t: text for t, text in lacking.items() if t in held or isinstance(t, str)}
+        for group in [one for one in sorted(unsaved) if backups[name].log_of(one)]:
+            lacking[group] = f"group {group}"
+            if name in log_bases.get(group, [name]):
+                unsaved.remove(group)
         if place < start and not lacking:
             expired.append(name)
             continue

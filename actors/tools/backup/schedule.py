@@ -83,7 +83,8 @@ class Schedule:
     """Makes backups on a schedule, and keeps the last ``keep`` of them, or all with 0.
 
     ``report`` is called with failures. ``archiver`` keeps the log beside the backups; it is
-    notified of each backup, and may ask for one at once.
+    notified of each backup, and may ask for one at once. ``is_partial`` says whether the last
+    backup lacks a group, which the metrics count as a failure.
     """
 
     def __init__(
@@ -96,6 +97,7 @@ class Schedule:
         forget_dropped: bool = False,
         metrics: BackupMetrics | None = None,
         archiver: LogArchiver | None = None,
+        is_partial: Callable[[], bool] = bool,
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
@@ -106,6 +108,7 @@ class Schedule:
         self._report = report
         self._metrics = metrics or BackupMetrics()
         self._archiver = archiver
+        self._is_partial = is_partial
         self._now = now
         self._sleep = sleep
         self.failing = False  # the last attempt failed
@@ -120,7 +123,10 @@ class Schedule:
         with Lease(self._location) as lease:
             name = lease.claim_name(self._now())
             head = self._make(name, lease, job)
-            self._metrics.newest(name)
+            if self._is_partial():
+                self._metrics.failed()
+            else:
+                self._metrics.newest(name)
             log_cluster_id = "" if archiver is None else archiver.backup_made(name, head)
             if self._keep:
                 policy = Policy(self._keep, job, log_cluster_id, self._forget_dropped)
@@ -143,15 +149,15 @@ class Schedule:
             self._report(f"{reason}. It is not deleted, because its cluster is unknown")
         if newest not in backups.readable:
             raise BackupRefused(f"{newest}, which is to replace them, cannot be read")
-        verdict = decide_retention(backups.readable, logs.readable, newest, policy)
+        groups = {state.number for one in backups.readable.values() for state in one.groups[1:]}
+        heads = {group: log_heads(with_log_of(self._location, group)).readable for group in groups}
+        bases = {g: {head.backup for head in heads[g].values()} for g in groups if heads[g]}
+        verdict = decide_retention(backups.readable, logs.readable, newest, policy, bases)
         for reason in verdict.reasons:
             self._report(reason)
-        groups = {state.number for one in backups.readable.values() for state in one.groups[1:]}
         for group in groups if policy.log_cluster_id else ():
-            folder = with_log_of(self._location, group)
-            heads = log_heads(folder).readable
-            for name in expired_group_logs(backups.readable, verdict, group, heads):
-                folder.remove(name)
+            for name in expired_group_logs(backups.readable, verdict, group, heads[group]):
+                with_log_of(self._location, group).remove(name)
         for name in verdict.expired:
             self._location.remove(name)
 
@@ -182,10 +188,12 @@ class Schedule:
     def _first_due(self, every: timedelta) -> datetime:
         """When the next backup is due, by this schedule's newest. Raises ``BackupRefused``."""
         job = Job(int(every.total_seconds()), self._archiver is not None)
-        backups = backup_outlines(self._location).readable.items()
+        outlines = backup_outlines(self._location).readable
+        backups = outlines.items()
         names = [name for name, one in backups if not one.manifest or one.manifest.holds.job == job]
         now = self._now()
         if not names:
             return now
-        self._metrics.newest(names[-1])
+        if whole := [name for name in names if not outlines[name].missing_groups]:
+            self._metrics.newest(whole[-1])
         return min(made_at(names[-1]) + every, now + every)

@@ -143,6 +143,7 @@ class CreateGroup(Action):
 class DropGroup(Action):
     number: int
     if_exists: bool = False
+    force: bool = False  # give up the graphs of a lost group, and log that is not archived
 
 
 @dataclass(frozen=True, slots=True)

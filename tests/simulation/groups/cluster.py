@@ -7,6 +7,7 @@ from collections.abc import Callable
 from random import Random
 
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.heartbeats import Heartbeats
 from rayft.actors.database.gateway.cluster.moving import keep_moving
 from rayft.actors.database.gateway.cluster.publishing import keep_publishing
 from rayft.actors.database.rpc.codec import decode_requests
@@ -55,7 +56,7 @@ class _Gateway(SimulatedGateway):
         super().__init__(cluster.groups[0], home)
         self._cluster = cluster
         jobs = keep_publishing(Caller(self.router)), keep_moving(Caller(self.router))
-        self.tasks = list(map(cluster.loop.create_task, jobs))
+        self.tasks = list(map(cluster.loop.create_task, (*jobs, Heartbeats(self.router).run())))
 
     def _send(self, server: Introduction, data: bytes) -> None:
         for request in decode_requests(data) if self.alive else ():

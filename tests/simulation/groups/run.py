@@ -253,7 +253,7 @@ class _Run:
 
     def _is_frozen(self, group: int) -> bool:
         replicas = self._cluster.groups[group].replicas()
-        return all(replica.databases.named(_SHOP).is_frozen for replica in replicas)
+        return all(any(one.is_frozen for one in replica.databases) for replica in replicas)
 
     def _is_quiet(self) -> bool:
         return len(replicas := self._replicas()) == 3 * len(HOSTS) and not any(

@@ -58,13 +58,12 @@ class Heartbeats:
 
     async def run(self) -> None:
         """Send heartbeats until the task is cancelled."""
-        async with asyncio.TaskGroup() as tasks:
-            while True:
-                if self._first.locator.has_groups:
-                    self._send_round(tasks)
-                await asyncio.sleep(INTERVAL_SECONDS)
+        while True:
+            if self._first.locator.has_groups:
+                self._send_round()
+            await asyncio.sleep(INTERVAL_SECONDS)
 
-    def _send_round(self, tasks: asyncio.TaskGroup) -> None:
+    def _send_round(self) -> None:
         earlier, self._sent, self._fetched_version = self._sent, {}, 0
         for router in list(self._first.routers.values()):
             view = router.view
@@ -79,7 +78,7 @@ class Heartbeats:
                     router.time_out(server)
                 heartbeat.missed += 1
                 if heartbeat.task is None or heartbeat.task.done():
-                    heartbeat.task = tasks.create_task(self._send(router, server_id, heartbeat))
+                    heartbeat.task = asyncio.create_task(self._send(router, server_id, heartbeat))
 
     async def _send(self, router: Router, server_id: int, heartbeat: _Heartbeat) -> None:
         caller, view = Caller(router), router.view

@@ -18,6 +18,7 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import FIRST_GROUP, Move
 from rayft.actors.database.gateway.cluster import publishing
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.group_survey import database_sizes
 from rayft.actors.database.gateway.cluster.publishing import (
     FAILURES,
     change_groups,
@@ -27,26 +28,27 @@ from rayft.actors.database.gateway.cluster.publishing import (
 )
 from rayft.actors.database.moves.protocol import Advance, Answer, Fetch, Look, Stage, Step, Store
 from rayft.actors.database.moves.queue import EndMove, FailMove
+from rayft.actors.database.moves.rounds import Rounds
+from rayft.actors.database.moves.space import needed_bytes, shortage
 from rayft.actors.database.rpc.requests import MoveStep
 from rayft.graph.errors import GraphError
 
 __all__ = ["MoveDriver", "keep_moving"]
 
-# A group has so long to answer a step, which is enough for several elections.
+# The timeout of a step, which is enough for several elections.
 STEP_SECONDS = 15.0
-# A step that a group puts off, such as for want of memory, is sent again for so long.
+# The timeout for repeating a step that a group puts off, such as for lack of memory.
 OBSTACLE_SECONDS = 60.0
 _PAUSE_SECONDS: Final = 0.02
-# A move is given up after so many interruptions. Each attempt goes on where the last one was.
+# The number of attempts before a move is given up. Each goes on where the last one was.
 _ATTEMPTS: Final = 4
-# Writes are stopped after a round that was so short, or no shorter than the last, or after so many.
-_SHORT_ROUND_SECONDS: Final = 0.1
-_ROUNDS_MAX: Final = 8
+# If the source has put the freeze off for this time, the driver copies the new writes first.
+_FREEZE_SECONDS: Final = 1.0
 _DECIDED: Final = Stage.LEFT, Stage.KEPT, Stage.SERVING, Stage.DISCARDED, Stage.OVER
 
 
 class _Decided(Exception):  # no error: the source's stage says how the move ends
-    """Somebody else has decided the move."""
+    """No further attempt can change the outcome of the move."""
 
 
 class MoveDriver:
@@ -94,10 +96,28 @@ class MoveDriver:
         if (await self._ask(move.source, Look(move))).stage is Stage.LEFT:
             await self._ask(move.target, Advance(move, Stage.SERVING))
 
+    async def has_moved_without(self, lost: int) -> bool:
+        """Whether the database counts as moved, by the group that survives the ``lost`` one."""
+        move = self._move
+        if lost == move.source:
+            return (await self._ask(move.target, Look(move))).stage is Stage.SERVING
+        return (await self._ask(move.source, Advance(move, Stage.KEPT))).stage is Stage.LEFT
+
+    async def _check_room(self) -> None:
+        """Raise ``_Decided`` if the database does not fit into the target."""
+        move, in_group = self._move, self._caller.in_group
+        sizes = await database_sizes(in_group(move.source), [move.database])
+        room = (await read_status(in_group(move.target))).room_bytes
+        if reason := shortage(move.target, needed_bytes(sizes.get(move.database, 0)), room):
+            self._problem = reason
+            raise _Decided
+
     async def _hand_over(self) -> None:
         move = self._move
         await self._step(move.source, Look(move))
         if (found := await self._step(move.target, Look(move))).stage is not Stage.READY:
+            if not found.data:
+                await self._check_room()
             # The target must have the database's record, and all that was revoked before.
             await publish(self._caller, (move.source, move.target), STEP_SECONDS)
             await self._step(move.target, Advance(move, Stage.READY, await self._copy(found.data)))
@@ -105,31 +125,38 @@ class MoveDriver:
 
     async def _copy(self, known: bytes) -> bytes:
         """Copy the blocks in rounds, the last one of the frozen database; return its top."""
-        move, pieces, rounds = self._move, count(), count(1)
+        move, pieces, rounds = self._move, count(), Rounds(self._clock())
         copy = self._caller.view.key ^ self._caller.router.delivery.new_id()
-        began, last_seconds = self._clock(), inf
+        deadline = inf
         while True:
-            piece, known = (
-                await self._step(move.source, Fetch(move, copy, next(pieces), known)),
-                b"",
-            )
+            piece = await self._step(move.source, Fetch(move, copy, next(pieces), known))
+            known = b""
             if piece.data:
                 await self._step(move.target, Store(move, piece.data))
+                rounds.add_piece()
             if piece.top:
                 return piece.top
             if piece.ends_round:
-                seconds, began = self._clock() - began, self._clock()
-                gains = _SHORT_ROUND_SECONDS < seconds < last_seconds
-                if not gains or next(rounds) >= _ROUNDS_MAX:
-                    await self._step(move.source, Advance(move, Stage.FROZEN))
-                last_seconds = seconds
+                obstacle = "It changes faster than it can be copied"
+                if rounds.leaves_little(self._clock()):
+                    freeze = Advance(move, Stage.FROZEN)
+                    obstacle = (await self._repeat(move.source, freeze, _FREEZE_SECONDS)).obstacle
+                if obstacle and self._clock() > deadline:
+                    raise GraphError(obstacle)
+                deadline = min(deadline, self._clock() + OBSTACLE_SECONDS)
+                rounds.begin_next(self._clock())
 
     async def _step(self, group: int, step: Step) -> Answer:
         """Send a step until no obstacle is left. Raises ``_Decided``."""
-        deadline = self._clock() + OBSTACLE_SECONDS
-        while (answer := await self._ask(group, step)).obstacle:
-            if self._clock() > deadline:
-                raise GraphError(answer.obstacle)
+        answer = await self._repeat(group, step, OBSTACLE_SECONDS)
+        if answer.obstacle:
+            raise GraphError(answer.obstacle)
+        return answer
+
+    async def _repeat(self, group: int, step: Step, seconds: float) -> Answer:
+        """Repeat a step for up to ``seconds`` while it meets an obstacle. Raises ``_Decided``."""
+        deadline = self._clock() + seconds
+        while (answer := await self._ask(group, step)).obstacle and self._clock() <= deadline:
             await asyncio.sleep(_PAUSE_SECONDS * (10 if isinstance(step, Store) else 1))
         if answer.stage in _DECIDED:
             raise _Decided

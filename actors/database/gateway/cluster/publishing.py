@@ -16,7 +16,7 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import FIRST_GROUP, Catalog, GroupRecord
 from rayft.actors.database.gateway.cluster.steps import ServerLost
-from rayft.actors.database.groups.changes import GroupChange
+from rayft.actors.database.groups.changes import GiveUpGroup, GroupChange
 from rayft.actors.database.groups.copies import diverged
 from rayft.actors.database.groups.status import GroupStatus
 from rayft.actors.database.moves.queue import MoveChange
@@ -64,7 +64,7 @@ async def read_catalog(caller: Caller) -> Catalog:
     return catalog
 
 
-async def change_groups(caller: Caller, change: GroupChange | MoveChange) -> bool:
+async def change_groups(caller: Caller, change: GroupChange | GiveUpGroup | MoveChange) -> bool:
     """Have the first group change the catalog, and return whether that was needed."""
     request = requests.ChangeGroups(change=json.encode(change))
     return not (await caller.in_group(FIRST_GROUP).write(request)).body

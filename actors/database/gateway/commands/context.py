@@ -50,6 +50,12 @@ class Context:
             )
         return self.parameters[text.name]
 
+    @property
+    def has_yield(self) -> bool:
+        """Whether the command has YIELD, which alone shows the further columns of a listing."""
+        selection = self.step.command.selection
+        return selection is not None and (selection.all_columns or bool(selection.yields))
+
     def string(self, text: Text) -> str:
         """Resolve a literal or parameter that must be a string. Errors never show its value."""
         value = self.value(text)

@@ -195,6 +195,7 @@ def _options(record: DatabaseRecord, listing: Listing) -> dict[str, Any]:
         "pastLimit": record.past_bytes_max,
         "nestedProperties": record.nested_properties,
         "dialect": record.dialect,
+        "lostGroup": record.lost_group,
         "fallback": listing.inherited and record.name == DEFAULT_DATABASE,
     }
     return {key: value for key, value in options.items() if value}

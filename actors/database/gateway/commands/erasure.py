@@ -10,16 +10,16 @@ A database that moves meanwhile may carry old blocks into a group that is done, 
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any, Final
 
-from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.databases.catalog import FIRST_GROUP, Catalog
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, decode_records
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.publishing import (
     FAILURES,
     publish,
     read_catalog,
-    tell_host,
 )
 from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.commands.context import Context
@@ -30,13 +30,18 @@ from rayft.graph.cypher.syntax import commands as c
 
 __all__ = ["FUNCTIONS"]
 
-# So long one server may take.
+# The timeout for a host to end the servers of a dropped group, and to delete their directories.
+DELETION_SECONDS = 10.0
+# The timeout for one server's erasure.
 SECONDS_MAX: Final = 6 * 3600.0
 _AWAY: Final = "It is away, or has not answered. Try again when it is back, or destroy its disk."
 _REMOVED: Final = "It was removed from the cluster. Destroy its data directory."
 _NEW_LEADER: Final = "Its term has ended meanwhile, so old files may have been sent. Try again."
 _NO_LEADER: Final = "It has no leader, or has not finished. Try again when it is online."
 _DROPPED: Final = "It is away, and may have a dropped group's files. Start it, or destroy its disk."
+_NOT_DELETED: Final = (
+    "It could not delete {}, of a dropped group. Delete that, and what it links to."
+)
 _MOVED: Final = "It was moving between groups meanwhile. Try again when it has arrived."
 
 
@@ -67,13 +72,31 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
         for kind, name, remedy in found:
             holders.append([kind, f"{name} of group {group}" if kind == "server" else name, remedy])
     if len(catalog.groups) < catalog.next_group:  # a host that hears of it deletes a dropped group
-        away = [h for h in list(first.view.addresses) if not await tell_host(first, h, catalog)]
-        holders += [["server", str(host), _DROPPED] for host in away]
+        for rows in await asyncio.gather(
+            *(_dropped_files(first, h, catalog) for h in first.view.addresses)
+        ):
+            holders += rows
     for number, (name, move_count, is_moving) in (await _places(first, only)).items():
         _, earlier_count, was_moving = before.get(number, (name, move_count, False))
         if is_moving or was_moving or move_count != earlier_count:
             holders.append(["database", name, _MOVED])
     return holders
+
+
+async def _dropped_files(first: Caller, host: int, catalog: Catalog) -> list[list[str]]:
+    """Wait for a host to delete its dropped groups, and return rows for what it may still have."""
+    cluster, deadline = first.as_cluster(FIRST_GROUP), first.view.clock() + DELETION_SECONDS
+    while True:
+        try:
+            request = requests.KeepCatalog(catalog=catalog.encode())
+            paths = await cluster.ask(host, request, DELETION_SECONDS)
+        except FAILURES:
+            return [["server", str(host), _DROPPED]]
+        if not paths or paths is True:  # release 0.6.0 does not list them
+            return []
+        if first.view.clock() > deadline:
+            return [["server", str(host), _NOT_DELETED.format(path)] for path in paths]
+        await asyncio.sleep(DELETION_SECONDS / 40)
 
 
 async def _places(first: Caller, only: str) -> dict[int, tuple[str, int, bool]]:

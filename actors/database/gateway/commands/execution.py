@@ -17,6 +17,7 @@ from rayft.actors.database.gateway.commands import (
     current_database,
     database_tables,
     databases,
+    dropping_groups,
     erasure,
     groups,
     memgraph_roles,
@@ -71,6 +72,7 @@ async def _no_effect(context: Context, action: c.NoEffect) -> Table:
 FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]]] = {
     **servers.FUNCTIONS,
     **groups.FUNCTIONS,
+    **dropping_groups.FUNCTIONS,
     **moves.FUNCTIONS,
     **erasure.FUNCTIONS,
     **users.FUNCTIONS,

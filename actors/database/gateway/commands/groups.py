@@ -1,4 +1,4 @@
-"""Commands that create, drop and show groups, and what groups add to other commands."""
+"""Commands that create and show groups, and what groups add to other commands."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
-from msgspec import json, structs
+from msgspec import structs
 
 from rayft.actors.base import formats
 from rayft.actors.base.errors import NotDone, OutcomeUnknown
@@ -20,9 +20,10 @@ from rayft.actors.database.databases.changes import (
     IfTaken,
     refused,
 )
-from rayft.actors.database.databases.directory import decode_records
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, decode_records
 from rayft.actors.database.gateway.cluster import publishing
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.group_survey import serving_groups, status_of
 from rayft.actors.database.gateway.cluster.publishing import (
     FAILURES,
     change_groups,
@@ -31,10 +32,9 @@ from rayft.actors.database.gateway.cluster.publishing import (
     read_status,
     tell_host,
 )
-from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.tables import Table
-from rayft.actors.database.groups.changes import ChangeHosts, CreateGroup, DropGroup
+from rayft.actors.database.groups.changes import ChangeHosts, CreateGroup
 from rayft.actors.database.groups.status import GroupStatus
 from rayft.actors.database.rpc import requests
 from rayft.graph.cypher.syntax import commands as c
@@ -45,6 +45,7 @@ __all__ = ["FUNCTIONS", "changing_members", "with_facts_of_groups"]
 # For the hosts of a new group to start its servers, and for those to find one another.
 _START_SECONDS: Final = 90.0
 _COLUMNS: Final = ("group", "servers", "leader", "databases", "status")
+_SPACE_COLUMNS: Final = ("sizeBytes", "freeBytes")
 
 
 async def _create(context: Context, action: c.CreateGroup) -> Table:
@@ -73,40 +74,37 @@ async def _create(context: Context, action: c.CreateGroup) -> Table:
     return ["group", "servers"], [[group.number, sorted(group.servers)]]
 
 
-async def _drop(context: Context, action: c.DropGroup) -> Table | None:
-    is_changed = await change_groups(context.caller, DropGroup(action.number, action.if_exists))
-    return None if is_changed else ([], [])
-
-
-async def _status_of(caller: Caller) -> GroupStatus | None:
-    """What a group's leader says, or else any of its servers; None if none answers."""
-    view = caller.view
-    for server in sorted(
-        view.servers, key=lambda one: (one != view.leader, not view.may_read(one))
-    ):
-        with suppress(ServerLost, TimeoutError):
-            request = requests.ReadCatalog(read_only=True, with_counts=True)
-            return json.decode(await caller.ask(server, request), type=GroupStatus)
-    return None
+async def _space_of(group: Caller, status: GroupStatus | None) -> list[int | None]:
+    """The size of the leader's directory, and the group's free space; None without a leader."""
+    with suppress(*FAILURES):
+        request = requests.StorageInfo(database=SYSTEM_DATABASE)
+        items = {
+            item: value for _, item, value in await group.ask(group.view.serving_leader, request)
+        }
+        return [items["disk_usage"], None if status is None else status.free_bytes]
+    return [None, None]
 
 
 async def _show(context: Context, action: c.ShowGroups) -> Table:
     caller, numbers = context.caller, context.caller.groups()
-    answers = await asyncio.gather(*(_status_of(caller.in_group(number)) for number in numbers))
+    answers = await asyncio.gather(*(status_of(caller.in_group(number)) for number in numbers))
     found = {number: one for number, one in zip(numbers, answers, strict=True) if one is not None}
     if not found:
         raise NotDone("No server answers. Try again, or use the address of another server.")
     newest = max(found.values(), key=lambda one: one.catalog.version)
 
-    def row(group: GroupRecord) -> list[Any]:
+    async def row(group: GroupRecord) -> list[Any]:
         own = found.get(group.number)
+        space = await _space_of(caller.as_cluster(group.number), own) if context.has_yield else []
         leader = caller.in_group(group.number).view.serving_leader
         if not leader:
             status = "no leader"
         elif own is None or own.catalog.version < max(group.needed, int(group.number > 0)):
             status = "behind"
+        elif group.draining:
+            status = "draining"
         else:
-            status = "draining" if group.draining else "online"
+            status = "full" if own.is_full else "online"
         servers = sorted(group.servers if own is None else own.members.addresses)
         return [
             group.number,
@@ -114,16 +112,19 @@ async def _show(context: Context, action: c.ShowGroups) -> Table:
             leader or None,
             newest.databases.get(group.number, 0),
             status,
+            *space,
         ]
 
-    return list(_COLUMNS), list(map(row, newest.catalog.groups))
+    rows = await asyncio.gather(*map(row, newest.catalog.groups))
+    return [*_COLUMNS, *_SPACE_COLUMNS * context.has_yield], rows
 
 
 async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
     """Add to a statement about databases what the first group does not know of the others."""
     if isinstance(change, CreateDatabase):
-        led = (number for number in caller.groups() if caller.in_group(number).view.serving_leader)
-        change = structs.replace(change, reachable=tuple(led))
+        serving = await serving_groups(caller)
+        full = tuple(number for number, status in serving.items() if status.is_full)
+        change = structs.replace(change, reachable=tuple(serving), full=full)
         if change.if_taken is not IfTaken.REPLACE:
             return change
     if isinstance(change, DropDatabase | CreateDatabase):
@@ -138,24 +139,30 @@ async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
 
 
 @asynccontextmanager
-async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncIterator[None]:
+async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncIterator[bool]:
     """Have a host start the server that a further group is to get, and keep a host that is needed.
 
-    The catalog hears of a server that has left from ``keep_publishing``.
+    Yields whether the server's id is below one that the group has had. The catalog hears of a
+    server that has left from ``keep_publishing``.
     """
     number = caller.group
     if number == FIRST_GROUP and isinstance(action, c.RemoveServer | c.ReplaceServer):
         await _check_unused(caller, getattr(action, "old_id", action.server_id))
     if number == FIRST_GROUP or not isinstance(action, c.AddServer | c.ReplaceServer):
-        yield
+        yield False
         return
-    host, members = action.server_id, (await read_status(caller.as_cluster(number))).members
-    if host <= members.last_used_id:
-        yield  # the leader says what is wrong with that id
+    host, status = action.server_id, await read_status(caller.as_cluster(number))
+    if host in status.members.addresses:
+        yield False  # the leader says that it is a member
         return
-    is_new = await change_groups(caller, ChangeHosts(number, {host: action.address}))
+    if is_low := host <= status.members.last_used_id:
+        first = await read_status(caller.as_cluster(FIRST_GROUP))
+        formats.require(formats.LOST_GROUPS, min(status.format, first.format), "A lower server id")
+    is_new = await change_groups(
+        caller, ChangeHosts(number, {host: action.address}, joining=is_low)
+    )
     try:
-        yield
+        yield is_low
     except (GraphError, NotDone):
         if is_new:
             with suppress(*FAILURES):
@@ -177,6 +184,5 @@ async def _check_unused(caller: Caller, host: int) -> None:
 
 FUNCTIONS: Final[dict[type, Any]] = {
     c.CreateGroup: _create,
-    c.DropGroup: _drop,
     c.ShowGroups: _show,
 }

@@ -7,7 +7,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, Final
 
-from rayft.actors.database.databases.catalog import FIRST_GROUP, Catalog
+from rayft.actors.database.databases.catalog import FIRST_GROUP, Catalog, Move
 from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.directory import (
     SEPARATOR,
@@ -18,6 +18,12 @@ from rayft.actors.database.databases.directory import (
 )
 from rayft.actors.database.gateway.cluster import moving
 from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.group_survey import (
+    await_leader,
+    database_sizes,
+    serving_groups,
+    status_of,
+)
 from rayft.actors.database.gateway.cluster.heartbeats import await_all_gateways
 from rayft.actors.database.gateway.cluster.publishing import (
     FAILURES,
@@ -38,6 +44,7 @@ from rayft.graph.errors import GraphError
 __all__ = ["FUNCTIONS"]
 
 _COLUMNS: Final = ("database", "fromGroup", "toGroup")
+_PROGRESS_COLUMNS: Final = ("copiedBytes", "estimatedBytes")
 _POLL_SECONDS: Final = 0.1
 _FAILED: Final = "Neo.DatabaseError.Statement.ExecutionFailed"
 
@@ -78,7 +85,13 @@ async def _reallocate(context: Context, action: c.ReallocateDatabases) -> Table:
         earlier = (await read_catalog(cluster)).moves
         await _await_moves(cluster, {move.database for move in earlier})
     catalog, records = await read_catalog(cluster), await _records(cluster)
-    targets = planned(records.values(), catalog, action.emptied)
+    await asyncio.gather(*(await_leader(cluster.in_group(one.number)) for one in catalog.groups))
+    room = {group: status.room_bytes for group, status in (await serving_groups(cluster)).items()}
+    sizes: dict[int, int] = {}
+    for group in (one for one in room if action.emptied in (None, one)):
+        own = (number for number, record in records.items() if record.group == group)
+        sizes |= await database_sizes(cluster.in_group(group), own)
+    targets = planned(records.values(), catalog, action.emptied, room, sizes)
     if action.is_dry_run:
         return _table(records, targets)
     return await _execute(context.caller, records, targets)
@@ -91,6 +104,15 @@ def _table(records: _Records, targets: dict[int, int]) -> Table:
 
 async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -> Table:
     cluster, waiting = caller.as_cluster(FIRST_GROUP), iter(targets.items())
+    pairs = {(records[number].group, target) for number, target in targets.items()}
+    for group in sorted({group for pair in pairs if pair[0] != pair[1] for group in pair}):
+        exists = (await read_catalog(cluster)).group(group) is not None
+        if exists and not await await_leader(cluster.in_group(group)):
+            raise GraphError(
+                f"Group {group} has no leader, or has lost its directories, so no database was "
+                "moved. Run the statement again when SHOW GROUPS calls it 'online'.",
+                code=_FAILED,
+            )
     while some := dict(islice(waiting, MOVES_MAX // 2)):
         await change_groups(caller, AddMoves(some))
         catalog, now = await _await_moves(cluster, set(some))
@@ -114,8 +136,9 @@ async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -
 async def _await_moves(cluster: Caller, numbers: set[int]) -> tuple[Catalog, _Records]:
     """Wait until these databases have no move, for as long as the groups have leaders."""
     clock = cluster.view.clock
-    led_at = clock()
+    led_at, leaderless = clock(), [FIRST_GROUP]
     while clock() - led_at < 4 * moving.STEP_SECONDS:
+        leaderless = [FIRST_GROUP]
         with suppress(*FAILURES):
             catalog = await read_catalog(cluster)
             own = [one for one in catalog.moves if one.database in numbers and not one.failure]
@@ -124,12 +147,13 @@ async def _await_moves(cluster: Caller, numbers: set[int]) -> tuple[Catalog, _Re
             groups = {group for one in own for group in (one.source, one.target)}
             near = [one for one in catalog.moves if groups & {one.source, one.target}]
             groups |= {g for one in near if not one.failure for g in (one.source, one.target)}
-            if all(cluster.in_group(group).view.serving_leader for group in groups):
+            leaderless = [g for g in sorted(groups) if not cluster.in_group(g).view.serving_leader]
+            if not leaderless:
                 led_at = clock()
         await asyncio.sleep(_POLL_SECONDS)
     raise GraphError(
-        "A move is recorded, but one of its groups or the first group has no leader. It ends by "
-        "itself when they are back. SHOW MOVES and SHOW GROUPS show how things stand.",
+        f"A move is recorded, but group {min(leaderless, default=FIRST_GROUP)} has no leader. The "
+        "move ends by itself when that is back. SHOW MOVES and SHOW GROUPS show how things stand.",
         code=codes.COMMIT_OUTCOME_UNKNOWN,
     )
 
@@ -147,7 +171,18 @@ async def _show(context: Context, action: c.ShowMoves) -> Table:
         if (record := records.get(move.database)) is not None:
             status = "failed" if move.failure else "moving" if move.id else "waiting"
             rows.append([record.name, move.source, move.target, status, move.failure or None])
-    return [*_COLUMNS, "status", "reason"], rows
+            if context.has_yield:
+                rows[-1] += await _progress(caller, move) if status == "moving" else [None, None]
+    return [*_COLUMNS, "status", "reason", *_PROGRESS_COLUMNS * context.has_yield], rows
+
+
+async def _progress(caller: Caller, move: Move) -> list[int | None]:
+    """The bytes that the target has, and the database's size; None if a group does not say."""
+    target, sizes = await asyncio.gather(
+        status_of(caller.as_cluster(move.target)),
+        database_sizes(caller.as_cluster(move.source), [move.database]),
+    )
+    return [target.arrived_bytes if target and target.format else None, sizes.get(move.database)]
 
 
 FUNCTIONS: Final[dict[type, Any]] = {

@@ -69,7 +69,8 @@ async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool
     """Have the leader show or change the servers. Raises what ``Caller.administer`` raises."""
     request = requests.Administer(query=str(checked(action)), with_notes=with_notes)
     try:
-        async with changing_members(caller, checked(action)):
+        async with changing_members(caller, checked(action)) as any_id:
+            request.any_id = any_id
             fields, rows = await caller.administer(request, changes=action != c.ShowServers())
     except GraphError as error:
         if error.code == codes.STATEMENT_SYNTAX_ERROR:  # the leader is older than the command
@@ -79,10 +80,7 @@ async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool
 
 
 async def _show_servers(context: Context, action: c.ShowServers) -> Table:
-    """As in other commands, only YIELD shows all columns."""
-    selection = context.step.command.selection
-    yields = selection is not None and (selection.all_columns or bool(selection.yields))
-    return await administer(context.caller, action, with_notes=yields)
+    return await administer(context.caller, action, with_notes=context.has_yield)
 
 
 async def _restart(context: Context, action: c.RestartServer) -> Table:

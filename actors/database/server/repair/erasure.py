@@ -153,8 +153,7 @@ class Erasure:
         return True
 
     def _chosen(self, wanted: _Wanted) -> list[DatabaseRecord]:
-        records = self._replica.databases.directory
-        held = filter(records.holds, records)
+        held = (one.record for one in self._replica.databases)
         return [one for one in held if wanted.database in (None, one.number, one.parent)]
 
     def _rewrite(

@@ -25,6 +25,7 @@ class Arrivals:
 
     def __init__(self) -> None:
         self.blocks = UploadedBlocks()
+        self.received_bytes = 0  # of this move, since the server started
         self._uncaptured_bytes = 0
 
     @property
@@ -35,9 +36,12 @@ class Arrivals:
     def add(self, records: bytes) -> None:
         blocks = split_records(records)
         self.blocks.add(blocks)
-        self._uncaptured_bytes += sum(block.size for block in blocks)
+        size = sum(block.size for block in blocks)
+        self._uncaptured_bytes += size
+        self.received_bytes += size
 
     def clear(self) -> None:
+        self.received_bytes = 0
         if self.blocks.names:
             self.blocks, self._uncaptured_bytes = UploadedBlocks(), CHECKPOINT_BYTES
 
@@ -65,6 +69,6 @@ class Arrivals:
 
     def restore(self, roots: Roots) -> None:
         """Go on with the blocks in the roots of a snapshot."""
-        self.blocks = UploadedBlocks()
+        self.blocks, self.received_bytes = UploadedBlocks(), 0
         if isinstance(stored := roots.get(ARRIVAL), StoredGraph):
             self.blocks = UploadedBlocks.stored(stored.top, stored.checkpoint)

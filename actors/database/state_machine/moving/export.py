@@ -8,6 +8,7 @@ manifest. Nothing here knows what a block holds.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import islice
 from typing import Final
 
@@ -16,8 +17,10 @@ from msgspec import msgpack, structs
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.moves.manifest import MoveManifest
 from rayft.actors.database.moves.protocol import Answer, Fetch, Stage
+from rayft.actors.database.past.space import used_bytes
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.checkpoint import StoredGraph
+from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.packed_blocks import PackedBlock, split_names
 from rayft.actors.database.storage.roots import Roots, StoredRoot, opened
 from rayft.actors.database.storage.uploaded_blocks import UploadedGraph
@@ -25,12 +28,28 @@ from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.storage.base.blocks import Block, Listing, Steps, blocks_of
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import SEARCH_VERSION, write_root
+from rayft.graph.storage.writes.growth import data_bytes
 
-__all__ = ["Export"]
+__all__ = ["Export", "estimated_bytes"]
 
 # A piece ends at this size before compression, or after so many steps. It becomes one log command.
 PIECE_BYTES = 2 * 2**20
 _PIECE_STEPS: Final = 50_000
+
+
+def estimated_bytes(replica: Replica, database: Database) -> int:
+    """Estimate the bytes that a move of a database copies. Any thread may ask.
+
+    A branch shares its parent's blocks, so it counts only as far as it is larger.
+    """
+    databases, total = replica.databases, 0
+    branches = databases.directory.branches_of(database.record)
+    with suppress(DamageError):
+        total = own = data_bytes(database.recent_root())
+        for branch in filter(None, (databases.get(record.number) for record in branches)):
+            total += max(data_bytes(branch.recent_root()) - own, 0)
+    pasts = (replica.pasts.get(record.number) for record in (database.record, *branches))
+    return total + sum(map(used_bytes, filter(None, pasts)))
 
 
 class Export:
@@ -40,6 +59,7 @@ class Export:
         self.key = first.move.id, first.copy
         self.piece = -1  # the number of the newest piece
         self.answer: Answer | None = None  # that piece; None while it is being made
+        self.round_bytes = 0  # the size of the database's graph when the newest round began
         self._known = set(split_names(first.known))
         self._walked: set[bytes] = set()  # the blocks of stored graphs that were looked at
         self._round: Iterator[None] | None = None
@@ -52,6 +72,7 @@ class Export:
         if self._round is None:
             family = replica.databases.with_branches(database)
             roots = _roots(replica, family)
+            self.round_bytes = data_bytes(database.recent_root())
             manifest = _manifest(replica, family) if stage is Stage.FROZEN else None
             self._round = self._write(roots, manifest)
         self.piece, self.answer = self.piece + 1, None

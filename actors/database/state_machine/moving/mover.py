@@ -33,6 +33,7 @@ from rayft.actors.database.moves.protocol import (
     advanced,
     stage_of,
 )
+from rayft.actors.database.moves.space import shortage, working_bytes
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import MoveStep
 from rayft.actors.database.state_machine.commit.writer import Writer
@@ -48,18 +49,21 @@ from rayft.actors.database.state_machine.restoring.restore_parts import CHECKPOI
 from rayft.actors.database.storage.packed_blocks import split_records
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["Mover"]
 
-# A database that has been frozen for so long gets its writes back.
+# The timeout after which a frozen database gets its writes back.
 FROZEN_SECONDS_MAX = 10.0
-# Before a database is frozen, its open transactions have so long to end, and new ones wait.
+# The time in which open transactions may end before a database is frozen. New ones wait.
 DRAIN_SECONDS = 0.25
-# A copy that nobody fetches holds its state for so long.
+# A database is not frozen if it has grown by more than this since the last round began.
+GROWTH_BYTES_MAX = 8 * 2**20
+# The timeout after which a copy that nobody fetches is given up.
 _IDLE_SECONDS_MAX: Final = 120.0
-# No further blocks are taken while so many bytes of them wait for a checkpoint.
+# No further blocks are taken while more bytes than this wait for a checkpoint.
 _HELD_BYTES_MAX: Final = 3 * CHECKPOINT_BYTES
-# A copy that begins anew is told of so many blocks that have arrived, and sends the others again.
+# The most arrived blocks that are named to a copy that begins anew. It sends the others again.
 _NAMES_MAX: Final = 500_000
 
 
@@ -140,9 +144,7 @@ class Mover:
     # ----------------------------------------------------------------- in the source
 
     def _held(self, move: Move) -> Database:
-        databases = self._replica.databases
-        database = databases.get(move.database)
-        if database is None or not databases.directory.holds(database.record):
+        if (database := self._replica.databases.get(move.database)) is None:
             raise refused("The database has been dropped or replaced", codes.DATABASE_NOT_FOUND)
         return database
 
@@ -152,6 +154,9 @@ class Mover:
         running = [one for one in self._executor.transactions.all() if one.database in family]
         if any(one.is_batched and one.running for one in running):
             return "A statement with CALL IN TRANSACTIONS has been running all the time"
+        copied = inf if self._export is None else self._export.round_bytes
+        if data_bytes(database.recent_root()) - copied > GROWTH_BYTES_MAX:
+            return "It grows faster than it can be copied"
         if now >= database.drains_until + FROZEN_SECONDS_MAX:  # otherwise it has had its time
             database.drains_until = now + 2 * DRAIN_SECONDS
         is_early = now < database.drains_until - DRAIN_SECONDS
@@ -173,10 +178,11 @@ class Mover:
     # ----------------------------------------------------------------- in the target
 
     def _store(self, context: RequestContext, step: Store) -> None:
-        for block in split_records(step.blocks):
-            block.unpack()
-        if self._writer.room.disk_refusal:
-            raise no_room(self._writer.room.disk_refusal)
+        size = sum(len(block.unpack()) for block in split_records(step.blocks))
+        needed = working_bytes(self._replica.arrivals.blocks.held_bytes + size)
+        free = self._writer.room.free_disk_bytes
+        if free is not None and (reason := shortage(step.move.target, needed, free)):
+            raise no_room(reason)
         try:
             if self._replica.arrivals.blocks.held_bytes > _HELD_BYTES_MAX:
                 raise no_room("The leader has not written the blocks to its disk yet.")

@@ -13,6 +13,7 @@ from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE
 from rayft.actors.database.auth.saved_access import denials_on, encode_access
 from rayft.actors.database.databases.standby_reports import StandbyReport
 from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.state_machine import log_commands
@@ -75,7 +76,7 @@ class StateSteps:
             and not asked.with_users
             and (report.absent or not asked.saved)
         ):
-            target = replica.databases.named(asked.databases[0][1]).record
+            target = replica.databases.find(asked.databases[0][1]).record
             report.readers = readers_of(users.changed(change, 0) if change else users, target)
         reply = partial(context.reply, Status.DONE, body=_row(report))
         if change is None:
@@ -111,8 +112,8 @@ class StateSteps:
             return
         last = replica.standby.get(report.only)
         if last and last.taken_over_at is not None and report.taken_over_at is None:
-            database = replica.databases.named(report.only) if report.only else replica.database
-            if replica.databases.directory.holds(database.record):
+            database = replica.databases.find(report.only) if report.only else replica.database
+            if isinstance(database, Database):
                 follows_anew = bool(database.head.changes.following)
             else:  # only its group knows; a command that began later repeats the take-over's time
                 follows_anew = report.time_ms == last.time_ms

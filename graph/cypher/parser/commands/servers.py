@@ -11,7 +11,7 @@
     PROMOTE SERVER 5    DEMOTE SERVER 5    RESTART SERVER 2
     SET SERVER 2 TO LEADER                           SET INSTANCE instance_2 TO MAIN
                                                      YIELD LEADERSHIP
-    SHOW GROUPS    CREATE GROUP [ON SERVERS 4, 5, 6]    DROP GROUP 2 [IF EXISTS]
+    SHOW GROUPS    CREATE GROUP [ON SERVERS 4, 5, 6]    DROP GROUP 2 [IF EXISTS] [FORCE]
     [DRYRUN] REALLOCATE DATABASES    [DRYRUN] DEALLOCATE DATABASES FROM GROUP 2
     ENABLE GROUP 2    SHOW MOVES
     SHOW RAFT INFO    SHOW STORAGE INFO    SHOW VERSION
@@ -117,7 +117,8 @@ def _create_group(reader: CommandReader) -> Action:
 
 
 def _drop_group(reader: CommandReader) -> Action:
-    return DropGroup(reader.integer("the number of a group"), reader.accept("IF EXISTS"))
+    number = reader.integer("the number of a group")
+    return DropGroup(number, reader.accept("IF EXISTS"), reader.accept("FORCE"))
 
 
 def _enable_group(reader: CommandReader) -> Action:
@@ -171,7 +172,7 @@ SERVER_FORMS: Final = (
     Form("YIELD LEADERSHIP", lambda _: TransferTo(0)),
     Form("SHOW GROUPS", lambda _: ShowGroups()),
     Form("CREATE GROUP", _create_group, "CREATE GROUP [ON SERVERS 4, 5, 6]"),
-    Form("DROP GROUP", _drop_group, "DROP GROUP 2 [IF EXISTS]"),
+    Form("DROP GROUP", _drop_group, "DROP GROUP 2 [IF EXISTS] [FORCE]"),
     Form("ENABLE GROUP", _enable_group, "ENABLE GROUP 2"),
     Form("[DRYRUN] REALLOCATE DATABASE|DATABASES", _reallocate, "[DRYRUN] REALLOCATE DATABASES"),
     Form(

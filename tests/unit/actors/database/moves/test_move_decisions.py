@@ -19,6 +19,7 @@ from rayft.actors.database.moves.queue import (
     decide_moves,
     without_group,
 )
+from rayft.actors.database.moves.rounds import Rounds
 from rayft.actors.database.state_machine import outcomes
 from rayft.actors.database.state_machine.log_commands import Named
 from rayft.graph.errors import GraphError
@@ -97,3 +98,25 @@ def test_keys_that_stay_behind_are_unknown_and_not_absent(monkeypatch, count):
     target.take(found, 20, is_whole=is_whole)
     assert list(filter(target.find, keys)) == keys[count - 3 : count]
     assert target.may_be_forgotten(0) == (count > 3)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "pieces", "frozen_after"),
+    [
+        ([0.05], 1, 1),
+        ([30, 3, 0.3, 0.03], 9, 4),
+        ([30, 0.5, 0.5], 9, 3),
+        ([1, 9, 9, 0.05], 9, 4),  # a load begins, and ends
+        ([2] * 20, 9, 8),
+        ([9] * 20, 9, None),
+        ([4, 4], 1, 2),  # slow hosts
+    ],
+)
+def test_a_database_is_frozen_only_when_little_is_left(seconds, pieces, frozen_after):
+    rounds, verdicts = Rounds(0), []
+    for duration in seconds:
+        for _ in range(pieces):
+            rounds.add_piece()
+        verdicts.append(rounds.leaves_little(duration))
+        rounds.begin_next(0)
+    assert next((n for n, freezes in enumerate(verdicts, 1) if freezes), None) == frozen_after

@@ -15,6 +15,7 @@ from bolt_groups import BoltGroups
 from neo4j.exceptions import ClientError, Neo4jError, TransientError
 
 from rayft.actors.database.auth import passwords
+from rayft.actors.database.execution.database import RemoteDatabase
 from rayft.actors.database.gateway.cluster import heartbeats, publishing
 from rayft.actors.database.gateway.cluster.moving import MoveDriver
 from rayft.actors.database.moves.protocol import Stage
@@ -96,6 +97,24 @@ def cluster():
         yield found
 
 
+def test_what_was_loaded_before_the_freeze_is_copied_while_writes_go_on(cluster, monkeypatch):
+    name, frozen_bytes, next_piece = cluster.create(1), [], export.Export.next_piece
+
+    def counted(self, stage):
+        answer = next_piece(self, stage)
+        frozen_bytes.append(len(answer.data) * (stage is Stage.FROZEN))
+        return answer
+
+    monkeypatch.setattr(export.Export, "next_piece", counted)
+    monkeypatch.setattr(mover, "GROWTH_BYTES_MAX", 20_000)
+    with cluster.held_before(Stage.FROZEN, name, 2) as moved:
+        load = "CALL (i) { CREATE (:N {i: i, text: randomUUID()}) } IN TRANSACTIONS"
+        cluster.run(f"UNWIND range(1, 5000) AS i {load}", name)
+    assert moved.result() == [[name, 1, 2]]
+    assert 0 < sum(frozen_bytes) < 20_000
+    assert len(cluster.run(VALUES, name)) == 5000
+
+
 def test_each_managed_transaction_counts_once(cluster):
     name, stops, done = cluster.create(0), Event(), Semaphore(0)
     cluster.run("UNWIND range(0, 19999) AS i CREATE (:N {i: i, n: 0})", name)
@@ -122,7 +141,7 @@ def test_each_managed_transaction_counts_once(cluster):
     total = sum(writer.result() for writer in writers)
     assert cluster.run("MATCH (n) RETURN count(n), sum(n.n)", name) == [[20_000, total]]
     for replica in map(cluster.replica, (1, 2)):
-        assert replica.databases.named(name).recent_root().node_count == 0
+        assert isinstance(replica.databases.find(name), RemoteDatabase)
         assert not replica.arrivals.blocks.names
 
 

@@ -1,0 +1,74 @@
+"""Asks groups for their status with short timeouts, so that a failing group delays no statement."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Final
+
+from msgspec import json
+
+from rayft.actors.base import limits
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.publishing import patience_with
+from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.groups.status import GroupStatus
+from rayft.actors.database.rpc.requests import ReadCatalog
+
+__all__ = ["await_leader", "database_sizes", "serving_groups", "status_of"]
+
+_POLL_SECONDS: Final = 0.1
+# The timeout for measuring databases, and how many one request measures.
+_SIZES_SECONDS: Final = 10.0
+_SIZES_BATCH: Final = 256
+
+
+async def _ask(
+    group: Caller, server: int, request: ReadCatalog, seconds: float
+) -> GroupStatus | None:
+    with suppress(ServerLost, TimeoutError):
+        return json.decode(await group.ask(server, request, seconds), type=GroupStatus)
+    return None
+
+
+async def status_of(group: Caller) -> GroupStatus | None:
+    """What a group's leader says, or else any of its servers; None if none answers."""
+    view = group.view
+    for server in sorted(view.responsive, key=lambda s: (s != view.leader, not view.may_read(s))):
+        request = ReadCatalog(read_only=True, with_counts=True)
+        if status := await _ask(group, server, request, limits.INFORMATION_SECONDS_MAX):
+            return status
+    return None
+
+
+async def serving_groups(caller: Caller) -> dict[int, GroupStatus]:
+    """The status of each group whose leader answers now, and can serve its databases."""
+
+    async def ask(group: Caller) -> GroupStatus | None:
+        request, seconds = ReadCatalog(read_only=True), limits.LISTING_SECONDS_MAX
+        status = await _ask(group, group.view.serving_leader, request, seconds)
+        return status if status and (status.catalog.version or not group.group) else None
+
+    numbers = caller.groups()
+    answers = await asyncio.gather(*(ask(caller.as_cluster(number)) for number in numbers))
+    return {number: one for number, one in zip(numbers, answers, strict=True) if one is not None}
+
+
+async def database_sizes(group: Caller, databases: Iterable[int]) -> dict[int, int]:
+    """The estimated bytes of some of a group's databases, as far as its leader answers."""
+    numbers, sizes = list(databases), dict[int, int]()
+    for start in range(0, len(numbers), _SIZES_BATCH):
+        request = ReadCatalog(read_only=True, sizes_of=numbers[start : start + _SIZES_BATCH])
+        if status := await _ask(group, group.view.serving_leader, request, _SIZES_SECONDS):
+            sizes |= status.sizes
+    return sizes
+
+
+async def await_leader(group: Caller) -> bool:
+    """Wait for as long as elections may take, and return whether a group serves then."""
+    view = group.view
+    deadline = view.clock() + patience_with(group)
+    while not view.serving_leader and view.clock() < deadline:
+        await asyncio.sleep(_POLL_SECONDS)
+    return view.is_serving

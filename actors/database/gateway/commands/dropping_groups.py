@@ -1,0 +1,94 @@
+"""DROP GROUP: ends an empty group once its log is archived, or with FORCE gives up a lost one."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from typing import Any, Final
+
+from rayft.actors.base import formats
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.databases.changes import refused
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.group_survey import (
+    await_leader,
+    serving_groups,
+    status_of,
+)
+from rayft.actors.database.gateway.cluster.heartbeats import await_all_gateways
+from rayft.actors.database.gateway.cluster.moving import MoveDriver
+from rayft.actors.database.gateway.cluster.publishing import change_groups, publish, read_status
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.groups.changes import DropGroup, GiveUpGroup
+from rayft.actors.database.moves.queue import AddMoves
+from rayft.graph.cypher.syntax import commands as c
+
+__all__ = ["FUNCTIONS"]
+
+# The timeout for the archive, which fetches the log every ten seconds, and confirms it later.
+ARCHIVE_SECONDS = 45.0
+_POLL_SECONDS: Final = 0.2
+
+
+async def _drop(context: Context, action: c.DropGroup) -> Table | None:
+    caller, number = context.caller, action.number
+    await change_groups(caller, AddMoves({}))  # has the leader check the client's right
+    first = caller.as_cluster(FIRST_GROUP)
+    if number != FIRST_GROUP and (await read_status(first)).catalog.group(number):
+        group = caller.as_cluster(number)
+        is_serving = await await_leader(group)
+        if action.force and not is_serving:
+            await _give_up(caller, number)
+            return None
+        status = await status_of(first)
+        has_databases = status is not None and number in status.databases
+        if action.force and has_databases:
+            raise refused(
+                f"Group {number} is not lost: it has a leader. Move its databases away, which "
+                f"loses no write: DEALLOCATE DATABASES FROM GROUP {number}"
+            )
+        if is_serving and not (action.force or has_databases):
+            await _await_archive(group)
+    is_changed = await change_groups(caller, DropGroup(number, action.if_exists))
+    return None if is_changed else ([], [])
+
+
+async def _await_archive(group: Caller) -> None:
+    """Wait until ``backup --every`` has a group's whole log, if that is archived at all."""
+    status, clock = await read_status(group), group.view.clock
+    last_index, deadline = status.log_index, clock() + ARCHIVE_SECONDS
+    while 0 < status.archived_index < last_index:
+        if status.archive_has_stopped or clock() > deadline:
+            raise refused(
+                f"The end of the log of group {group.group} is not archived yet, so its last "
+                "moments could never be restored. Let `rayft backup --every` run, and try again. "
+                f"To discard that log, run: DROP GROUP {group.group} FORCE"
+            )
+        await asyncio.sleep(_POLL_SECONDS)
+        status = await read_status(group)
+
+
+async def _give_up(caller: Caller, lost: int) -> None:
+    first = await read_status(caller.as_cluster(FIRST_GROUP))
+    formats.require(formats.LOST_GROUPS, first.format, "Giving up a group")
+    moved = {}
+    for move in first.catalog.moves:
+        if move.id and not move.failure and lost in (move.source, move.target):
+            other = move.target if lost == move.source else move.source
+            if await await_leader(caller.as_cluster(other)):
+                moved[move.id] = await MoveDriver(caller, move).has_moved_without(lost)
+            else:  # the database goes with the other group, which is lost, too
+                moved[move.id] = other == move.target
+    serving = await serving_groups(caller)
+    if lost in serving:
+        raise refused(f"Group {lost} is not lost: it has a leader again")
+    heirs = [
+        n for n, one in serving.items() if one.format >= formats.LOST_GROUPS and not one.is_full
+    ]
+    await change_groups(caller, GiveUpGroup(lost, secrets.token_hex(16), tuple(heirs), moved))
+    await publish(caller, heirs)
+    await await_all_gateways()
+
+
+FUNCTIONS: Final[dict[type, Any]] = {c.DropGroup: _drop}

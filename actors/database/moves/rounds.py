@@ -1,0 +1,45 @@
+"""Decides after each round of a copy whether little enough is left to freeze the database.
+
+A round copies what was written during the one before. So the duration of the last round predicts
+for how long a freeze would stop writes.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Final
+
+__all__ = ["Rounds"]
+
+# After a round of this duration, a further one would gain nothing that clients notice.
+_SHORT_SECONDS: Final = 0.1
+# The longest round after which the database is frozen, once rounds no longer get shorter.
+_STEADY_SECONDS_MAX: Final = 1.0
+# From this round on, the higher limit applies, and rounds need not have stopped getting shorter.
+_LATE_ROUND: Final = 8
+_LATE_SECONDS_MAX: Final = 3.0
+
+
+class Rounds:
+    """The rounds of one copy, of which the first begins at ``now``."""
+
+    def __init__(self, now: float) -> None:
+        self._number, self._began, self._pieces = 1, now, 0
+        self._last_seconds = inf
+
+    def add_piece(self) -> None:
+        self._pieces += 1
+
+    def leaves_little(self, now: float) -> bool:
+        """End a round, and return whether to freeze the database."""
+        seconds, before = now - self._began, self._last_seconds
+        self._last_seconds, is_late = seconds, self._number >= _LATE_ROUND
+        if _SHORT_SECONDS < seconds < before and not is_late:
+            return False
+        # A round of one piece is as short as these hosts can make it.
+        return self._pieces <= 1 or seconds <= (
+            _LATE_SECONDS_MAX if is_late else _STEADY_SECONDS_MAX
+        )
+
+    def begin_next(self, now: float) -> None:
+        self._number, self._began, self._pieces = self._number + 1, now, 0

@@ -1,0 +1,35 @@
+"""The disk space that a move needs in its target, so that the databases there can go on writing."""
+
+from __future__ import annotations
+
+from typing import Final
+
+__all__ = ["needed_bytes", "shortage", "working_bytes"]
+
+_MIB: Final = 2**20
+# A move leaves this free for the writes of other databases.
+_HEADROOM_BYTES: Final = 64 * _MIB
+# The most that a target keeps in its log and its memory until a checkpoint has stored it.
+_BUFFERED_BYTES_MAX: Final = 96 * _MIB
+# Buffered blocks are yet to be written, by servers that may share one disk.
+_COPIES: Final = 3
+
+
+def working_bytes(buffered_bytes: int) -> int:
+    """The space that must stay free while some blocks of a move wait for a checkpoint."""
+    return _HEADROOM_BYTES + _COPIES * min(buffered_bytes, _BUFFERED_BYTES_MAX)
+
+
+def needed_bytes(size_bytes: int) -> int:
+    """The space that must be free before a database of this size begins to move."""
+    return size_bytes + working_bytes(size_bytes)
+
+
+def shortage(group: int, needed: int, room: float) -> str:
+    """The reason to refuse a move that needs more bytes than a group has; empty if it fits."""
+    if needed <= room:
+        return ""
+    return (
+        f"Group {group} has no room for it: the move needs {needed // _MIB:,} MiB, and "
+        f"{int(room) // _MIB:,} MiB can be used there"
+    )

@@ -1,0 +1,174 @@
+"""Gives a lost group up, and restores its databases into other groups: ``restore --lost_group``.
+
+The archive is replayed before anything changes. DROP GROUP ... FORCE then leaves each database
+empty and stopped in another group, with the option ``lostGroup``. It is started when its graph has
+arrived. So no client sees it empty, and a second run goes on where the first one has failed.
+
+Names, aliases, settings and privileges were not lost, and are not taken from the archive.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import partial
+
+from msgspec import structs
+
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord, Directory
+from rayft.actors.database.storage.backup_manifest import graph_records
+from rayft.actors.tools.backup.choosing import last_state_of_group
+from rayft.actors.tools.backup.files import BackupRefused, ShowProgress
+from rayft.actors.tools.backup.listing import backup_outlines
+from rayft.actors.tools.backup.locations import Location
+from rayft.actors.tools.backup.point_in_time import moment_text
+from rayft.actors.tools.backup.remote_directory import (
+    Run,
+    listed,
+    read_directory,
+    setting_statements,
+)
+from rayft.actors.tools.backup.restoring import PartlyRestored, reason_of
+from rayft.actors.tools.backup.saved import SavedBackup
+from rayft.actors.tools.backup.upload import Uploader
+
+__all__ = ["GroupArchive", "restore_lost_group"]
+
+
+@dataclass(frozen=True, slots=True)
+class _ArchivedDatabase:
+    """A database in the last state of one group's archive."""
+
+    record: DatabaseRecord
+    state: SavedBackup
+    has_left: bool  # it has moved on from that group, and this is the graph that it took along
+
+
+class GroupArchive(ExitStack):
+    """The last archived states of a lost group's databases. Raises ``BackupRefused``."""
+
+    def __init__(
+        self, location: Location, names: Sequence[str], group: int, moment: datetime | None
+    ) -> None:
+        super().__init__()
+        self._state_of = partial(last_state_of_group, location, names, moment=moment)
+        self._found: dict[int, list[_ArchivedDatabase]] = {}  # by the time of their creation
+        outlines = backup_outlines(location).readable
+        groups = {one.number for name in outlines.keys() & names for one in outlines[name].groups}
+        self._unread = groups - {group}
+        self.group = group
+        self.end = self._read(group)
+
+    def _read(self, group: int) -> datetime:
+        state, end = self.enter_context(self._state_of(group))
+        for part in state.contents.groups:
+            own = {r.number for r in Directory.decode(part.directory) if r.group == group}
+            for record in state.contents.directory:
+                found = _ArchivedDatabase(record, state, record.number not in own)
+                self._found.setdefault(record.created_ms, []).append(found)
+        return end
+
+    def find(self, present: DatabaseRecord) -> _ArchivedDatabase | None:
+        """The newest state of one of the cluster's databases, which may have been renamed since."""
+        found = self._newest(present)
+        # If its arrival was not archived, the log of the group that it has left has its graph.
+        while (found is None or found.has_left) and self._unread:
+            with suppress(BackupRefused):
+                self._read(self._unread.pop())
+        return self._newest(present)
+
+    def _newest(self, present: DatabaseRecord) -> _ArchivedDatabase | None:
+        found = self._found.get(present.created_ms, [])
+        if len({one.record.number for one in found}) > 1:
+            found = [one for one in found if one.record.name == present.name]
+        return max(found, key=lambda one: one.record.move_count, default=None)
+
+
+def restore_lost_group(
+    archive: GroupArchive, run: Run, report: Callable[[str], None], progress: ShowProgress
+) -> None:
+    """Give the archive's group up, and restore its databases.
+
+    Raises ``PartlyRestored``; or else ``BackupRefused`` or what ``run`` raises, before any change.
+    """
+    group = archive.group
+    before = {one.name: one for one in _databases(run) if group in (one.group, one.lost_group)}
+    if not before:
+        raise BackupRefused(
+            f"the cluster has no database of group {group}. Add --database NAME to restore one "
+            f"that was dropped. DROP GROUP {group} FORCE ends a lost group without databases"
+        )
+    if not any(map(archive.find, before.values())):
+        raise BackupRefused(
+            f"these backups have none of the databases of group {group}: {listed([*before])}. "
+            "They are of another cluster, or older than those databases"
+        )
+    run(SYSTEM_DATABASE, f"DROP GROUP {group:d} IF EXISTS FORCE", {})
+    age = timedelta(seconds=max(round((datetime.now(UTC) - archive.end).total_seconds()), 0))
+    report(
+        f"group {group} is given up. Its writes up to {moment_text(archive.end)} ({age} ago) are "
+        "restored; any later ones are lost"
+    )
+    problems = []
+    try:
+        for present in [one for one in _databases(run) if one.lost_group == group]:
+            if (found := archive.find(present)) is None:
+                problems.append(f"{present.name} is not archived; START DATABASE starts it empty")
+                continue
+            earlier = before.get(present.name, present)
+            _restore(found, present, found.record if earlier.lost_group else earlier, run, progress)
+            report(_described(found, present, group))
+    except Exception as error:  # whatever it is, the command must say that the group is gone
+        problems.append(f"{reason_of(error)}. Run the command again to restore the rest")
+    if problems:
+        raise PartlyRestored(f"not all databases were restored: {'. '.join(problems)}")
+
+
+def _databases(run: Run) -> Iterator[DatabaseRecord]:
+    """The cluster's databases. The time of its creation identifies each one in the archive."""
+    rows = run(SYSTEM_DATABASE, "SHOW DATABASES YIELD name, creationTime, options", {})
+    details = {name: (created, options) for name, created, options in rows}
+    for record in read_directory(run):
+        created, options = details.get(record.name, (None, {}))
+        if created is not None:
+            created_ms = round(created.to_native().timestamp() * 1000)
+            yield structs.replace(
+                record, created_ms=created_ms, lost_group=options.get("lostGroup", 0)
+            )
+
+
+def _restore(
+    found: _ArchivedDatabase,
+    present: DatabaseRecord,
+    former: DatabaseRecord,
+    run: Run,
+    progress: ShowProgress,
+) -> None:
+    """Upload a graph with its branches, and then give the database its ``former`` state."""
+
+    def alter(before: DatabaseRecord, **settings: object) -> DatabaseRecord:
+        after = structs.replace(before, **settings)
+        for statement in setting_statements(before, after):
+            run(SYSTEM_DATABASE, statement, {"name": present.name})
+        return after
+
+    records = graph_records([found.record], found.state.contents.manifest)
+    branches = [one for one in records if one.is_branch and one.number >= 0]
+    graphs = (graph for _, graph in found.state.graphs({one.number for one in records}))
+    writable = alter(present, read_only=False)
+    uploader = Uploader(replace=True, progress=progress)
+    uploader.send(next(graphs), partial(run, present.name), branches, graphs)
+    started = alter(writable, capture=found.record.capture, read_only=former.read_only, online=True)
+    alter(started, online=former.online)
+
+
+def _described(found: _ArchivedDatabase, present: DatabaseRecord, lost: int) -> str:
+    (part,) = found.state.contents.groups
+    nodes, relationships = part.counts[found.record.number]
+    text = f"restored {present.name} into group {present.group}: "
+    text += f"{nodes} nodes and {relationships} relationships"
+    if found.has_left or part.number != lost:
+        text += f", from {found.state.name}, because its last move was not archived"
+    return text

@@ -1,0 +1,65 @@
+"""Finds the archived writes that a restore does not use, so that none is lost unnoticed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from itertools import count
+
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.storage.backup_file import Contents
+from rayft.actors.tools.backup.group_logs import with_log_of
+from rayft.actors.tools.backup.listing import backup_outlines, log_heads
+from rayft.actors.tools.backup.locations import Location
+from rayft.actors.tools.backup.point_in_time import chains_of, has_changes
+from rayft.actors.tools.backup.remote_directory import listed
+
+__all__ = ["dropped_with_their_groups", "later_writes"]
+
+
+def later_writes(location: Location, used: Contents, names: Sequence[str]) -> dict[int, datetime]:
+    """The end of each group's archived log that has writes after a state.
+
+    The state is one of the backups ``names``, or was replayed from them. Raises ``BackupRefused``.
+    """
+    ends, catalog = {}, used.directory.catalog
+    outlines = backup_outlines(location).readable
+    # These also show the groups that were created after the state.
+    related = {n: one for n, one in outlines.items() if one.head.series == used.head.series}
+    next_group = max((one.directory.catalog.next_group for one in related.values()), default=1)
+    for group in count():
+        folder = with_log_of(location, group)
+        logs = log_heads(folder).readable
+        if not logs and group >= next_group:
+            break
+        if group < catalog.next_group and catalog.group(group) is None:
+            continue
+        cluster_id, index = used.log_of(group) or ("", 0)
+        bases = names if group == FIRST_GROUP or index else ["", *related]
+        clusters = {
+            cluster_id,
+            *(head.cluster_id for head in logs.values() if head.backup in bases),
+        }
+        files = [(n, h) for n, h in logs.items() if h.cluster_id in clusters and h.last > index]
+        if has_changes(folder, files, index):
+            ends[group] = chains_of(files)[-1].end
+    return ends
+
+
+def dropped_with_their_groups(
+    location: Location, used: Contents, names: Sequence[str]
+) -> Iterator[str]:
+    """Sentences about the databases that a state lacks, and that a dropped group's archive has."""
+    outlines, catalog = backup_outlines(location).readable, used.directory.catalog
+    for group in (number for number in range(catalog.next_group) if catalog.group(number) is None):
+        having = [
+            outlines[name] for name in names if name in outlines and outlines[name].log_of(group)
+        ]
+        records = (
+            one for outline in having[-1:] for one in outline.directory if one.group == group
+        )
+        if gone := [one.name for one in records if used.directory.numbered(one.number) is None]:
+            yield (
+                f"group {group} was dropped, and so were its databases {listed(gone)}. If it was "
+                f"lost, --lost_group {group} --database NAME restores one from its archive"
+            )
