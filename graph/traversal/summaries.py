@@ -29,9 +29,9 @@ from rayft.graph.traversal.propagation import (
 )
 from rayft.graph.traversal.subgraph import NO_IDS
 from rayft.graph.traversal.unfolding import StateGraph, unfolded
-from rayft.graph.values.vector import BoolArray, IntArray
+from rayft.graph.values.vector import IntArray
 
-__all__ = ["Request", "Summary", "steps_on_paths", "summarise"]
+__all__ = ["Request", "Summary", "counted_steps", "steps_on_paths", "summarise"]
 
 # No partial result below this bound has overflowed, even if floats have estimated it.
 _SAFE_MAGNITUDE = 2.0**62
@@ -195,18 +195,27 @@ def steps_on_paths(paths: PathSet) -> IntArray:
     # The shortest path to an entry goes on over it, unless it has used that relationship already.
     is_used = paths.ends.take(subgraph.targets)
     if paths.minimum > 1 or paths.unique == "nodes" or not is_used.all():
-        graph = unfolded(paths)
-        ahead = _reached(graph.moves, graph.starts, paths)
-        behind = _reached(graph.moves.reversed(), graph.accepting.nonzero()[0], paths)
         is_used[:] = False
-        is_used[graph.moves.entries[ahead[graph.moves.tails] & behind[graph.moves.heads]]] = True
+        is_used[counted_steps(paths)[1]] = True
     entries = is_used.nonzero()[0]
     hops = least_hops(subgraph, paths.sources, budget).take(subgraph.sources().take(entries))
     return entries.take(hops.argsort(kind="stable"))
 
 
-def _reached(moves: Moves, starts: IntArray, paths: PathSet) -> BoolArray:
-    zeros = np.zeros(len(paths.subgraph.targets), dtype=np.int64)
-    seeds = [(state, 1) for state in starts.tolist()]
-    values = propagate_best(moves, seeds, "+", zeros, paths.budget, greatest=True)
-    return np.array(values, dtype=np.bool_)
+def counted_steps(paths: PathSet) -> tuple[IntArray, IntArray, IntArray]:
+    """The sources that have paths, the entries on those, and the number of paths for each in turn.
+
+    An entry may come several times, each for some of its paths.
+    """
+    graph, ones = unfolded(paths), np.ones(len(paths.subgraph.targets), dtype=np.int64)
+
+    def counts_from(moves: Moves, states: IntArray) -> Numbers:
+        found = propagate_products(moves, [(n, 1) for n in states.tolist()], ones, paths.budget)
+        return np.array([min(count or 0, 1 << 63) for count in found], dtype=object)
+
+    before = counts_from(graph.moves, graph.starts)
+    after = counts_from(graph.moves.reversed(), graph.accepting.nonzero()[0])
+    of_sources, of_moves = after[graph.starts], before[graph.moves.tails] * after[graph.moves.heads]
+    counts = np.concatenate((of_sources, of_moves))
+    counts = np.where(counts < 1 << 63, counts, _TOO_MANY).astype(np.int64)
+    return paths.sources[of_sources > 0], graph.moves.entries[of_moves > 0], counts[counts != 0]

@@ -17,7 +17,14 @@ from unittest.mock import patch
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.operators.paths import blocks
-from rayft.graph.cypher.operators.paths.methods import base, best, corridor, cycles, summary
+from rayft.graph.cypher.operators.paths.methods import (
+    base,
+    best,
+    corridor,
+    cycles,
+    meetings,
+    summary,
+)
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.cypher.rules.paths import methods
 from rayft.graph.engine import Engine
@@ -60,6 +67,7 @@ FOLDS = [
     "apoc.coll.sum([e IN r | e.KEY])",
     "coll.min([e IN r | e.KEY])",
 ]
+PAIRS = "MATCH (a:N), (b:N) WITH a, b SKIP 0"
 BOUND = [
     *["MATCH (a:N {id: $a})"] * 3,
     "MATCH (a:N)",
@@ -67,7 +75,7 @@ BOUND = [
     "MATCH (b:N {id: $b})",
     "MATCH (a:N {id: $a}), (b:N {id: $b})",
     "MATCH (a:N), (b:N {id: $b}) WITH a, b SKIP 0",
-    "MATCH (a:N), (b:N) WITH a, b SKIP 0",
+    PAIRS,
     "MATCH (a:N) WITH a, a AS b",
     "UNWIND [$a, $a, $b, 99] AS i OPTIONAL MATCH (a:N {id: i}) WITH a",
     "MATCH (:N {id: $a})-[:R*]->(a)",
@@ -124,6 +132,14 @@ ENDINGS = [
     "UNWIND nodes(p) AS n UNWIND r AS e RETURN sum(DISTINCT n.id) AS x, count(DISTINCT e) AS y",
     "UNWIND nodes(p) AS n UNWIND r AS e RETURN DISTINCT n.id, e.id",
     "UNWIND nodes(p) AS n RETURN n.id, count(*) AS x",
+    "UNWIND r AS e RETURN a.id, sum(e.w) AS x, count(p) AS y",
+    "UNWIND r AS e RETURN sum(DISTINCT b.id) AS x, sum(DISTINCT e.id) AS y",
+    "UNWIND nodes(p) AS n RETURN b.id, count(DISTINCT n) AS x",
+    "RETURN last(relationships(p)).id AS i, nodes(p)[-2].id AS j, max(length(p)) AS x",
+    "RETURN r[0].id AS i, b.id, count(*) AS x",
+    "RETURN b.gaps AS v ORDER BY v DIRECTION LIMIT $k",
+    "RETURN b.id AS i, FOLD AS v ORDER BY i DIRECTION, v LIMIT $k",
+    "MATCH q = (b)<-[:R*]-({id: 1}) RETURN FOLD + length(q) AS v ORDER BY v DIRECTION LIMIT $k",
     "RETURN [e IN r | e.id] AS l",
 ]
 FORMS = [
@@ -141,6 +157,10 @@ FORMS = [
     "BOUND MATCH p = (a)STEP(m)-[:R*]->(b) RETURN KEYS AGGREGATE AS x",
     "BOUND MATCH (a)STEP(m)-[:R]->()-[:R*0..]->(b) RETURN b.id, count(*) AS x",
     "BOUND MATCH (a)STEP(m)<-[:R*]-(b) RETURN DISTINCT m.id",
+    f"{PAIRS} MATCH (a)-[*]->(m)<-[*]-(b) RETURN DISTINCT a.id, b.id, m.id",
+    f"{PAIRS} MATCH (a)<-[:R*0..]-(m {{w: 1}})-[:R*0..]->(b) RETURN a.id, b.id, max(m.id) AS x",
+    "MATCH (a:N)STEP(b)-[:R*0..]->(a) RETURN a.id, b.id, count(*) AS x",
+    "BOUND MATCH p = (a)-->()STEP()-[:R]->(b) RETURN KEYS AGGREGATE AS x",
     "BOUND MATCH (a)(()-[:R]->(m)-[:S]->(n) WHERE m.w <> n.w)+(b) RETURN DISTINCT a.id, b.id",
 ]
 # The functions that must each have answered in a run of many questions.
@@ -151,6 +171,8 @@ METHODS = [
     (summaries, "_of_tree"),
     (summaries, "_propagated"),
     (summaries, "best_of_walks"),
+    (meetings, "meeting_nodes"),
+    (summary, "counted_steps"),
     (summary, "steps_on_paths"),
     (summary.PathSummaryOperator, "_decided_nearby"),
 ]
@@ -204,6 +226,7 @@ def drawn_question(rng):
     for word, options in choices.items():
         while word in text:
             text = text.replace(word, rng.choice(options), 1)
+    text = text.replace("$k", rng.choice(["$k", "1"]))
     parameters = {"a": rng.randrange(3), "b": rng.randrange(2, 5), "k": rng.choice([0, 1, 1, 3, 9])}
     return text.replace(" WHERE true AND", " WHERE").replace(" WHERE true", ""), parameters
 

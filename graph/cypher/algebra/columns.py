@@ -75,6 +75,7 @@ _COLUMNS: dict[type, Callable[[Any], _Use]] = {
     p.BestPaths: lambda s: (bound_by(s.listing), ()),
     p.BoundRelationship: lambda s: _between(s, (s.source_bound, s.target_bound)),
     p.BuildPath: lambda s: ((s.variable,), s.nodes + s.relationships),
+    p.CommonEnds: lambda s: ((s.target,), s.sources),
     p.CountMatches: _counted,
     p.Degree: lambda s: ((s.name,), (s.source,)),
     p.Distinct: lambda s: (s.names, s.names),

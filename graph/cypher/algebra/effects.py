@@ -74,7 +74,7 @@ _NODES: tuple[tuple[Marks | None, bool, tuple[type[p.Plan], ...]], ...] = (
     (None, True, (p.Degree, p.Expand, p.RelationshipScan, p.ShortestPath, p.VariableExpand)),
     (None, True, (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)),
     (None, True, (p.AllNodesScan, p.IdSeek, p.NodeLabelScan, p.OnCycle)),
-    (_NOTHING, True, (p.BestPaths, p.PathSummary)),
+    (_NOTHING, True, (p.BestPaths, p.CommonEnds, p.PathSummary)),
     (frozenset((_ANY_TYPE,)), True, (p.DynamicTypeScan,)),
     (_EVERYTHING, True, (p.CountMatches, p.CountStore, p.DynamicLabelScan, p.ExpandEnds)),
     (_NOTHING, False, (p.Aggregation, p.Distinct, p.Limit, p.Top, p.Union)),

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row
-from rayft.graph.cypher.plan.walk import stacked
+from rayft.graph.cypher.plan.walk import chain_of, stacked
 from rayft.graph.cypher.syntax import Expression, Literal, Variable
 
 __all__ = ["PRODUCERS"]
@@ -28,4 +28,16 @@ def _on_cycle(g: Generator, plan: p.OnCycle, enclosing: Enclosing) -> AbstractCo
     return g.rows(stacked([plan.search] if plan.search else [], plan.input), enclosing)
 
 
-PRODUCERS = {p.BestPaths: _listed, p.OnCycle: _on_cycle, p.PathSummary: _listed}
+def _common_ends(
+    g: Generator, plan: p.CommonEnds, enclosing: Enclosing
+) -> AbstractContextManager[Row]:
+    steps = [step for step in chain_of(plan.listing) if isinstance(step, p.VariableExpand)]
+    return g.rows(stacked(steps, plan.input), enclosing)
+
+
+PRODUCERS = {
+    p.CommonEnds: _common_ends,
+    p.BestPaths: _listed,
+    p.OnCycle: _on_cycle,
+    p.PathSummary: _listed,
+}

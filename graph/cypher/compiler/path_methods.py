@@ -15,6 +15,7 @@ from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.paths.methods.base import CompiledFold, MethodParts, RowTest
 from rayft.graph.cypher.operators.paths.methods.best import BestPathsOperator
 from rayft.graph.cypher.operators.paths.methods.cycles import OnCycleOperator
+from rayft.graph.cypher.operators.paths.methods.meetings import CommonEndsOperator
 from rayft.graph.cypher.operators.paths.methods.summary import PathSummaryOperator
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.steps import Steps
@@ -43,6 +44,14 @@ def _on_cycle(compiler: Compiler, plan: p.OnCycle, outer: Columns) -> tuple[Oper
     steps = Steps(plan.types or None, plan.direction, 1, None, test)
     search = None if plan.search is None else compiler.compile(plan.search, columns)[0]
     return OnCycleOperator(source, plan, steps, search), columns
+
+
+def _common_ends(
+    compiler: Compiler, plan: p.CommonEnds, outer: Columns
+) -> tuple[Operator, Columns]:
+    source, columns = compiler.compile(plan.input, outer)
+    listing, _ = compiler.compile(plan.listing, columns)
+    return CommonEndsOperator(source, plan, listing), columns | {plan.target: Kind.NODE}
 
 
 def _parts(
@@ -93,4 +102,9 @@ def _combined(operator: str, left: s.Expression, right: s.Expression) -> s.Expre
     )
 
 
-METHODS: Methods = {p.BestPaths: _best, p.OnCycle: _on_cycle, p.PathSummary: _summary}
+METHODS: Methods = {
+    p.BestPaths: _best,
+    p.CommonEnds: _common_ends,
+    p.OnCycle: _on_cycle,
+    p.PathSummary: _summary,
+}

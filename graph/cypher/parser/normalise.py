@@ -18,6 +18,7 @@ share what analysis finds. What is not lifted, and why:
   numbers there, or plans differ by them;
 * SKIP and LIMIT but for a plain integer, DELETE, REMOVE and CALL: analysis refuses some literals
   there before the query runs;
+* the 1 of LIMIT 1, which makes duplicate rows irrelevant;
 * 0 and 1 where ``COUNT { }`` or the size of a list is compared with them: plans differ by them;
 * 0, 1 and 2 soon after ``all(i IN range``, where they may say that steps are consecutive;
 * the same after ``..-``, as in ``nodes(p)[1..-1]``, where a condition may prune the path;
@@ -152,7 +153,10 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             if lifts and not _shapes_plan(written, text, match.start(group)):
                 value = _string(written) if group == "string" else _number(written, before)
             else:
-                value = _integer(written) if before in _COUNTS and depth == floor else None
+                is_count = before in _COUNTS and depth == floor
+                value = (
+                    _integer(written) if is_count and (before, written) != ("LIMIT", "1") else None
+                )
             if value is None:
                 before = "bound" if before == "{" else group
                 continue

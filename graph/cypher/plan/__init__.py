@@ -42,6 +42,7 @@ from rayft.graph.cypher.plan.parts import Gather, InPart
 from rayft.graph.cypher.plan.path_methods import (
     PATH_LENGTH,
     BestPaths,
+    CommonEnds,
     OnCycle,
     PathFold,
     PathMeasure,
@@ -138,6 +139,7 @@ __all__ = [
     "BoundRelationship",
     "BuildPath",
     "Cartesian",
+    "CommonEnds",
     "CountMatches",
     "CountStore",
     "CountedPattern",

@@ -132,3 +132,20 @@ class OnCycle(Plan):
     reverse: bool
     test: Expression | None
     search: Plan | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CommonEnds(Plan):
+    """Binds ``target`` to each node at which paths from the two ``sources`` can both end.
+
+    The paths have at least ``minimum`` relationships, and none in common. ``listing`` gives the
+    same nodes by two expansions.
+    """
+
+    input: Plan
+    listing: Plan
+    sources: tuple[str, str]
+    target: str
+    types: tuple[str, ...]
+    direction: Direction
+    minimum: int

@@ -299,6 +299,7 @@ _DETAILS: dict[type, Callable[[Any], str]] = {
     p.VariableExpand: _search,
     p.ShortestPath: _search,
     p.BestPaths: lambda n: f"{_fold(n.fold)} {'DESC' if n.descending else 'ASC'}",
+    p.CommonEnds: lambda n: f"{name(n.target)} of {_names(n.sources)}",
     p.OnCycle: lambda n: _step(n, None, "*"),
     p.PathSummary: _summary,
     p.BuildPath: _path,

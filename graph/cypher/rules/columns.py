@@ -38,7 +38,8 @@ __all__ = ["prune_columns"]
 # The steps that copy or hold the rows of their input.
 _COPYING: tuple[type, ...] = (*SCANS, *WRITES, p.Cartesian, p.HashJoin, p.KeepOrder, p.Sort, p.Top)
 _COPYING += (p.BoundRelationship, p.Expand, p.Repeat, p.SelectPaths, p.ShortestPath)
-_COPYING += (p.BestPaths, p.OnCycle, p.PathSummary, p.ProcedureCall, p.VariableExpand)
+_COPYING += (p.BestPaths, p.CommonEnds, p.OnCycle, p.PathSummary)
+_COPYING += (p.ProcedureCall, p.VariableExpand)
 
 
 def prune_columns(plan: p.Plan, names: Iterable[str]) -> p.Plan:

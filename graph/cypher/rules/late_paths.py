@@ -25,12 +25,22 @@ from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan.walk import chain_of, own_parts
-from rayft.graph.cypher.syntax import Binary, Expression, Index, ListLiteral, Literal, Variable
+from rayft.graph.cypher.syntax import (
+    Binary,
+    Expression,
+    Index,
+    ListLiteral,
+    Literal,
+    Reduce,
+    Variable,
+)
 from rayft.graph.cypher.syntax.trees import bound_variables, substitute
 from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
 
 __all__ = ["late_paths"]
 
+# Each part of a path makes an expression one level higher.
+_PARTS_MAX = 8
 _Step = p.Filter | p.Extend | p.Project | p.Aggregation | p.SemiApply
 
 
@@ -111,6 +121,11 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
         lengths[nodes] = ListLiteral(tuple(map(Variable, path.nodes)))
         lengths[steps] = ListLiteral(tuple(map(Variable, path.relationships)))
 
+    elif len(path.relationships) > 1:
+        steps = call("relationships", Variable(path.variable))
+        folds = [e for e in descendants(own_parts(step)) if type(e) is Reduce and e.source == steps]
+        lengths |= {fold: _by_parts(fold, path, lists) for fold in folds}
+
     def visit(node: Any) -> Any:
         if isinstance(node, Expression):
             return substitute(node, lengths)
@@ -118,6 +133,24 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
 
     changed: _Step = rewrite(step, visit)
     return changed
+
+
+def _by_parts(fold: Reduce, path: p.BuildPath, lists: set[str]) -> Expression:
+    """A ``reduce`` over a path's relationships, as one for each part of the path in turn."""
+    total, value = Variable(fold.accumulator), fold.initial
+    is_plain = isinstance(fold.body, Binary) and total in (fold.body.left, fold.body.right)
+    if (
+        not is_plain
+        or descendants(fold.body).count(total) > 1
+        or len(path.relationships) > _PARTS_MAX
+    ):
+        return fold
+    for name in path.relationships:
+        if name in lists:
+            value = replace(fold, initial=value, source=Variable(name))
+        else:
+            value = substitute(fold.body, {total: value, Variable(fold.variable): Variable(name)})
+    return value
 
 
 def _lengths_of(path: p.BuildPath) -> list[Expression]:

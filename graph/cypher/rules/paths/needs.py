@@ -14,6 +14,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import dropwhile
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -22,7 +23,7 @@ from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan import Wanted
 from rayft.graph.cypher.plan.walk import is_recheck
-from rayft.graph.cypher.rules.paths.readers import Exit, ignores_duplicates
+from rayft.graph.cypher.rules.paths.readers import Exit, ignores_duplicates, needed_below
 from rayft.graph.cypher.rules.paths.uses import MEASURE, PathUses, carrying, with_expressions
 from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import Names, free_variables
@@ -66,14 +67,14 @@ def needs_of(uses: PathUses) -> PathNeeds | None:
     if any(heeds_duplicates(item) and item.function not in _WEIGHTED for item in items):
         return None
     counts = not ignores_duplicates(consumer)
-    if uses.unwound and (counts or uses.folds or not _takes_elements_apart(uses)):
-        return None
     is_guarded = bool(uses.unwound) or any(fold != p.PATH_LENGTH for fold in uses.folds.values())
     if uses.avoiding and is_guarded:
         return None
     kinds = dict.fromkeys((*uses.folds, *uses.step_lists), Kind.OBJECT) | {uses.count: Kind.INT}
     kinds |= {name: Kind.INT for name, fold in uses.folds.items() if fold == p.PATH_LENGTH}
     requests = _requests(carrying(uses.bare, kinds), frozenset(uses.folds))
+    if uses.unwound and (uses.folds or not _steps_suffice(uses, counts=counts)):
+        return None
     wanted = _settled(uses.folds, requests, counts=counts)
     columns = {(fold, wanted[name]): name for name, fold in uses.folds.items()}
     shared: dict[s.Expression, s.Expression] = {
@@ -98,15 +99,23 @@ def needs_of(uses: PathUses) -> PathNeeds | None:
     )
 
 
-def _takes_elements_apart(uses: PathUses) -> bool:
-    """Whether no reader can tell which two unwound elements came from the same path."""
-    if len(uses.unwound) == 1:
-        return True
-    *last, consumer = uses.bare[-len(uses.unwound) - 1 :]
-    lists = [*map(s.Variable, uses.step_lists)]
-    if not all(isinstance(step, p.Unwind) and step.source in lists for step in last):
+def _steps_suffice(uses: PathUses, *, counts: bool) -> bool:
+    """Whether no reader can tell which unwound elements, and which target, belong to one path."""
+    step, lists = uses.expansion, [*map(s.Variable, uses.step_lists)]
+    unwinds = [each for each in uses.bare if isinstance(each, p.Unwind) and each.source in lists]
+    *earlier, consumer = uses.bare
+    # The summary itself applies the filters of the target that come first.
+    later = [*dropwhile(lambda each: isinstance(each, (p.Filter, p.SemiApply)), earlier)]
+    reads_target = not step.into and step.target in needed_below([*later, consumer])
+    elements = {*uses.unwound, *([step.target] if reads_target else [])}
+    if len(elements) == 1:
+        return not counts or len(unwinds) == 1
+    if counts or len(unwinds) < len(uses.unwound) or earlier[-len(unwinds) :] != unwinds:
         return False
-    elements = {*uses.unwound}
+    if reads_target and (
+        step.minimum > 1 or step.mode or step.direction is s.Direction.BOTH or later != unwinds
+    ):
+        return False
     if not isinstance(consumer, p.Aggregation) or elements & free_variables(consumer.keys):
         return False
     return all(len(elements & free_variables(item)) <= 1 for item in consumer.aggregates)

@@ -1,4 +1,4 @@
-"""ORDER BY a length or a cost with a LIMIT needs only the best paths.
+"""ORDER BY a length or a cost with a LIMIT needs only the best paths, and so does a lone ``min``.
 
 The readers stay as they are, so they still compute the costs and sort by them. The expansion only
 leaves out the paths that cannot be among the first rows. To know when it has enough, it runs a copy
@@ -33,6 +33,10 @@ def ranked(
 ) -> p.Plan | None:
     """A step that gives the best paths in place of an expansion, if its readers need no others."""
     passed, top = until_consumer(_without_regrouping(step, readers))
+    match top:
+        case p.Aggregation(_, (), (p.AggregateItem(name, "max" | "min" as function, (value,)),)):
+            passed.append(p.Extend(p.Argument(), ((name, value),)))
+            top = p.Top(p.Argument(), ((name, function == "max"),), s.Literal(1), None)
     if not isinstance(top, p.Top) or (count := rows_wanted(top)) is None:
         return None
     dropping = [
@@ -41,6 +45,8 @@ def ranked(
     tests = passed[: dropping[-1] + 1] if dropping else []
     if any(isinstance(each, (Exit, p.Recall)) for each in tests):
         return None
+    if any(isinstance(each, (p.Repeat, p.VariableExpand)) for each in tests):
+        return None  # the best paths may be far from any that another expansion can go on from
     if any(is_random_step(each) or asserts(own_parts(each)) for each in passed):
         return None
     if (order := _order_of(PathUses(step, passed, fresh), top)) is None:
@@ -50,8 +56,8 @@ def ranked(
         return None
     ties = len(top.items) > 1
     is_plain = step.into and step.mode is None and step.relationship not in needed_below(tests)
-    if is_plain and fold == p.PATH_LENGTH and not descending:
-        return _shortest(step, count, ties=ties)
+    if is_plain and (fold, descending, count, ties) == (p.PATH_LENGTH, False, s.Literal(1), False):
+        return _shortest(step)
     ends = [] if step.into else _filters_of_target(step, tests)
     is_decided = all(each in ends or drops_no_rows(each) for each in tests)
     return p.BestPaths(
@@ -82,10 +88,9 @@ def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
     return None
 
 
-def _shortest(step: p.VariableExpand, count: s.Expression, *, ties: bool) -> p.ShortestPath:
-    """The search of ``SHORTEST count``, or with ``ties`` that of ``SHORTEST count GROUPS``."""
+def _shortest(step: p.VariableExpand) -> p.ShortestPath:
+    """The search of ``SHORTEST 1``, which goes from both ends."""
     step = turned(step) if step.reverse else step
-    one = s.Literal(1)
     return p.ShortestPath(
         step.input,
         step.source,
@@ -96,10 +101,9 @@ def _shortest(step: p.VariableExpand, count: s.Expression, *, ties: bool) -> p.S
         step.direction,
         step.minimum,
         step.maximum,
-        every=ties,
         test=step.test,
         distinct_from=step.distinct_from,
-        count=s.Case(None, ((s.Binary(">", count, one), count),), one),
+        count=s.Literal(1),
         rows=step.input.rows,
     )
 

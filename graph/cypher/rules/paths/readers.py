@@ -15,9 +15,18 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.aggregates import heeds_duplicates
 from rayft.graph.cypher.algebra.columns import bound_by, read_for, wanted_inside
 from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
+from rayft.graph.cypher.rules.top import rows_wanted
+from rayft.graph.cypher.syntax import Literal, Variable
 from rayft.graph.cypher.syntax.variables import Names
 
-__all__ = ["Exit", "ignores_duplicates", "needed_below", "outer_rows", "until_consumer"]
+__all__ = [
+    "Exit",
+    "ignores_duplicates",
+    "needed_below",
+    "outer_rows",
+    "until_consumer",
+    "until_reduced",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +56,30 @@ def until_consumer(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | No
         elif not isinstance(step.owner, (p.Apply, p.Optional)) or not is_row_wise(step.owner):
             return [*readers[:at]], _as_consumer(step.owner, readers[at + 1 :])
     return [*readers], None
+
+
+def until_reduced(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | None]:
+    """Like ``until_consumer``, with an aggregation that has the same needs in place of a ``Top``.
+
+    Of rows that differ only in the first sort key, LIMIT 1 needs the best. Any other limit needs to
+    know how often each row comes.
+    """
+    passed, top = until_consumer(readers)
+    if not isinstance(top, p.Top) or (wanted := rows_wanted(top)) is None:
+        return passed, top
+    later = readers[len(passed) + 1 :]
+    ends = [at for at, e in enumerate(later) if isinstance(e, (Exit, p.Aggregation, p.Project))]
+    if not ends or isinstance(later[ends[0]], Exit):
+        return passed, top
+    names, (first, descending) = (
+        needed_below(later[: ends[0] + 1]).union(dict(top.items)),
+        top.items[0],
+    )
+    item = p.AggregateItem(f"{p.HIDDEN}rows", "count", (), False)
+    if wanted == Literal(1):
+        item = p.AggregateItem(first, "max" if descending else "min", (Variable(first),), False)
+    keys = tuple((name, Variable(name)) for name in sorted(names - {item.name}))
+    return passed, p.Aggregation(p.Argument(), keys, (item,))
 
 
 def _as_consumer(owner: p.Plan, outer: Sequence[p.Plan]) -> p.Plan | None:

@@ -46,7 +46,7 @@ class PathUses:
         self, expansion: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
     ) -> None:
         self._scope = PathScope(expansion, {str(expansion.relationship): PathList(p.EDGE)})
-        self._fresh = fresh
+        self.expansion, self._fresh = expansion, fresh
         self._guards: dict[s.Expression, s.Expression] = {}
         self.count = fresh(f"{p.HIDDEN}paths")
         self.step_lists = fresh(f"{p.HIDDEN}nodes"), fresh(f"{p.HIDDEN}relationships")

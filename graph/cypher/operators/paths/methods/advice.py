@@ -19,5 +19,5 @@ def lists_long_paths(plan: p.Plan) -> bool:
     """Whether a plan has a pattern for which it knows no other method than listing."""
     if isinstance(plan, (p.Repeat, p.VariableExpand)) and not plan.reach:
         return isinstance(plan, p.Repeat) or not plan.is_short or lists_long_paths(plan.input)
-    below = (plan.input,) if isinstance(plan, p.PathMethod) else p.children(plan)
+    below = (plan.input,) if isinstance(plan, (p.CommonEnds, p.PathMethod)) else p.children(plan)
     return any(map(lists_long_paths, below))

@@ -25,9 +25,15 @@ from rayft.graph.cypher.operators.paths.methods.base import (
 )
 from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
 from rayft.graph.cypher.syntax import Direction, PathMode
-from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet
-from rayft.graph.traversal.summaries import Request, Summary, steps_on_paths, summarise
+from rayft.graph.traversal.summaries import (
+    Request,
+    Summary,
+    counted_steps,
+    steps_on_paths,
+    summarise,
+)
 from rayft.graph.values.arrays import pieces, spans
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
@@ -35,9 +41,10 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 __all__ = ["PathSummaryOperator"]
 
 # Where a search for each row would do, too, a pass must serve at least this many rows.
-_SHARING_ROWS_MIN = 8
+_SHARING_ROWS_MIN = 16
 # A test of existence looks this far before it reads all that the remaining rows reach.
-_NEAR_HOPS = 2
+# That pays if it decides all rows, which is unlikely for very many.
+_NEAR_HOPS, _NEAR_ROWS_MAX = 2, 4_096
 # A subgraph is trimmed if it has this many nodes for each end.
 _NODES_PER_END = 16
 # A larger total might overflow in a later product, where the value of each path would not.
@@ -63,12 +70,13 @@ class PathSummaryOperator(PathMethodOperator):
         ways = self._ways_to_share(execution)
         groups = {way: groups_of(chunk, (*self.parts.context, *ways[way])) for way in ways}
         way = min(groups, key=lambda each: groups[each].max())
-        if self.parts.expansion.reach and chunk.length < _SHARING_ROWS_MIN * (
-            groups[way].max() + 1
-        ):
-            return self.listed(execution, chunk)
+        numbers = groups[way]
+        if self.parts.expansion.reach:
+            is_few = np.bincount(numbers).take(numbers) < _SHARING_ROWS_MIN
+            yield from self.listed(execution, pick(chunk, is_few.nonzero()[0], {}))
+            chunk, numbers = pick(chunk, (~is_few).nonzero()[0], {}), numbered(numbers[~is_few])[1]
         method = self._steps if self.plan.step_lists else self._summarised
-        return self.by_groups(execution, chunk, groups[way], partial(method, way=way))
+        yield from self.by_groups(execution, chunk, numbers, partial(method, way=way))
 
     def _ways_to_share(self, execution: Execution) -> dict[_Sharing, Sequence[str]]:
         """The ways that apply, each with the columns in which the rows of a group must agree."""
@@ -101,7 +109,7 @@ class PathSummaryOperator(PathMethodOperator):
 
     def _summarised(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
         plan, near = self.plan, list[Chunk]()
-        if way is _Sharing.BACKWARDS and not plan.added:
+        if way is _Sharing.BACKWARDS and not plan.added and group.length < _NEAR_ROWS_MAX:
             near, group = self._decided_nearby(execution, group)
             if not group.length:
                 return near
@@ -156,20 +164,31 @@ class PathSummaryOperator(PathMethodOperator):
         return self._joined(execution, group, paths, Chunk(columns, len(nodes)), on)
 
     def _steps(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
-        """A row for each step on a path, and one for each path without steps."""
+        """Rows that each have one step of a path, or only its source."""
+        plan, step = self.plan, self.parts.expansion
         paths = self.path_set(execution, group, self._sources(group, way))
         if _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
-        subgraph, entries = paths.subgraph, steps_on_paths(paths)
-        pairs = np.stack((subgraph.sources().take(entries), subgraph.targets.take(entries)), axis=1)
-        if self.parts.expansion.reverse:
-            entries, pairs = entries[::-1], pairs[::-1, ::-1]
-        alone = paths.sources[paths.ends.take(paths.sources) & (not paths.minimum)]
+        subgraph, columns = paths.subgraph, dict[str, Vector]()
+        if plan.count is None:
+            alone = paths.sources[paths.ends.take(paths.sources) & (not paths.minimum)]
+            entries = steps_on_paths(paths)[:: -1 if step.reverse else 1]
+            sides = [subgraph.sources().take(entries), subgraph.targets.take(entries)]
+        else:  # each node of a path is counted once: as the source, or where a step arrives
+            alone, entries, counts = counted_steps(paths)
+            sides, columns[plan.count] = [subgraph.targets.take(entries)], Vector(Kind.INT, counts)
+        if step.target in plan.kept and not step.into:
+            # Each end comes with some step to it. A step to no end borrows another one's.
+            heads, is_end = sides[-1], paths.ends.take(sides[-1])
+            ends = np.append(alone, np.where(is_end, heads, heads[is_end][:1]))
+            columns[step.target] = Vector(Kind.NODE, subgraph.nodes.take(ends))
         sizes = np.repeat((0, 1), (len(alone), len(entries)))
-        nodes = Vector(Kind.NODE, subgraph.nodes.take(np.append(alone, pairs)))
+        positions = np.append(alone, np.stack(sides[::-1] if step.reverse else sides, axis=1))
+        nodes = Vector(Kind.NODE, subgraph.nodes.take(positions))
         ids = Vector(Kind.RELATIONSHIP, subgraph.relationships.take(entries).astype(np.int64))
-        lists = ListVector.of_elements(sizes + 1, nodes), ListVector.of_elements(sizes, ids)
-        found = Chunk(dict(zip(self.plan.step_lists, lists, strict=True)), len(sizes))
+        columns[plan.step_lists[0]] = ListVector.of_elements(np.where(sizes, len(sides), 1), nodes)
+        columns[plan.step_lists[1]] = ListVector.of_elements(sizes, ids)
+        found = Chunk(columns, len(sizes))
         group = group.slice(0, 1) if way is _Sharing.POOLED else group
         return self._joined(execution, group, paths, found, None)
 

@@ -1,0 +1,76 @@
+"""If a statement reads only the first or the last step of a path, that step is matched by itself.
+
+``(a)-[r*]->(b)`` with ``last(r)`` becomes ``(a)-[*0..]->()-[e]->(b)`` with ``e``. Nobody then reads
+the rest of the path, so it need not be listed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.types import call
+from rayft.graph.cypher.rules.paths.readers import Exit, needed_below
+from rayft.graph.cypher.rules.paths.uses import with_expressions
+from rayft.graph.cypher.syntax.trees import substitute
+
+__all__ = ["with_end_step"]
+
+
+def with_end_step(
+    step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
+) -> list[p.Plan] | None:
+    """The two steps and their readers, if the first projection leaves nothing else of the path."""
+    is_plain = (step.maximum, step.longest, step.mode, step.test, step.cost_limit) == (None,) * 5
+    ends = [at for at, e in enumerate(readers) if isinstance(e, (Exit, p.Aggregation, p.Project))]
+    if not is_plain or not step.minimum or step.direction is s.Direction.BOTH or not ends:
+        return None
+    own, rest = readers[: ends[0] + 1], readers[ends[0] + 1 :]
+    if isinstance(own[-1], Exit):
+        return None
+    link, middle = fresh(f"{p.HIDDEN}link"), fresh(f"{p.HIDDEN}middle")
+    length = call("size", s.Variable(str(step.relationship)))
+    for is_first in (True, False):
+        values = _spellings(step, own, s.Variable(link), s.Variable(middle), is_first=is_first)
+        needed = needed_below(_substituted(own, values | {length: s.Literal(0)}))
+        if step.relationship not in needed and needed & {link, middle}:
+            changed = _substituted(own, values | {length: s.Binary("+", length, s.Literal(1))})
+            return [*_split(step, link, middle, is_near=is_first != step.reverse), *changed, *rest]
+    return None
+
+
+def _substituted(steps: Sequence[p.Plan], values: dict[s.Expression, s.Expression]) -> list[p.Plan]:
+    return [with_expressions(step, partial(substitute, mapping=values)) for step in steps]
+
+
+def _spellings(
+    step: p.VariableExpand,
+    readers: Sequence[p.Plan],
+    link: s.Variable,
+    middle: s.Variable,
+    *,
+    is_first: bool,
+) -> dict[s.Expression, s.Expression]:
+    """The expressions for the relationship at one end of the path, and for its inner node."""
+    builders = [each for each in readers if isinstance(each, p.BuildPath)]
+    paths = [s.Variable(e.variable) for e in builders if e.relationships == (step.relationship,)]
+    lists = [s.Variable(str(step.relationship)), *[call("relationships", each) for each in paths]]
+    function, of_link, of_node = ("head", 0, 1) if is_first else ("last", -1, -2)
+    found: dict[s.Expression, s.Expression] = {call(function, each): link for each in lists}
+    found |= {s.Index(each, s.Literal(of_link)): link for each in lists}
+    return found | {s.Index(call("nodes", each), s.Literal(of_node)): middle for each in paths}
+
+
+def _split(step: p.VariableExpand, link: str, middle: str, *, is_near: bool) -> list[p.Plan]:
+    """The expansion with a single step at its source, or else at its target."""
+    others, shorter = step.distinct_from, replace(step, minimum=step.minimum - 1, end_test=None)
+    single = p.Expand(step.input, step.source, link, middle, step.types, step.direction)
+    if is_near:
+        single = replace(single, distinct_from=others, rows=step.input.rows)
+        return [single, replace(shorter, source=middle, distinct_from=(*others, link))]
+    single = replace(single, source=middle, target=step.target, into=step.into, rows=step.rows)
+    single = replace(single, distinct_from=(*others, str(step.relationship)))
+    return [replace(shorter, target=middle, into=False), single]

@@ -1,0 +1,83 @@
+"""Where only the ends of paths matter, a search finds them (``operators/paths/reach.py``)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.effects import is_random_step
+from rayft.graph.cypher.algebra.properties import sorts
+from rayft.graph.cypher.plan.walk import (
+    chain_of,
+    walk,
+)
+from rayft.graph.cypher.rules.paths.needs import PathNeeds
+from rayft.graph.cypher.rules.paths.readers import (
+    ignores_duplicates,
+    needed_below,
+    until_reduced,
+)
+from rayft.graph.cypher.rules.paths.shapes import cycle_test, follows_paths, is_alike
+
+__all__ = ["needs_only_ends", "searched", "searches_each_row"]
+
+# The search for trails that reach the lower bound recurses once for each of its relationships.
+_MINIMUM_MAX = 16
+
+
+def searched(step: p.VariableExpand, needs: PathNeeds, readers: list[p.Plan]) -> p.Plan | None:
+    """A search for the ends of the paths, if that is enough and is likely to beat the listing."""
+    if not needs.is_reachability or not _search_pays(step):
+        return None
+    length = needs.measures[0].name if needs.measures else None
+    is_shared = is_alike(step) and not step.distinct_from
+    is_any = (step.minimum, step.maximum, step.longest, length) == (1, None, None, None)
+    step = replace(step, relationship=None, end_test=None, reach=True, length=length)
+    is_closed, below = step.source == step.target and is_shared and is_any, step.input
+    if is_closed and isinstance(below, p.OnCycle) and below == cycle_test(step, below.input):
+        return replace(below, search=replace(step, input=p.Argument()))
+    pooled = is_shared and step.ends_like_walks and not step.into and needs.kept <= {step.target}
+    shows_order = p.Limit in map(type, readers) and any(map(sorts, walk(step.input)))
+    return replace(
+        step, pooled=pooled and (step.input.rows > 1 or follows_paths(step)) and not shows_order
+    )
+
+
+def _search_pays(step: p.VariableExpand) -> bool:
+    if step.mode is s.PathMode.ACYCLIC or (step.into and step.mode is s.PathMode.WALK):
+        return False
+    if step.ends_like_walks:
+        return not step.into or step.maximum is None or step.maximum > 1
+    # Each relationship of the lower bound takes another round of searches.
+    is_short = step.is_short and (step.maximum or 0) <= step.minimum + 1
+    return step.minimum <= _MINIMUM_MAX and not is_short
+
+
+def searches_each_row(search: p.Plan) -> bool:
+    """Whether a summary could serve many rows at once, for which this search runs one by one."""
+    if not isinstance(search, p.VariableExpand) or search.pooled:
+        return False
+    return search.minimum <= 1 and search.ends_like_walks
+
+
+def needs_only_ends(step: p.Repeat, readers: list[p.Plan]) -> bool:
+    """Whether a repetition of up to two relationships need go on only once from each node.
+
+    If those have a direction and different types, each belongs to the node at which the repetition
+    begins or ends. So a walk that repeats none of these nodes is a trail.
+    """
+    passed, consumer = until_reduced(readers)
+    if consumer is None or not ignores_duplicates(consumer) or is_random_step(step):
+        return False
+    if step.minimum > 1 or step.maximum is not None or step.mode is not None:
+        return False
+    if needed_below([*passed, consumer]) & {step.relationships, *step.lists}:
+        return False
+    links = [each for each in chain_of(step.inner) if isinstance(each, p.Expand)]
+    if len(links) != len(step.steps) or any(each.direction is s.Direction.BOTH for each in links):
+        return False
+    match [{*each.types} for each in links]:
+        case [first, second]:
+            return bool(first and second) and first.isdisjoint(second)
+    return len(links) == 1

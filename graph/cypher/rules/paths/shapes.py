@@ -1,0 +1,115 @@
+"""How an expansion lies in its pattern: whether later steps go on, close a cycle, or meet it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import takewhile
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.properties import below_run
+from rayft.graph.cypher.plan.walk import (
+    stacked,
+)
+from rayft.graph.cypher.rules.paths.readers import (
+    ignores_duplicates,
+    needed_below,
+    until_reduced,
+)
+from rayft.graph.cypher.syntax.variables import free_variables
+
+__all__ = ["common_ends", "cycle_test", "follows_paths", "go_on", "is_alike", "on_cycles"]
+
+_Link = p.Expand | p.RelationshipScan | p.VariableExpand
+
+
+def is_alike(step: p.VariableExpand) -> bool:
+    """Whether the test of a step is the same for all rows."""
+    return free_variables(step.test) <= {*p.STEP_COLUMNS}
+
+
+def _allows(step: p.VariableExpand, other: _Link) -> bool:
+    """Whether an expansion may use every relationship that another step may."""
+    return step.test is None and (not step.types or set() < {*other.types} <= {*step.types})
+
+
+def _along(step: p.VariableExpand, other: _Link) -> tuple[str | None, str | None] | None:
+    """The ends of another step in the expansion's direction, if the expansion could take it."""
+    if s.Direction.BOTH in (step.direction, other.direction) or not _allows(step, other):
+        return None
+    is_same = other.direction is step.direction
+    return (other.source, other.target) if is_same else (other.target, other.source)
+
+
+def go_on(step: p.VariableExpand, later: Sequence[p.Expand | p.VariableExpand]) -> bool:
+    """Whether some steps continue a path in its direction, over relationships that it allows.
+
+    Such steps can meet a relationship of the path only within the component of its end.
+    """
+    ahead: set[str | None] = {step.target}
+    for each in later:
+        ends = _along(step, each)
+        if not ends or ends[0] not in ahead or not {*step.distinct_from} <= {*each.distinct_from}:
+            return False
+        ahead.add(ends[1])
+    return not later or (step.maximum, step.longest, step.mode) == (None, None, None)
+
+
+def follows_paths(step: p.VariableExpand) -> bool:
+    """Whether an expansion has the ends of long paths as its input. Their number is not known."""
+    earlier = [*map(_as_link, chain_of(step.input))]
+    deep = [each for each in earlier if isinstance(each, p.VariableExpand) and not each.is_short]
+    return any(each.target in (step.source, step.target) and not each.into for each in deep)
+
+
+def _as_link(step: p.Plan) -> p.Plan:
+    return step.listing if isinstance(step, p.PathSummary) else step
+
+
+def on_cycles(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.VariableExpand:
+    """An expansion that is part of a cycle runs only for the rows whose nodes lie on one."""
+    if step.direction is s.Direction.BOTH or not is_alike(step):
+        return step
+    before, _ = below_run(step.input, p.Filter)
+    after = next((e for e in readers if not isinstance(e, (p.BuildPath, p.Filter))), None)
+    closes = step.source == step.target and step.minimum > 0
+    for other in (_as_link(before), after):
+        if isinstance(other, _Link) and _along(step, other) == (step.target, step.source):
+            closes |= not isinstance(other, p.VariableExpand) or step.minimum + other.minimum > 0
+    return replace(step, input=cycle_test(step, step.input)) if closes else step
+
+
+def cycle_test(step: p.VariableExpand, below: p.Plan) -> p.OnCycle:
+    """The test that the bound nodes of an expansion lie on a cycle."""
+    source, target, rows = step.source, step.target if step.into else step.source, below.rows
+    return p.OnCycle(
+        below, source, target, step.types, step.direction, step.reverse, step.test, rows=rows
+    )
+
+
+def common_ends(
+    step: p.VariableExpand, readers: Sequence[p.Plan]
+) -> tuple[p.Plan, list[p.Plan]] | None:
+    """One step for ``(a)-[*]->(x)<-[*]-(b)``, and its readers, if they need only each ``x``."""
+    filters = [*takewhile(lambda each: isinstance(each, p.Filter), readers)]
+    other, *rest = readers[len(filters) :]
+    if not isinstance(other, p.VariableExpand) or not other.into or step.into or step.distinct_from:
+        return None
+    partner, end = _along(step, other) or (None, None)
+    if partner in (None, end) or end != step.target or other.distinct_from != (step.relationship,):
+        return None
+    extras = [e.maximum is not None or e.longest or e.mode or e.pair_test for e in (step, other)]
+    if any(extras) or not _allows(other, step) or not step.minimum == other.minimum <= 1:
+        return None
+    passed, consumer = until_reduced([*filters, *rest])
+    if consumer is None or not ignores_duplicates(consumer):
+        return None
+    if needed_below([*passed, consumer]) & {step.relationship, other.relationship}:
+        return None
+    listing = stacked([step, replace(other, relationship=None, reach=True)], p.Argument())
+    sources = step.source, str(partner)
+    both = p.CommonEnds(
+        step.input, listing, sources, step.target, step.types, step.direction, step.minimum
+    )
+    return replace(both, rows=other.rows), [*filters, *rest]

@@ -1,0 +1,117 @@
+"""Plans a ``PathSummary``, which takes over the tests of the target from its readers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from itertools import takewhile
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import PROJECTIONS, bound_by, read_for
+from rayft.graph.cypher.algebra.effects import asserts, is_random_step
+from rayft.graph.cypher.algebra.properties import repeats_no_rows
+from rayft.graph.cypher.plan.walk import (
+    is_recheck,
+    own_parts,
+    stacked,
+)
+from rayft.graph.cypher.rules.paths.needs import PathNeeds, needs_of
+from rayft.graph.cypher.rules.paths.readers import (
+    Exit,
+    ignores_duplicates,
+    needed_below,
+)
+from rayft.graph.cypher.rules.paths.shapes import follows_paths, go_on
+from rayft.graph.cypher.rules.paths.uses import PathUses, with_expressions
+from rayft.graph.cypher.rules.turned_patterns import turned
+from rayft.graph.cypher.syntax.trees import substitute
+
+__all__ = ["fused", "summarised"]
+
+
+def summarised(
+    step: p.VariableExpand, readers: list[p.Plan], fresh: Callable[[str], str], *, is_search: bool
+) -> tuple[p.PathSummary, list[p.Plan]] | None:
+    """A ``PathSummary``, if it can help. ``is_search``: a search for each row would do, too."""
+    if step.into and step.reverse and not is_search:
+        step = turned(step)  # floats are then added in the written order
+    tests, readers = _tests_of_target(step, readers)
+    uses = PathUses(step, readers, fresh)
+    needs = needs_of(uses)
+    if needs is None or not _can_summarise(step, needs) or not go_on(step, uses.avoiding):
+        return None
+    filters = takewhile(lambda each: isinstance(each, (p.Filter, p.SemiApply)), uses.bare)
+    tested = needed_below([each for each in filters if not is_recheck(each)])
+    if needs.step_lists and step.target in tested and not step.into:
+        return None  # a row for a step does not know all targets of the paths over it
+    kept = needs.kept - {step.relationship}
+    is_end_read = step.target in kept or step.into
+    may_share = follows_paths(step) and (step.into or step.source not in kept)
+    if is_search and is_end_read and not may_share:
+        return None
+    lengths = [each.name for each in needs.measures if each.fold == p.PATH_LENGTH]
+    listing = replace(step, input=p.Argument(), length=min(lengths, default=None))
+    summary = p.PathSummary(
+        input=step.input,
+        listing=replace(listing, reach=True, relationship=None) if is_search else listing,
+        ends=stacked(tests, p.Argument()) if tests else None,
+        row=fresh(f"{p.HIDDEN}row"),
+        kept=tuple(sorted(kept)),
+        measures=needs.measures,
+        count=needs.count,
+        step_lists=needs.step_lists,
+        continued=needs.continued,
+        rows=(tests or [step])[-1].rows,
+    )
+    return summary, needs.readers
+
+
+def _can_summarise(step: p.VariableExpand, needs: PathNeeds) -> bool:
+    is_each = any(measure.wanted is p.Wanted.EACH for measure in needs.measures)
+    if is_each and step.cost_limit is not None:
+        return False  # the listing stops at the limit, and a summary would go on
+    if step.direction is s.Direction.BOTH and step.mode is not s.PathMode.WALK:
+        return step.minimum <= 1 and not (needs.count or needs.continued or is_each)
+    return True
+
+
+def _tests_of_target(
+    step: p.VariableExpand, readers: list[p.Plan]
+) -> tuple[list[p.Plan], list[p.Plan]]:
+    """Split off the first readers that only decide whether a path's target is a match."""
+    of_path, counts = {str(step.relationship)}, not ignores_duplicates(readers[-1])
+    tests: list[p.Plan] = []
+    others: list[p.Plan] = []
+    found: tuple[list[p.Plan], list[p.Plan]] = [], readers
+    for at, each in enumerate([] if step.into else readers[:-1]):
+        if isinstance(each, (Exit, p.Recall, p.Sort, *PROJECTIONS)) or is_random_step(each):
+            break
+        if is_recheck(each):
+            break
+        if of_path & read_for(each, bound_by(each)):
+            if not isinstance(each, (p.BuildPath, p.StepNodes)) or getattr(each, "acyclic", False):
+                break
+            of_path |= bound_by(each)
+            others.append(each)
+            continue
+        if (counts and not repeats_no_rows(each)) or asserts(own_parts(each)):
+            break
+        tests.append(each)
+        rest = [*others, *readers[at + 1 :]]
+        read = needed_below(rest).union(*[read_for(e, bound_by(e)) for e in others])
+        if all(read.isdisjoint(bound_by(test)) for test in tests):
+            found = [*tests], rest
+    return found
+
+
+def fused(readers: list[p.Plan]) -> list[p.Plan]:
+    """Merge a last projection into the aggregation, so that each aggregate has its own folds."""
+    match readers:
+        case [*earlier, p.Project(_, items) as last, p.Aggregation() as consumer]:
+            computed = {name for name, value in items if not isinstance(value, s.Variable)}
+            if computed <= read_for(consumer, ()) and not is_random_step(last):
+                values: dict[s.Expression, s.Expression] = {s.Variable(n): e for n, e in items}
+                merged = with_expressions(consumer, lambda value: substitute(value, values))
+                return [*earlier, merged]
+    return readers

@@ -1,0 +1,96 @@
+"""The nodes at which two paths can end that have no relationship in common.
+
+Think of an origin with one step to each of the two sources. By Menger's theorem, a node has two
+such paths unless all ways from the origin to it use one step, a *bottleneck*. Each node gets the
+first of its bottlenecks as a label. A node to which two different labels lead has none, and each
+step from it is a new label. The components take their turns in topological order.
+"""
+
+from __future__ import annotations
+
+from itertools import groupby
+from operator import itemgetter
+
+import numpy as np
+
+from rayft.graph.traversal.components import strong_components
+from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.subgraph import Subgraph, stable_order
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["meeting_nodes"]
+
+# The labels that are no entry: none yet, no bottleneck, and the steps to the two sources.
+_UNREACHED, _FREE, _FIRST, _SECOND = -1, -2, -3, -4
+_ENTRIES_PER_CHECK = 1 << 14
+
+
+def meeting_nodes(
+    subgraph: Subgraph, sources: tuple[int, int], minimum: int, budget: SearchBudget
+) -> BoolArray:
+    """A mask of the positions at which paths of at least ``minimum`` steps, 0 or 1, can meet."""
+    components = strong_components(subgraph, budget)
+    found = _without_bottleneck(subgraph, components, sources, budget)
+    for source in {*sources} if minimum else ():
+        is_arrival = subgraph.targets == source
+        found[source] &= (components[subgraph.sources()[is_arrival]] == components[source]).any()
+        if found[source]:
+            # A path must go round a cycle to end at its source. It arrives at a copy of that node.
+            copy, offsets = len(found), np.append(subgraph.offsets, subgraph.offsets[-1:])
+            targets = np.where(is_arrival, copy, subgraph.targets).astype(np.int32)
+            split = Subgraph(np.arange(copy + 1), offsets, targets, subgraph.relationships)
+            found[source] = meeting_nodes(split, sources, 0, budget)[copy]
+    return found
+
+
+def _without_bottleneck(
+    subgraph: Subgraph, components: IntArray, sources: tuple[int, int], budget: SearchBudget
+) -> BoolArray:
+    labels = [_UNREACHED] * len(subgraph.nodes)
+    labels[sources[0]] = _FIRST
+    labels[sources[1]] = _FREE if sources[0] == sources[1] else _SECOND
+    tails, heads = subgraph.sources(), subgraph.targets
+    leaves = components.take(tails) != components.take(heads)
+    entries = stable_order(2 * components.take(tails) + leaves)
+    # The entries within one component form a run, and all others have the key -1.
+    keys = np.where(leaves, -1, components.take(tails)).take(entries)
+    steps = zip(keys.data, tails[entries].data, entries.data, heads[entries].data, strict=True)
+    for key, run in groupby(steps, itemgetter(0)):
+        if key >= 0:
+            following: dict[int, list[tuple[int, int]]] = {}
+            for _, tail, entry, head in run:
+                following.setdefault(tail, []).append((entry, head))
+            _label_component(labels, following, budget)
+            continue
+        for _, tail, entry, head in run:
+            if not entry % _ENTRIES_PER_CHECK:
+                budget.check()
+            label = entry if labels[tail] == _FREE else labels[tail]
+            if label != _UNREACHED and label != labels[head]:
+                labels[head] = label if labels[head] == _UNREACHED else _FREE
+    is_free: BoolArray = np.array(labels) == _FREE
+    return is_free
+
+
+def _label_component(
+    labels: list[int], following: dict[int, list[tuple[int, int]]], budget: SearchBudget
+) -> None:
+    """Spread the labels through a component, and do so again as long as that frees a node."""
+    given = {node: labels[node] for node in following if labels[node] != _UNREACHED}
+    while True:
+        spread, freed, queue = given.copy(), [], [*given]
+        for done, tail in enumerate(queue):  # the queue grows meanwhile
+            if not done % _ENTRIES_PER_CHECK:
+                budget.check()
+            for entry, head in following[tail]:
+                label = entry if spread[tail] == _FREE else spread[tail]
+                if head not in spread:
+                    spread[head] = label
+                    queue.append(head)
+                elif spread[head] not in (label, _FREE):
+                    freed.append(head)
+        if not freed:
+            break
+        given |= dict.fromkeys(freed, _FREE)
+    for node, label in spread.items():
+        labels[node] = label
