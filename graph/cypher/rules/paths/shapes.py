@@ -10,6 +10,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import (
+    chain_of,
     stacked,
 )
 from rayft.graph.cypher.rules.paths.readers import (
