@@ -51,6 +51,10 @@ class PathMeasure:
     fold: PathFold
     wanted: Wanted
 
+    @property
+    def is_total(self) -> bool:
+        return self.wanted in (Wanted.MEAN, Wanted.TOTAL)
+
 
 @dataclass(frozen=True, slots=True)
 class PathMethod(Plan):
@@ -81,7 +85,8 @@ class PathSummary(PathMethod):
     Attributes:
         kept: the columns that later steps read, of the input and the target. The paths of one row
             agree in these.
-        count: the column for the number of paths. Without it, a path may be in several rows.
+        count: the column for the number of paths. Without it or a total, a path may be in
+            several rows.
         step_lists: the columns for the nodes and the relationships on the paths. With these, each
             row has a single step.
         continued: later steps must avoid the path's relationships. A row then lists those that a

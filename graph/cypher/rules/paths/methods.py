@@ -74,7 +74,7 @@ class _MethodChooser:
 
     def visit(self, plan: p.Plan, outer: list[p.Plan]) -> _Rewritten:
         """Rewrite a plan, and its ``outer`` readers, of which the first is its ``Exit``."""
-        first, *readers = (*chain_of(plan), *outer)
+        first, *readers = chain_of(plan) + outer
         plan, readers = self._visit_inner(first, readers)
         while readers and not isinstance(readers[0], Exit):
             plan, readers = stacked(readers[:1], plan), readers[1:]
