@@ -5,7 +5,7 @@ from __future__ import annotations
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Shared, block_name
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import SEARCH_VERSION, open_root, write_root
+from rayft.graph.storage.stored.roots import SEARCH_VERSION, WITH_PACKS, open_root, write_root
 
 
 class Held:
@@ -25,7 +25,7 @@ class Held:
 class BlockStore:
     """``used`` has the names of the root written last, and ``written`` the bytes that it added."""
 
-    def __init__(self, version: int = SEARCH_VERSION) -> None:
+    def __init__(self, version: int = SEARCH_VERSION | WITH_PACKS) -> None:
         self.version = version
         self.blocks: dict[bytes, Held] = {}
         self.used: set[bytes] = set()

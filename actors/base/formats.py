@@ -68,6 +68,7 @@ __all__ = [
     "NEWEST",
     "OLDEST",
     "OLDEST_PEER",
+    "PACKED_CHUNKS",
     "PACKED_WRITE_SETS",
     "READER_TRANSACTIONS",
     "READS_IN_PARTS",
@@ -140,6 +141,8 @@ STORED_SEARCHES = 7
 # From here on a lost group can be given up, a further group can add a server with any id, and
 # servers tell gateways their catalog's version and their free space (``groups/DESIGN.md``).
 LOST_GROUPS = 8
+# From here on stored graphs may have packs (``graph/storage/cells/packing.py``).
+PACKED_CHUNKS = 8
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -23,6 +23,7 @@ from rayft.graph.storage.adjacency import FlatLists, Topology
 from rayft.graph.storage.adjacency.flat import FlatCopy
 from rayft.graph.storage.adjacency.runs import narrowed
 from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.base.numbering import Numbering
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -34,6 +35,8 @@ _PIECE_ROWS: Final = 262_144
 _CALL_ROWS: Final = 2_000
 # So many selections are remembered for one state of the relationships.
 _SELECTIONS_MAX: Final = 16
+# A copy has the id, the number and the mark of each node.
+_NUMBERED_BYTES: Final = 13
 
 
 @dataclass(slots=True)
@@ -91,7 +94,9 @@ class Neighbours:
             yield 0, lists, nodes
             return
         for first, counts, edges, ends in self._expanded(nodes):
-            lists = FlatLists(-1, np.concatenate(([0], counts, [0])), edges, ends)
+            lists = FlatLists(
+                lambda rows: rows + 1, np.concatenate(([0], counts, [0])), edges, ends
+            )
             yield first, lists, np.arange(len(counts))
 
     def _expanded(self, nodes: IntArray) -> Iterator[tuple[int, IntArray, IntArray, IntArray]]:
@@ -130,21 +135,28 @@ class Neighbours:
         """At most so many nodes and relationships are read for a copy."""
         whole, types = stored_root(self.root), self.types
         count = whole.relationship_count if types is None else sum(map(whole.type_count, types))
-        return whole.next_node_id + count * (2 if self.direction == "both" else 1)
+        return whole.node_count + count * (2 if self.direction == "both" else 1)
 
     def _copied(self) -> FlatCopy | None:
-        id_stop = self.root.next_node_id
-        size_bytes = 8 * self._copy_rows + id_stop
+        whole = stored_root(self.root)
+        size_bytes = 8 * self._copy_rows + _NUMBERED_BYTES * whole.node_count
         if not COPIES.has_room(size_bytes, size_bytes):
             return None
-        counts = np.zeros(id_stop + 2, np.int64)
+        ids, counts = [np.empty(0, np.int64)], [np.zeros(1, np.int64)]
         relationships, neighbours = [np.empty(0, np.int32)], [np.empty(0, np.int32)]
-        for start in range(0, id_stop, _PIECE_ROWS):
-            nodes = np.arange(start, min(start + _PIECE_ROWS, id_stop))
+        start: int | None = 0
+        while start is not None:
+            nodes, start = whole.alive.scan(start, _PIECE_ROWS)
             nodes = nodes[self.includes(nodes)]
-            for first, degrees, edges, ends in self._expanded(nodes) if len(nodes) else ():
-                counts[nodes[first : first + len(degrees)] + 1] = degrees
+            ids.append(nodes)
+            for _, degrees, edges, ends in self._expanded(nodes) if len(nodes) else ():
+                counts.append(degrees)
                 relationships.append(narrowed(edges))
                 neighbours.append(narrowed(ends))
         columns = np.concatenate(relationships), np.concatenate(neighbours)
-        return FlatCopy(FlatLists(-1, counts, *columns))
+        numbering = Numbering(np.concatenate(ids))
+        lists = FlatLists(
+            lambda some: numbering[some] + 1, np.concatenate([*counts, [0]]), *columns
+        )
+        COPIES.add(copy := FlatCopy(lists), numbering.size_bytes + 8 * sum(map(len, ids)))
+        return copy

@@ -2,6 +2,9 @@
 
 Forks share the arrays and chunks that neither has written, so most are passed over by their
 identity. Only this module of the folder knows how a root keeps its arrays.
+
+Where one root has repacked a chunk, equal slots stand for different ids. All ids that either root
+has in such a chunk count as changed, and the caller compares their values.
 """
 
 from __future__ import annotations
@@ -16,8 +19,9 @@ import numpy as np
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.base.value_codec import encode_value
-from rayft.graph.storage.cells.chunked import CHUNK_BITS, CellChunk, Chunked
+from rayft.graph.storage.cells.chunked import CellChunk, Chunked
 from rayft.graph.storage.cells.columns import STRING, Column, Heap
+from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.portions import peeked
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, SparseChunk
@@ -47,13 +51,14 @@ def changed_names(
     if before is after:
         return
     found: dict[str, list[IntArray]] = {}
+    packings = before.packing, after.packing
     first, second = ({c.names[n]: array for n, array in t.arrays.items()} for c, t in (old, new))
     for name in second | first:
         if first.get(name) is not second.get(name) and (wanted is None or name in wanted):
-            found[name] = [changed_cells(first.get(name), second.get(name), check)]
+            found[name] = [changed_cells(first.get(name), second.get(name), check, packings)]
     if before.sparse is not after.sparse:
         renamed = _first_renamed(old_names, new_names)
-        sides = _changed_sparse(before.sparse, after.sparse, renamed, check)
+        sides = _changed_sparse(before.sparse, after.sparse, renamed, check, packings)
         for catalog, parts in zip((old_names, new_names), sides, strict=True):
             ids, numbers = map(np.concatenate, zip(*parts, strict=True))
             for number, rows in by_name(np.arange(len(ids)), numbers):
@@ -70,25 +75,31 @@ def _first_renamed(old: Names, new: Names) -> int | None:
 
 
 def _changed_sparse(
-    old: SparseCells, new: SparseCells, renamed: int | None, check: Check
+    old: SparseCells,
+    new: SparseCells,
+    renamed: int | None,
+    check: Check,
+    packings: tuple[Packing, Packing],
 ) -> list[list[tuple[IntArray, IntArray]]]:
     """For each side, the ids and names of its cells that the other side may not have."""
     nothing: IntArray = np.empty(0, dtype=np.int64)
     sides = [[(nothing, nothing)], [(nothing, nothing)]]
     before, after, empty = old.chunks.copy(), new.chunks.copy(), SparseChunk(None, NO_ROWS)
     diverged = _first_difference(old.heap, new.heap)
+    repacked = packings[0].differences(packings[1])
     for number in sorted(before.keys() | after.keys()):
         first, second = before.get(number, empty), after.get(number, empty)
         # Opened roots share a chunk by its bytes, whatever names its numbers stand for.
         if first is second and (renamed is None or first.stored is None):
             continue
-        if renamed is None and diverged is None and _are_stored_alike(first, second):
+        is_comparable = renamed is None and diverged is None and number not in repacked
+        if is_comparable and _are_stored_alike(first, second):
             continue
         check()
         both = first.arrays(), second.arrays()
-        for side, one, other in zip(sides, both, both[::-1], strict=True):
+        for side, packing, one, other in zip(sides, packings, both, both[::-1], strict=True):
             found = other.find(one.places)
-            differs = found < 0
+            differs = (found < 0) | (number in repacked)
             if other.size:
                 differs |= (one.tags != other.tags[found]) | (one.cells != other.cells[found])
             if diverged is not None:
@@ -96,7 +107,7 @@ def _changed_sparse(
             if renamed is not None:
                 differs |= one.names >= renamed
             changed = one.take(differs)
-            side.append((changed.offsets + (number << CHUNK_BITS), changed.names.astype(np.int64)))
+            side.append((packing.ids_in(number, changed.offsets), changed.names.astype(np.int64)))
     return sides
 
 
@@ -107,7 +118,9 @@ def _are_stored_alike(first: SparseChunk, second: SparseChunk) -> bool:
     return first.edits().encode() == second.edits().encode()
 
 
-def changed_cells(old: Chunked | None, new: Chunked | None, check: Check) -> IntArray:
+def changed_cells(
+    old: Chunked | None, new: Chunked | None, check: Check, packings: tuple[Packing, Packing]
+) -> IntArray:
     """Ascending ids, among which are all whose cells differ. None stands for an empty array."""
     found = [np.empty(0, dtype=np.int64)]
     if old is new:
@@ -117,19 +130,20 @@ def changed_cells(old: Chunked | None, new: Chunked | None, check: Check) -> Int
     diverged = None
     if isinstance(old, Column) and isinstance(new, Column):
         diverged = _first_difference(old.heap, new.heap)
+    repacked = packings[0].differences(packings[1])
     for number in sorted(before.keys() | after.keys()):
         first, second = before.get(number), after.get(number)
         if first is second:
             continue
-        if first is None or second is None:
-            offsets = np.flatnonzero((first or after[number]).arrays[0])
-        elif _are_known_equal(first, second, diverged is None):
-            continue
-        else:
-            offsets = _changed_offsets(first, second, diverged)
-        check()
-        found.append(offsets + (number << CHUNK_BITS))
-    return np.concatenate(found)
+        if first is None or second is None or number in repacked:
+            check()
+            for chunk, packing in zip((first, second), packings, strict=True):
+                if chunk is not None:
+                    found.append(packing.ids_in(number, np.flatnonzero(chunk.first_array)))
+        elif not _are_known_equal(first, second, diverged is None):
+            check()
+            found.append(packings[1].ids_in(number, _changed_offsets(first, second, diverged)))
+    return distinct(np.concatenate(found))
 
 
 def _first_difference(first: Heap, second: Heap) -> int | None:

@@ -143,7 +143,7 @@ def _entity_diff(
         if len(ids):
             properties[key] = ids
     existence = (old.alive, new.alive) if of_nodes else (old.table, new.table)
-    ids = changed_cells(existence[0], existence[1], check)
+    ids = changed_cells(existence[0], existence[1], check, (before.packing, after.packing))
     were, are = alive(old, ids, of_nodes), alive(new, ids, of_nodes)
     return EntityDiff(ids[are & ~were], ids[were & ~are], properties, labels)
 

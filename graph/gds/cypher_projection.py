@@ -36,6 +36,7 @@ from rayft.graph.gds.packed_projection import ALL, Relationships
 from rayft.graph.gds.parts import Array
 from rayft.graph.library.apoc.support.statements import run_statement
 from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.numbering import Numbering
 from rayft.graph.values.references import NodeRef, boxed, objects, tighten
 from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
 
@@ -201,10 +202,8 @@ def _between(ids: Array, links: _Links, strict: bool) -> Relationships:
 
 def _positions(ids: Array, wanted: Array) -> Array:
     """The places of some ids among the ascending ``ids``; -1 for those that are not there."""
-    if len(ids) and ids[-1] < 4 * len(wanted):  # a table is many times as fast as searching
-        table = np.full(ids[-1] + 2, -1, dtype=np.int32)
-        table[ids] = np.arange(len(ids))
-        return table.take(wanted, mode="clip")
+    if len(ids) < 4 * len(wanted):  # a table is many times as fast as searching
+        return Numbering(ids)[wanted]
     return np.where(among(wanted, ids), np.searchsorted(ids, wanted), -1).astype(np.int32)
 
 

@@ -14,7 +14,8 @@ a function of its contents alone, so it is kept with the chunk until somebody wr
 costs the hashing of those few. Chunks that roots share are hashed once for all of them.
 
 *Sparse cells* (``cells/tables.py``) are hashed as the chunks of columns or bitmaps with the same
-cells would be, since servers may differ in which names are dense.
+cells would be, since servers may differ in which names are dense. Likewise, a packed chunk
+(``cells/packing.py``) is hashed as the chunks that its ids would have without packs.
 
 *Scrubbing.* A kept digest would hide that memory went bad under a chunk that nobody writes to. So
 each ``quick_digest`` with another ``turn`` looks anew at another part of the chunks, and after
@@ -25,7 +26,8 @@ from __future__ import annotations
 
 import hashlib
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import pairwise
 from typing import Any, Protocol
 
 import numpy as np
@@ -34,13 +36,20 @@ from rayft.graph.storage.base.derived import derived
 from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.base.value_codec import write_value
 from rayft.graph.storage.cells.bitmaps import Bitmap
-from rayft.graph.storage.cells.chunked import CHUNK_IDS, Arrays, CellChunk, Chunked
+from rayft.graph.storage.cells.chunked import (
+    CHUNK_BITS,
+    CHUNK_IDS,
+    CHUNK_MASK,
+    Arrays,
+    CellChunk,
+    Chunked,
+)
 from rayft.graph.storage.cells.columns import OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.storage.cells.labels import Labels
+from rayft.graph.storage.cells.packing import Pack, Packing
 from rayft.graph.storage.cells.portions import PORTION_BYTES, peeked, sizes_of
 from rayft.graph.storage.cells.relationships import DEAD
-from rayft.graph.storage.cells.sparse_chunks import SparseChunk
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import TagArray
 from rayft.graph.storage.reading.bulk import Reads
@@ -143,33 +152,64 @@ _Rows = Callable[[_Hash, Chunked, Arrays], bool]
 
 def _chunks(state: _Hash, piece: Chunked, rows: _Rows, anew: Callable[[int], bool]) -> None:
     """Feed the numbers and digests of a chunked array's non-empty chunks to the hash."""
+    entries = _entries(piece, piece.packing, rows, anew)
+    _numbers(state, len(entries))
+    state.update(entries.tobytes())
+
+
+def _entries(
+    piece: Chunked, packing: Packing, rows: _Rows, anew: Callable[[int], bool]
+) -> IntArray:
+    """A row for each chunk of ids that is not empty: its number, and its digest as two numbers."""
     found = bytearray()
-    count = 0
     for number in piece.order():
-        kept = _of_chunk(piece, piece.chunks[number], rows, anew(number))
-        if kept:
-            count += 1
-            found += struct.pack("<q", number) + kept
-    _numbers(state, count)
-    state.update(bytes(found))
+        chunk = piece.chunks[number]
+        if (pack := packing.packs.get(number)) is not None:
+            if chunk.digest is None or anew(number):
+                chunk.digest = _of_packed_chunk(piece, chunk.arrays, pack)
+            found += chunk.digest
+        elif kept := _of_chunk(piece, chunk, rows, anew(number)):
+            found += _NUMBER.pack(number) + kept
+    return np.frombuffer(found, "<i8").reshape(-1, 3)
+
+
+def _of_packed_chunk(piece: Chunked, arrays: Arrays, pack: Pack) -> bytes:
+    """The numbers and digests of the chunks of ids that a packed chunk stands for."""
+    held = arrays[0].nonzero()[0]
+    ids, fields = pack.ids.take(held), [array.take(held) for array in arrays]
+    numbers, offsets = ids >> CHUNK_BITS, ids & CHUNK_MASK
+    starts = np.diff(numbers, prepend=-1).nonzero()[0]
+    if isinstance(piece, Column | Bitmap):
+        heap = piece.heap if isinstance(piece, Column) else None
+        digests = _of_stretches(starts, offsets, fields[0], fields[-1], heap)
+    else:
+        digests = _of_relationship_stretches(starts, np.array([offsets, *fields], "<i8"))
+    found = zip(numbers[starts].tolist(), digests, strict=True)
+    return b"".join([_NUMBER.pack(number) + digest for number, digest in found])
+
+
+def _of_relationship_stretches(starts: IntArray, columns: IntArray) -> Iterator[bytes]:
+    for start, stop in pairwise([*starts.tolist(), columns.shape[1]]):
+        state = hashlib.blake2b(digest_size=DIGEST_BYTES)
+        for cells in columns[:, start:stop]:
+            _block(state, cells.tobytes())
+        yield state.digest()
 
 
 def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int], bool]) -> None:
     """Feed to the hash, for each of so many names, its count and what ``_chunks`` would feed."""
-    is_labels, counts, dense = isinstance(table, Labels), np.zeros(names, "<i8"), bytearray()
+    is_labels, counts = isinstance(table, Labels), np.zeros(names, "<i8")
+    parts = [np.empty((0, 4), "<i8")]
     sparse_names, totals = table.sparse.all_totals()
     counts[sparse_names] = totals
     rows = _bitmap_rows if is_labels else _column_rows
     for name, array in table.arrays.items():
         counts[name] += array.count
-        for number in array.order():
-            if kept := _of_chunk(array, array.chunks[number], rows, anew(number)):
-                dense += struct.pack("<qq", name, number) + kept
-    parts = [np.frombuffer(dense, "<i8").reshape(-1, 4)]
+        found = _entries(array, table.packing, rows, anew)
+        parts.append(np.column_stack([np.full(len(found), name), found]))
     for number in sorted(table.sparse.chunks):
         heap = None if is_labels else table.sparse.heap
-        found = _of_sparse_chunk(table.sparse.chunks[number], heap, anew(number))
-        parts.append(np.insert(found, 1, number, axis=1))
+        parts.append(_of_sparse_chunk(table, number, heap, anew(number)))
     entries = np.concatenate(parts)  # each is a name, a chunk's number and its digest
     entries = entries[np.lexsort((entries[:, 1], entries[:, 0]))]
     lengths = np.bincount(entries[:, 0], minlength=names)
@@ -177,8 +217,9 @@ def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int]
     state.update(np.insert(entries[:, 1:].ravel(), starts.repeat(2), heads).tobytes())
 
 
-def _of_sparse_chunk(chunk: SparseChunk, heap: Heap | None, anew: bool) -> IntArray:
-    """A row for each name in the chunk, with its digest as two numbers. Labels have no heap."""
+def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew: bool) -> IntArray:
+    """Rows with a name, a chunk of ids, and its digest as two numbers. Labels have no heap."""
+    chunk = table.sparse.chunks[number]
     is_hashed = chunk.is_hashed  # first, because another thread may be hashing the chunk
     kept: IntArray | None = None if anew else chunk.digests
     if kept is not None and is_hashed:
@@ -189,26 +230,35 @@ def _of_sparse_chunk(chunk: SparseChunk, heap: Heap | None, anew: bool) -> IntAr
         found += kept[~np.isin(kept[:, 0], edited)].tobytes()
         arrays = arrays.take(np.isin(arrays.names, edited))
     arrays = arrays.take(arrays.names.argsort(kind="stable"))
-    values = None
-    if heap is not None:
-        numbers = np.where(arrays.tags >= STRING, arrays.cells, 0)
-        if sizes_of(heap, numbers).sum() <= _HELD_BYTES_MAX:
-            values = heap.peek(numbers).tolist()
-    offsets, start = arrays.offsets, 0
-    names, counts = np.unique(arrays.names, return_counts=True)
-    for name, stop in zip(names.tolist(), counts.cumsum().tolist(), strict=True):
-        state, all_tags = hashlib.blake2b(digest_size=DIGEST_BYTES), np.zeros(CHUNK_IDS, np.uint8)
-        all_tags[offsets[start:stop]] = tags = arrays.tags[start:stop]
-        state.update((np.packbits(all_tags) if heap is None else all_tags).tobytes())
-        if values is not None:
-            _few_values(state, tags.tolist(), arrays.cells[start:stop].tolist(), values[start:stop])
-        elif heap is not None:
-            _values(state, tags, arrays.cells[start:stop], heap)
-        found += struct.pack("<q", name) + state.digest()
-        start = stop
-    digests = chunk.digests = np.frombuffer(found, "<i8").reshape(-1, 3)
+    ids, names = table.packing.ids_in(number, arrays.offsets), arrays.names.astype(np.int64)
+    numbers = ids >> CHUNK_BITS
+    starts = (np.diff(names, prepend=-1) | np.diff(numbers, prepend=-1)).nonzero()[0]
+    hashed = _of_stretches(starts, ids & CHUNK_MASK, arrays.tags, arrays.cells, heap)
+    for start, one in zip(starts.tolist(), hashed, strict=True):
+        found += struct.pack("<qq", names.item(start), numbers.item(start)) + one
+    digests = chunk.digests = np.frombuffer(found, "<i8").reshape(-1, 4)
     chunk.is_hashed = True
     return digests
+
+
+def _of_stretches(
+    starts: IntArray, offsets: IntArray, tags: TagArray, cells: IntArray, heap: Heap | None
+) -> Iterator[bytes]:
+    """Cut cells at ``starts``, and yield the digest that each stretch would have as a chunk."""
+    values = None
+    if heap is not None:
+        numbers = np.where(tags >= STRING, cells, 0)
+        if sizes_of(heap, numbers).sum() <= _HELD_BYTES_MAX:
+            values = heap.peek(numbers).tolist()
+    for start, stop in pairwise([*starts.tolist(), len(tags)]):
+        state, all_tags = hashlib.blake2b(digest_size=DIGEST_BYTES), np.zeros(CHUNK_IDS, np.uint8)
+        all_tags[offsets[start:stop]] = some = tags[start:stop]
+        state.update((np.packbits(all_tags) if heap is None else all_tags).tobytes())
+        if values is not None:
+            _few_values(state, some.tolist(), cells[start:stop].tolist(), values[start:stop])
+        elif heap is not None:
+            _values(state, some, cells[start:stop], heap)
+        yield state.digest()
 
 
 def _of_chunk(piece: Chunked, chunk: CellChunk, rows: _Rows, anew: bool) -> bytes:

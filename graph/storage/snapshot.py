@@ -38,6 +38,7 @@ import struct
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
+from itertools import islice
 from typing import Any
 
 import numpy as np
@@ -50,12 +51,14 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
 from rayft.graph.storage.cells.bitmaps import Bitmap
-from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Chunked, Epoch
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Arrays, Chunked, Epoch
 from rayft.graph.storage.cells.columns import NULL, OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.portions import portions, sizes_of
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.cells.relationships import DEAD
+from rayft.graph.storage.cells.relocation import chunks_by_id, sparse_chunks_by_id
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import DENSE_CELLS_MIN, by_name
 from rayft.graph.storage.cells.tagged_cells import TagArray, TaggedCells
@@ -163,16 +166,15 @@ def _version(root: Root) -> int:
 
 def _sections(root: Root, version: int) -> Iterator[_Section]:
     yield _Tag.META, _meta(root, version)
-    yield from _bitmap_sections(_Tag.NODES, 0, root.alive)
+    yield from _bitmap_sections(_Tag.NODES, 0, root.alive, root.alive.packing)
     for number, members in sorted(root.labels_members.arrays.items()):
-        yield from _bitmap_sections(_Tag.LABEL, number, members)
-    for number, chunks, tags, _ in _sparse_batches(root.labels_members.sparse):
+        yield from _bitmap_sections(_Tag.LABEL, number, members, root.alive.packing)
+    for number, chunks, tags, _ in _sparse_batches(root.labels_members.sparse, root.alive.packing):
         yield _Tag.LABEL, _bitmap_section(number, chunks, tags.reshape(-1, CHUNK_IDS))
     yield from _property_sections(_Tag.NODE_COLUMN, root.node_columns)
-    for numbers in _batches(root.table):
+    for batch in _batches(root.table, root.table.packing):
         out = bytearray()
-        for chunk in numbers:
-            cells = root.table.chunks[chunk].arrays
+        for chunk, cells in batch.items():
             offsets = np.flatnonzero(cells[0] != DEAD)
             out += struct.pack("<QI", chunk, len(offsets))
             out += offsets.astype("<u2").tobytes()
@@ -186,23 +188,19 @@ def _sections(root: Root, version: int) -> Iterator[_Section]:
     yield from ((_Tag.TRIGGERS, part) for part in root.triggers.parts())
 
 
-def _batches(table: Chunked) -> Iterator[list[int]]:
-    order = table.order()
-    for start in range(0, len(order), _CHUNKS_PER_SECTION):
-        yield order[start : start + _CHUNKS_PER_SECTION]
+def _batches(array: Chunked, packing: Packing) -> Iterator[dict[int, Arrays]]:
+    """Group an array's chunks of ids into sections; singly if its values may be large."""
+    is_large = isinstance(array, Column) and (array.counts[STRING] or array.counts[OBJECT])
+    chunks = chunks_by_id(array, packing)
+    while batch := dict(islice(chunks, 1 if is_large else _CHUNKS_PER_SECTION)):
+        yield batch
 
 
-def _column_batches(column: Column) -> Iterator[list[int]]:
-    """Group a column's chunks into sections; singly if its values may be large."""
-    if not (column.counts[STRING] or column.counts[OBJECT]):
-        return _batches(column)
-    return iter([[number] for number in column.order()])
-
-
-def _sparse_batches(sparse: SparseCells) -> Iterator[tuple[int, list[int], TagArray, IntArray]]:
+def _sparse_batches(
+    sparse: SparseCells, packing: Packing
+) -> Iterator[tuple[int, list[int], TagArray, IntArray]]:
     """Yield a name, some chunks, the tags of all their ids, and the cells that are not null."""
-    for number in sorted(sparse.chunks):
-        arrays = sparse.chunks[number].arrays()
+    for number, arrays in sparse_chunks_by_id(sparse, packing):
         offsets = arrays.offsets
         for name, rows in by_name(np.arange(arrays.size), arrays.names.astype(np.int64)):
             tags = np.zeros(CHUNK_IDS, dtype=np.uint8)
@@ -210,9 +208,11 @@ def _sparse_batches(sparse: SparseCells) -> Iterator[tuple[int, list[int], TagAr
             yield name, [number], tags, arrays.cells[rows]
 
 
-def _bitmap_sections(tag: _Tag, number: int, members: Bitmap) -> Iterator[_Section]:
-    for chunks in _batches(members):
-        yield tag, _bitmap_section(number, chunks, [members.chunks[c].arrays[0] for c in chunks])
+def _bitmap_sections(
+    tag: _Tag, number: int, members: Bitmap, packing: Packing
+) -> Iterator[_Section]:
+    for batch in _batches(members, packing):
+        yield tag, _bitmap_section(number, list(batch), [bits for (bits,) in batch.values()])
 
 
 def _bitmap_section(number: int, chunks: list[int], members: Iterable[Any]) -> bytes:
@@ -231,11 +231,11 @@ def _property_batches(
     columns: Properties,
 ) -> Iterator[tuple[int, list[int], TagArray, IntArray, Heap]]:
     for key, column in sorted(columns.arrays.items()):
-        for chunks in _column_batches(column):
-            fields = zip(*[column.chunks[chunk].arrays for chunk in chunks], strict=True)
+        for chunks in _batches(column, columns.packing):
+            fields = zip(*chunks.values(), strict=True)
             tags, cells = map(np.concatenate, fields)
-            yield key, chunks, tags, cells[tags != NULL], column.heap
-    for batch in _sparse_batches(columns.sparse):
+            yield key, list(chunks), tags, cells[tags != NULL], column.heap
+    for batch in _sparse_batches(columns.sparse, columns.packing):
         yield *batch, columns.sparse.heap
 
 

@@ -8,7 +8,13 @@ from typing import Protocol, TypeAlias
 
 from rayft.actors.base import formats
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import LEGACY_VERSION, SEARCH_VERSION, VERSION, Lender
+from rayft.graph.storage.stored.roots import (
+    LEGACY_VERSION,
+    SEARCH_VERSION,
+    VERSION,
+    WITH_PACKS,
+    Lender,
+)
 
 __all__ = [
     "ChangedRoots",
@@ -62,11 +68,15 @@ class ChangedRoots(Mapping[int, Root | StoredRoot]):
 
 def root_version(log_format: int) -> int:
     """The version in which graphs are stored while the log has this format."""
+    if log_format >= formats.PACKED_CHUNKS:
+        return VERSION | WITH_PACKS
     return LEGACY_VERSION if formats.CHECKPOINTS <= log_format < formats.COMPACT_ROOTS else VERSION
 
 
 def checkpoint_version(log_format: int) -> int:
     """Like ``root_version``, with the indexes that checkpoints have and backups leave out."""
+    if log_format >= formats.PACKED_CHUNKS:
+        return SEARCH_VERSION | WITH_PACKS
     return SEARCH_VERSION if log_format >= formats.STORED_SEARCHES else root_version(log_format)
 
 

@@ -27,7 +27,7 @@ from rayft.actors.tools.backup.locations import Location, location_of
 from rayft.actors.tools.backup.packs import Packs
 from rayft.actors.tools.backup.scratch import Scratch
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import VERSION
+from rayft.graph.storage.stored.roots import VERSION, WITH_PACKS
 
 __all__ = ["GraphInFile", "GraphInPacks", "SavedBackup", "SavedGraph", "opened_saved"]
 
@@ -45,7 +45,9 @@ class GraphInFile:
         with damage_refused(self.backup):
             return read_graph_file(self.pieces, scratch.load_image)
 
-    def blocks(self, scratch: Scratch, version: int = VERSION) -> tuple[str, Iterable[PackedBlock]]:
+    def blocks(
+        self, scratch: Scratch, version: int = VERSION | WITH_PACKS
+    ) -> tuple[str, Iterable[PackedBlock]]:
         """The graph's UUID, and its blocks of ``version`` at most, the top one last."""
         root = self.load(scratch)
         return root.database, BlockPacker(set(), version).pack(root)
@@ -67,10 +69,12 @@ class GraphInPacks:
         root.database = uuid
         return root
 
-    def blocks(self, scratch: Scratch, version: int = VERSION) -> tuple[str, Iterable[PackedBlock]]:
+    def blocks(
+        self, scratch: Scratch, version: int = VERSION | WITH_PACKS
+    ) -> tuple[str, Iterable[PackedBlock]]:
         *others, top = self.listed.names
         read = self.packs.read
-        if version < VERSION:
+        if not version & WITH_PACKS:
             with damage_refused(self.backup):
                 alone = UploadedBlocks()
                 alone.add(read([top], self.backup))

@@ -24,10 +24,13 @@ import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.limits import CATALOG_NAMES_MAX
+from rayft.graph.storage.base.blocks import block_name
 from rayft.graph.storage.base.property_types import type_of
 from rayft.graph.storage.cells import columns
-from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, CellChunk
+from rayft.graph.storage.cells.chunk_index import ChunkIndex
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, CellChunk
 from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.portions import peeked
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.cells.sparse_chunks import SparseChunk
@@ -60,6 +63,7 @@ class ChunkCounts:
     sizes: Sequence[int]
     places: npt.NDArray[np.int16]  # for each id of the chunk: that of its group, or -1
     basis: Any  # what the groups depend on besides the chunk itself
+    pack: bytes = b""  # of nodes: a hash of the ids in the chunk's slots, if it is packed
     # Key -> the stamp of the column's chunk, and what was counted in it. None: the sparse cells.
     _types: dict[int | None, tuple[Hashable, Any]] = field(default_factory=dict)
 
@@ -126,6 +130,11 @@ def _stamp(chunk: CellChunk | SparseChunk) -> Hashable:
     return stamp
 
 
+def _pack_stamp(root: Root, number: int) -> bytes:
+    pack = root.alive.packing.packs.get(number)
+    return b"" if pack is None else block_name(pack.ids.data)
+
+
 def _counted(
     number: int, offsets: IntArray, places: IntArray, groups: Sequence[Any], basis: Any
 ) -> ChunkCounts:
@@ -147,11 +156,11 @@ def node_counts(root: Root, budget: Budget) -> dict[int, ChunkCounts]:
         if counts is None or counts.basis != basis:
             budget.check()
             offsets = np.flatnonzero(chunk.arrays[0])
-            places, sets = root.label_sets(offsets + (number << CHUNK_BITS))
+            places, sets = root.label_sets(root.alive.packing.ids_in(number, offsets))
             order = np.argsort(np.unique(places, return_index=True)[1])
             groups = [sets[place] for place in order.tolist()]
             counts = _counted(number, offsets, np.argsort(order)[places], groups, basis)
-            chunk.counts = counts
+            chunk.counts = counts = replace(counts, pack=_pack_stamp(root, number))
         found[number] = counts
     return found
 
@@ -171,7 +180,7 @@ def relationship_counts(
             counts = replace(counts, basis=nodes)
         else:
             budget.check()
-            labels = labels or _NodeLabels(nodes, root.next_node_id)
+            labels = labels or _NodeLabels(nodes, root.alive.packing)
             counts = _count_relationships(root, number, labels, nodes)
         if not root.dangling:  # else some ends are deleted here, and have labels in other roots
             chunk.counts = counts
@@ -180,6 +189,9 @@ def relationship_counts(
 
 def _labels_are_kept(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]) -> bool:
     """Whether all nodes that both have have the same labels in both."""
+    old_packs, new_packs = ({c.pack for c in side.values() if c.pack} for side in (before, now))
+    if old_packs != new_packs:  # nodes have moved to other slots
+        return False
     for number, new in now.items():
         old = before.get(number, new)
         if old is not new:
@@ -194,19 +206,19 @@ def _labels_are_kept(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]
 class _NodeLabels:
     """A number for the set of labels of each node. ``sets[0]`` is the empty set."""
 
-    def __init__(self, nodes: dict[int, ChunkCounts], next_node_id: int) -> None:
+    def __init__(self, nodes: dict[int, ChunkCounts], packing: Packing) -> None:
         numbers: dict[tuple[str, ...], int] = {(): 0}
-        self._table = np.zeros((len(nodes) + 1, CHUNK_IDS), dtype=np.int32)
-        self._rows = np.zeros((next_node_id >> CHUNK_BITS) + 1, dtype=np.int64)
-        for row, (number, counts) in enumerate(nodes.items(), 1):
+        self._packing, self._index = packing, ChunkIndex(list(nodes), 1)
+        self._table = np.zeros(self._index.count * CHUNK_IDS + 2, dtype=np.int32)
+        for number, counts in nodes.items():
             known = [numbers.setdefault(labels, len(numbers)) for labels in counts.groups]
-            self._table[row] = np.array([*known, 0])[counts.places]
-            self._rows[number] = row
+            start = self._index.position(number << CHUNK_BITS)
+            self._table[start : start + CHUNK_IDS] = np.array([*known, 0])[counts.places]
         self.sets = list(numbers)
 
     def of(self, ids: IntArray) -> IntArray:
-        numbers: IntArray = self._table[self._rows[ids >> CHUNK_BITS], ids & CHUNK_MASK]
-        return numbers.astype(np.int64)
+        positions = self._index.positions(self._packing.slots(ids))
+        return self._table.take(positions, mode="clip").astype(np.int64)
 
 
 def _count_relationships(

@@ -7,7 +7,8 @@ mark that another fork has set only sends a reader the slower way.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
 
 import numpy as np
 
@@ -15,44 +16,64 @@ from rayft.graph.storage.adjacency.groups import Group
 from rayft.graph.storage.adjacency.runs import TYPE_BITS, Array, Edges, Selection, narrowed
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.distinct import spans
+from rayft.graph.storage.cells.chunk_index import ChunkIndex
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
+from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["FlatCopy", "FlatLists", "flat_copy"]
+__all__ = ["FlatCopy", "FlatLists", "GroupsCopy", "flat_copy"]
 
 # A copy covers at most so many groups for each one that exists, and some more.
 _SPARSENESS_MAX = 8
-_SPARE_GROUPS = 64
+
+
+class _GroupPositions(NamedTuple):
+    """The positions of nodes in a copy that has their groups end to end."""
+
+    packing: Packing
+    groups: ChunkIndex
+
+    def of_many(self, ids: IntArray) -> IntArray:
+        return self.groups.positions(self.packing.slots(ids))
+
+    def of_one(self, node: int) -> int:
+        return self.groups.position(self.packing.slot(node))
 
 
 class FlatLists:
-    """The lists of a range of nodes in CSR form.
+    """The lists of some nodes in CSR form. ``positions`` finds nodes in ``counts``.
 
-    The range has a node without entries at either end, which stands for all nodes beyond it.
+    ``counts`` has a node without entries at either end, which stands for all positions beyond it.
     """
 
     __slots__ = (
-        "_first",
         "_marks",
         "_neighbours",
+        "_positions",
         "_relationships",
         "_starts",
         "_stops",
         "longest",
     )
 
-    def __init__(self, first: int, counts: Array, relationships: Array, neighbours: Array) -> None:
+    def __init__(
+        self,
+        positions: Callable[[IntArray], Array],
+        counts: Array,
+        relationships: Array,
+        neighbours: Array,
+    ) -> None:
         bounds = np.zeros(len(counts) + 1, dtype=counts.dtype)
         counts.cumsum(dtype=counts.dtype, out=bounds[1:])
-        self._first, self._starts, self._stops = first, bounds[:-1], bounds[1:]
+        self._positions, self._starts, self._stops = positions, bounds[:-1], bounds[1:]
         self._relationships, self._neighbours = relationships, neighbours
         self._marks = np.zeros(len(counts), dtype=np.bool_)
         self.longest = int(counts.max())  # how many entries a node has at most
 
     def of(self, ids: IntArray) -> tuple[IntArray, IntArray]:
         """Where the entries of each node start, and how many they are."""
-        places = ids - self._first
+        places = self._positions(ids)
         starts = self._starts.take(places, mode="clip").astype(np.int64, copy=False)
         return starts, self._stops.take(places, mode="clip") - starts
 
@@ -71,11 +92,11 @@ class FlatLists:
         rows = np.arange(len(ids)).repeat(counts)
         return rows, self.relationships_at(index), self.neighbours_at(index)
 
-    def mark(self, nodes: IntArray | int) -> None:
-        self._marks.put(nodes - self._first, True, mode="clip")
+    def mark(self, positions: IntArray | int) -> None:
+        self._marks.put(positions, True, mode="clip")
 
     def marked(self, ids: IntArray) -> BoolArray:
-        return self._marks.take(ids - self._first, mode="clip")
+        return self._marks.take(self._positions(ids), mode="clip")
 
     @property
     def size_bytes(self) -> int:
@@ -96,41 +117,56 @@ class FlatCopy:
         self.lists = None
 
 
+class GroupsCopy(FlatCopy):
+    """The flat copy of an adjacency, in which writes mark their nodes."""
+
+    __slots__ = ("_positions",)
+
+    def __init__(self, lists: FlatLists, positions: _GroupPositions) -> None:
+        super().__init__(lists)
+        self._positions = positions
+
+    def mark(self, nodes: IntArray | int) -> None:
+        if (lists := self.lists) is not None:
+            find = self._positions
+            lists.mark(find.of_many(nodes) if isinstance(nodes, np.ndarray) else find.of_one(nodes))
+
+
 def flat_copy(
     groups: Mapping[int, Group],
+    packing: Packing,
     left_out: set[int],
     types: Selection,
     count: int,
     table: RelationshipTable,
-) -> FlatCopy | None:
+) -> GroupsCopy | None:
     """Copy the at most ``count`` entries of some types; None if there is no room for that.
 
     The nodes of the groups ``left_out`` are marked.
     """
     numbers = sorted(groups)
-    covered = numbers[-1] - numbers[0] + 1
+    index = ChunkIndex(numbers, _SPARSENESS_MAX)
+    covered = index.count
     count = min(count, sum([groups[number].size for number in numbers if number not in left_out]))
-    if covered > _SPARSENESS_MAX * len(numbers) + _SPARE_GROUPS:
-        return None
     width = np.dtype(np.int32 if count < 2**31 else np.int64)
     counts_bytes = width.itemsize * covered * CHUNK_IDS
     if not COPIES.has_room(8 * count + counts_bytes + covered * CHUNK_IDS, counts_bytes):
         return None
-    first, end = (numbers[0] << CHUNK_BITS) - 1, 0
+    positions, end = _GroupPositions(packing, index), 0
     counts = np.zeros(covered * CHUNK_IDS + 2, dtype=width)
     columns: list[Array] = [np.empty(count, np.int32), np.empty(count, np.int32)]
     for number in numbers:
         if number in left_out:
             continue
         keys, *ids = groups[number].entries(types, table)
-        at = (number << CHUNK_BITS) - first
+        at = index.position(number << CHUNK_BITS)
         counts[at : at + CHUNK_IDS] = np.bincount(keys >> TYPE_BITS, minlength=CHUNK_IDS)
         start, end = end, end + len(keys)
         for place, part in enumerate(map(narrowed, ids)):
             if part.itemsize > columns[place].itemsize:
                 columns[place] = columns[place].astype(np.int64)
             columns[place][start:end] = part
-    lists = FlatLists(first, counts, *columns)
+    lists = FlatLists(positions.of_many, counts, *columns)
     for number in left_out:
-        lists.mark(np.arange(CHUNK_IDS) + (number << CHUNK_BITS))
-    return FlatCopy(lists)
+        lists.mark(np.arange(CHUNK_IDS) + index.position(number << CHUNK_BITS))
+    return GroupsCopy(lists, positions)

@@ -17,7 +17,7 @@ from itertools import pairwise
 import numpy as np
 
 from rayft.graph.storage.adjacency.buffer import BufferedGroups
-from rayft.graph.storage.adjacency.flat import FlatCopy, FlatLists, flat_copy
+from rayft.graph.storage.adjacency.flat import FlatLists, GroupsCopy, flat_copy
 from rayft.graph.storage.adjacency.gather import Stretches
 from rayft.graph.storage.adjacency.groups import Group, node_bits
 from rayft.graph.storage.adjacency.runs import (
@@ -27,6 +27,7 @@ from rayft.graph.storage.adjacency.runs import (
     TYPE_BITS,
     TYPE_CLASSES,
     TYPE_MASK,
+    AdjacencyRun,
     Edges,
     Selection,
     concatenated,
@@ -41,7 +42,9 @@ from rayft.graph.storage.cells.chunked import (
     pieces,
     sorted_by_chunk,
 )
+from rayft.graph.storage.cells.packing import NO_PACKS
 from rayft.graph.storage.cells.relationships import RelationshipTable
+from rayft.graph.storage.cells.relocation import Relocation
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["LISTED_MAX", "Adjacency", "Incident", "merged_rows"]
@@ -73,16 +76,18 @@ class Adjacency:
     """The lists of one direction, copied on write by group.
 
     ``table`` is the relationship table of the root that asks. For a write, it has the change.
+    Methods take the ids of nodes. The groups are laid out by their slots under ``packing``.
     """
 
-    __slots__ = ("__weakref__", "_copies", "_debts", "epoch", "groups")
+    __slots__ = ("__weakref__", "_copies", "_debts", "epoch", "groups", "packing")
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
+        self.packing = NO_PACKS
         # Or what stands for the dictionary: also that of ``stored/parts.py``.
         self.groups: dict[int, Group] | PartMap[Group] | BufferedGroups = {}
         # Each with whether it is exact, so that its marks do not concern this adjacency.
-        self._copies: dict[Selection, tuple[FlatCopy, bool]] = {}
+        self._copies: dict[Selection, tuple[GroupsCopy, bool]] = {}
         self._debts: dict[Selection, int] = {}  # shared with all forks
 
     def copy(self, epoch: Epoch) -> Adjacency:
@@ -90,6 +95,7 @@ class Adjacency:
         twin.epoch, groups = epoch, self.groups
         twin.groups = groups.fork() if type(groups) is BufferedGroups else forked_parts(groups)
         twin._copies, twin._debts = self._copies.copy(), self._debts
+        twin.packing = self.packing
         return twin
 
     # writes, by the root that owns this epoch
@@ -97,6 +103,7 @@ class Adjacency:
     def _own(self, number: int) -> Group:
         group = self.groups.get(number)
         if group is None:
+            assert number >= 0, "a node gets a slot before its relationships"
             group = self.groups[number] = Group(self.epoch)
         elif group.epoch is not self.epoch:
             group = self.groups[number] = group.copy(self.epoch)
@@ -106,8 +113,8 @@ class Adjacency:
         """Mark nodes in the copies that have one of the types ``numbers``."""
         written = {numbers} if isinstance(numbers, int) else set(numbers.tolist())
         for types, (copy, _) in self._copies.items():
-            if (types is None or not written.isdisjoint(types)) and (lists := copy.lists):
-                lists.mark(nodes)
+            if (types is None or not written.isdisjoint(types)) and copy.lists:
+                copy.mark(nodes)
                 self._copies[types] = copy, False
 
     def add_one(
@@ -116,6 +123,8 @@ class Adjacency:
         """Add an entry for a relationship of the type ``number``."""
         if self._copies:
             self._mark(node, number)
+        if node < self.packing.stop:
+            node = self.packing.slot(node)
         entry = (node & CHUNK_MASK) << TYPE_BITS | number, relationship, neighbour
         self._own(node >> CHUNK_BITS).append_one(entry, table)
 
@@ -124,6 +133,7 @@ class Adjacency:
         nodes, relationships, neighbours = edges
         if self._copies:
             self._mark(nodes, numbers)
+        nodes = self.packing.slots(nodes)
         order, groups, cuts = sorted_by_chunk(nodes)
         entries = np.column_stack(
             ((nodes & CHUNK_MASK) << TYPE_BITS | numbers, relationships, neighbours)
@@ -154,6 +164,7 @@ class Adjacency:
         """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""
         if self._copies:
             self._mark(nodes, numbers)
+        nodes = self.packing.slots(nodes)
         for number, _, local, count in pieces(nodes):
             self._count_deleted(table, number, count, node_bits(local))
 
@@ -161,6 +172,8 @@ class Adjacency:
         """Count one deleted entry of a node."""
         if self._copies:
             self._mark(node, number)
+        if node < self.packing.stop:
+            node = self.packing.slot(node)
         self._count_deleted(table, node >> CHUNK_BITS, 1, 1 << (node & CHUNK_MASK))
 
     def _count_deleted(self, table: RelationshipTable, number: int, count: int, nodes: int) -> None:
@@ -171,14 +184,28 @@ class Adjacency:
             if not self.groups:
                 self._copies = {}
 
+    def relocate(self, relocation: Relocation, table: RelationshipTable) -> None:
+        """Move the lists of nodes to their new slots, without the dead entries."""
+        self._copies = {}  # they would keep the old packs, and so the files of those
+        if not (numbers := relocation.within(sorted(self.groups))):
+            return
+        parts = [self.groups.pop(number).entries(None, table) for number in numbers]
+        offsets = [part[0].astype(np.int64) >> TYPE_BITS for part in parts]
+        slots = relocation.new_slots(numbers, offsets)
+        keys, relationships, neighbours = concatenated(parts)
+        entries = (slots & CHUNK_MASK) << TYPE_BITS | keys & TYPE_MASK, relationships, neighbours
+        for number, rows, _, _ in pieces(slots) if len(slots) else ():
+            self.groups[number] = Group(self.epoch, (AdjacencyRun.of(taken(entries, rows)),))
+
     # reads of one node, as sequences of Python integers that the caller must not change
 
     def of_type(self, table: RelationshipTable, number: int, node: int) -> Incident:
         """The relationships of one type that a node has, and the neighbours at their other ends."""
-        group = self.groups.get(node >> CHUNK_BITS)
+        slot = self.packing.slot(node) if node < self.packing.stop else node
+        group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
             return _NOT_INCIDENT
-        local = node & CHUNK_MASK
+        local = slot & CHUNK_MASK
         bit = 1 << number % TYPE_CLASSES
         found = _NOT_INCIDENT
         for run in group.runs:
@@ -210,10 +237,11 @@ class Adjacency:
         return found
 
     def _of_any_type(self, table: RelationshipTable, node: int) -> Incident:
-        group = self.groups.get(node >> CHUNK_BITS)
+        slot = self.packing.slot(node) if node < self.packing.stop else node
+        group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
             return _NOT_INCIDENT
-        local = node & CHUNK_MASK
+        local = slot & CHUNK_MASK
         keys: list[int] = []
         relationships: list[int] = []
         neighbours: list[int] = []
@@ -243,10 +271,11 @@ class Adjacency:
         )
 
     def _viewed(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
-        group = self.groups.get(node >> CHUNK_BITS)
+        slot = self.packing.slot(node) if node < self.packing.stop else node
+        group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
             return _NOT_INCIDENT
-        relationships, neighbours = group.list_of(node & CHUNK_MASK, types, table)
+        relationships, neighbours = group.list_of(slot & CHUNK_MASK, types, table)
         return relationships.data, neighbours.data
 
     def selected(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
@@ -269,17 +298,19 @@ class Adjacency:
 
     def degree(self, table: RelationshipTable, types: Selection, node: int) -> int:
         """The number of live entries of one node."""
-        group = self.groups.get(node >> CHUNK_BITS)
-        if group is not None and group.dead and group.nodes_with_dead >> (node & CHUNK_MASK) & 1:
+        slot = self.packing.slot(node) if node < self.packing.stop else node
+        group = self.groups.get(slot >> CHUNK_BITS)
+        if group is not None and group.dead and group.nodes_with_dead >> (slot & CHUNK_MASK) & 1:
             return len(self.selected(table, types, node)[0])
         return self.entry_count(types, node)
 
     def entry_count(self, types: Selection, node: int) -> int:
         """The number of entries of one node, dead ones included: an upper bound of its degree."""
-        group = self.groups.get(node >> CHUNK_BITS)
+        slot = self.packing.slot(node) if node < self.packing.stop else node
+        group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
             return 0
-        local, total = node & CHUNK_MASK, 0
+        local, total = slot & CHUNK_MASK, 0
         first = local << TYPE_BITS
         for run in group.runs:
             offsets, keys, _, _, only_type = run.views or run.read()
@@ -319,9 +350,10 @@ class Adjacency:
         if lists is not None and outdated is None:
             return lists.expand(ids)
         nodes = ids if outdated is None else ids.take(outdated)
-        edges = self._expand_singly(table, types, nodes) if _are_few(nodes) else None
+        slots = self.packing.slots(nodes)
+        edges = self._expand_singly(table, types, nodes) if _are_few(slots) else None
         if edges is None:
-            stretches = Stretches(self.groups, nodes, types)
+            stretches = Stretches(self.groups, slots, types)
             edges = stretches.edges(table)
             debt = stretches.run_count + (len(nodes) + len(edges[0]) // 4) // _ROWS_PER_RUN
         else:
@@ -370,10 +402,11 @@ class Adjacency:
         if lists is not None and outdated is None:
             return lists.of(ids)[1]
         nodes = ids if outdated is None else ids.take(outdated)
-        if _are_few(nodes):
+        slots = self.packing.slots(nodes)
+        if _are_few(slots):
             found = np.array([self.entry_count(types, node) for node in nodes.tolist()], np.int64)
         else:
-            stretches = Stretches(self.groups, nodes, types)
+            stretches = Stretches(self.groups, slots, types)
             found = stretches.counts()
             self._owe(table, types, count, stretches.run_count + len(nodes) // _ROWS_PER_RUN)
         if lists is None:
@@ -385,9 +418,10 @@ class Adjacency:
     def _count(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> IntArray:
-        if _are_few(ids):
+        slots = self.packing.slots(ids)
+        if _are_few(slots):
             return np.array([self.degree(table, types, node) for node in ids.tolist()], np.int64)
-        stretches = Stretches(self.groups, ids, types)
+        stretches = Stretches(self.groups, slots, types)
         degrees, inexact = stretches.counts(), stretches.inexact
         if inexact.any():
             # Each node once: a hub that many rows end at is not to be walked for each of them.
@@ -410,7 +444,7 @@ class Adjacency:
         unread = {n for n, group in groups.items() if group.runs and not group.runs[0].is_read}
         if 2 * len(unread) <= len(groups):  # else only a part of a large graph is in use
             unread.clear()
-        if (copy := flat_copy(groups, unread, types, count, table)) is not None:
+        if (copy := flat_copy(groups, self.packing, unread, types, count, table)) is not None:
             others = [item for item in self._copies.copy().items() if item[0] != types]
             self._copies = dict([*others[1 - _COPIES_MAX :], (types, (copy, not unread))])
 

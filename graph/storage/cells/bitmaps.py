@@ -129,7 +129,8 @@ class Bitmap(Chunked):
         step = -(-starts.pop() // limit) or 1
         while step > 5 and gcd(step, 30) > 1:  # values often repeat with a round period
             step += 1
-        return _joined([ids[-at % step :: step] for ids, at in zip(found, starts, strict=True)])
+        picked = [slots[-at % step :: step] for slots, at in zip(found, starts, strict=True)]
+        return self.packing.ids(_joined(picked))
 
 
 def scan_chunks(
@@ -140,6 +141,15 @@ def scan_chunks(
     Returns at most ``limit`` ids from ``start`` on, ascending, and the id at which the next scan
     starts, or None at the end.
     """
+    packing = table.packing
+    if start >= packing.stop:
+        return _scan_slots(table, start, limit, member)
+    return packing.scanned(*_scan_slots(table, packing.scan_start(start), limit, member))
+
+
+def _scan_slots(
+    table: Chunked, start: int, limit: int, member: int | None
+) -> tuple[IntArray, int | None]:
     order = table.order()
     found: list[IntArray | range] = []
     total = 0

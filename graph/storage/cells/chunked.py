@@ -4,6 +4,10 @@ A ``Chunked`` maps an id to a tuple of cells. Ids are cut into chunks of 4,096; 
 NumPy array per cell of the tuple, and a chunk nobody wrote to is absent, so a hole in the ids
 costs nothing.
 
+*Slots.* Chunks are laid out by slot (``packing.py``). The bitmap of all nodes and the relationship
+table translate ids by their ``packing``. The arrays of a ``CellTable`` have no packs of their own,
+because the table gives them slots. A ``Piece`` always refers to slots.
+
 *Copy on write.* A chunked array and each of its chunks carry the epoch in which they were made.
 A root that owns the array's epoch calls :meth:`Chunked.own` before it writes: a chunk of the
 same epoch is written in place, an older one is copied first. Whoever shares the array through a
@@ -50,7 +54,9 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Block, Extent
 from rayft.graph.storage.base.part_map import PartMap, forked_parts
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
-from rayft.graph.storage.cells.page_table import CellPages
+from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, ChunkIndex
+from rayft.graph.storage.cells.packing import NO_PACKS
+from rayft.graph.storage.cells.page_table import PAGES_SPARSENESS_MAX, CellPages
 from rayft.graph.values.vector import IntArray
 
 __all__ = [
@@ -65,6 +71,7 @@ __all__ = [
     "Piece",
     "StoredChunk",
     "base_chunk",
+    "encoded_patch",
     "is_scattered",
     "patch_dtype",
     "pieces",
@@ -73,16 +80,10 @@ __all__ = [
     "zeros_with_holes",
 ]
 
-CHUNK_BITS = 12
-CHUNK_IDS = 1 << CHUNK_BITS
-CHUNK_MASK = CHUNK_IDS - 1
-
 # A flat form may be this much larger than the chunks that exist (holes), plus some.
 _FLAT_SPARSENESS_MAX = 8
 _FLAT_SPARE_CHUNKS = 64
 _DENSE_PART = 0.8
-# A hole takes a few bytes in a page table.
-_PAGES_SPARSENESS_MAX = 256
 # The edits of a chunk are copied by its first write in each epoch.
 _EDITS_MAX = 48
 # A patch becomes the edits of its chunk, and must leave room for more.
@@ -229,7 +230,7 @@ class CellChunk:
     """The cells of 4,096 ids, and the epoch that may write them in place.
 
     ``digest``, ``codes`` and ``counts`` are kept by ``digest.py``, ``value_codes.py`` and
-    ``procedures/chunk_counts.py`` for as long as nobody writes: None means not known. So is
+    ``procedures/index.counts.py`` for as long as nobody writes: None means not known. So is
     ``common``, by ``common_cell``.
 
     A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
@@ -391,6 +392,14 @@ def patch_dtype(layout: Layout) -> np.dtype[Any]:
     return np.dtype([("", "<u2"), *[("", dtype) for dtype, _ in layout]])
 
 
+def encoded_patch(offsets: IntArray, cells: Arrays, layout: Layout) -> bytes:
+    """Encode the cells at some offsets, which come as one array for each field."""
+    rows = np.empty(len(offsets), patch_dtype(layout))
+    for place, values in enumerate([offsets, *cells]):
+        rows[f"f{place}"] = values
+    return rows.tobytes()
+
+
 def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
     """Views of the arrays in the bytes of a base."""
     size = CHUNK_IDS * (patch_dtype(layout).itemsize - 2)
@@ -436,10 +445,11 @@ class _Flat:
     A stored array has ``pages`` in place of ``arrays``.
     """
 
-    __slots__ = ("arrays", "chunks", "dirty", "dirty_any", "pages")
+    __slots__ = ("arrays", "chunks", "dirty", "dirty_any", "index", "pages")
 
     def __init__(
         self,
+        index: ChunkIndex,
         arrays: Arrays,
         dirty: npt.NDArray[np.bool_],
         dirty_any: bool,
@@ -448,16 +458,18 @@ class _Flat:
     ) -> None:
         self.arrays = arrays
         self.pages = pages
+        self.index = index
         self.chunks = chunks  # that it was made of
-        self.dirty = dirty  # index: chunk number + 1; the last one stands for all beyond the end
+        self.dirty = dirty  # by the rows of ``index``
         self.dirty_any = dirty_any
 
     def copy(self) -> _Flat:
-        return _Flat(self.arrays, self.dirty.copy(), self.dirty_any, self.chunks, self.pages)
+        return _Flat(
+            self.index, self.arrays, self.dirty.copy(), self.dirty_any, self.chunks, self.pages
+        )
 
     def mark(self, number: int) -> None:
-        last = len(self.dirty) - 1
-        self.dirty[number + 1 if number < last else last] = True
+        self.dirty[self.index.row(number)] = True
         self.dirty_any = True
 
 
@@ -476,11 +488,13 @@ class Chunked:
         "epoch",
         "is_stored",
         "layout",
+        "packing",
     )
 
     def __init__(self, epoch: Epoch, layout: Layout) -> None:
         self.epoch = epoch
         self.layout = layout
+        self.packing = NO_PACKS
         # Or what stands for the dictionary: also that of ``stored/parts.py``.
         self.chunks: dict[int, CellChunk] | PartMap[CellChunk] = {}
         self._flat: _Flat | None = None
@@ -496,6 +510,7 @@ class Chunked:
         self._debt = other._debt
         self.is_stored = other.is_stored
         self._order = other._order
+        self.packing = other.packing
 
     def order(self) -> list[int]:
         """Numbers of the chunks that exist, ascending."""
@@ -506,6 +521,8 @@ class Chunked:
 
     def __contains__(self, owner: int) -> bool:
         """Whether an id has cells here. Its first cell is returned, which is zero if not."""
+        if owner < self.packing.stop:
+            owner = self.packing.slot(owner)
         chunk = self.chunks.get(owner >> CHUNK_BITS)
         if chunk is None:
             return False
@@ -518,6 +535,7 @@ class Chunked:
         """Return a chunk's arrays for writing in place, creating or copying them if need be."""
         chunk = self.chunks.get(number)
         if chunk is None:
+            assert number >= 0, "an entity gets a slot before it is written"
             arrays = tuple([np.zeros(CHUNK_IDS, dtype) for dtype, _ in self.layout])
             chunk = self.chunks[number] = CellChunk(self.epoch, arrays)
             self._order = None
@@ -539,6 +557,8 @@ class Chunked:
 
         A chunk whose first cells all become zero is dropped.
         """
+        if owner < self.packing.stop:
+            owner = self.packing.slot(owner)
         number, offset = owner >> CHUNK_BITS, owner & CHUNK_MASK
         chunk = self.chunks.get(number)
         if chunk is not None and not chunk.is_read:
@@ -573,11 +593,22 @@ class Chunked:
             if self._flat is not None:
                 self._flat.mark(number)
 
+    def replace_chunks(self, numbers: list[int], chunks: dict[int, CellChunk]) -> None:
+        """Replace some chunks by others that hold the same cells in different slots."""
+        for number in numbers:
+            self.drop(number)
+        for number, chunk in chunks.items():
+            self.chunks[number] = chunk
+            if self._flat is not None:
+                self._flat.mark(number)
+        self._order = None
+
     def gather(self, ids: IntArray, fields: slice = _ALL_FIELDS) -> Arrays:
         """Read the cells at ``ids`` into one new array for each of ``fields``.
 
         Unknown ids give empty cells.
         """
+        ids = self.packing.slots(ids)
         flat = self._flat
         if self.is_stored and len(ids) >= _NEAR_MIN:
             near = self._gather_near(ids, fields)
@@ -586,12 +617,13 @@ class Chunked:
         if flat is None:
             return self._gather_pieces(ids)[fields]
         if flat.pages is None:
-            index = ids + 1
+            index = flat.index.positions(ids)
             out = tuple([array.take(index, mode="clip") for array in flat.arrays[fields]])
         else:
             out = flat.pages.gather(ids, fields)
         if flat.dirty_any:
-            dirty = flat.dirty.take((ids >> CHUNK_BITS) + 1, mode="clip")
+            numbers = ids.astype(np.int64, copy=False) >> CHUNK_BITS
+            dirty = flat.dirty.take(flat.index.rows(numbers), mode="clip")
             rows = np.flatnonzero(dirty)
             if rows.size:
                 fresh = self._gather_pieces(ids[rows])[fields]
@@ -607,8 +639,10 @@ class Chunked:
         flat = self._flat
         if flat is None or flat.pages is not None or flat.dirty_any or len(ids) < _NEAR_MIN:
             return None
-        start = ids.item(0) + 1
-        if not _is_range(ids) or start + len(ids) > len(flat.arrays[0]):
+        if not flat.index.is_range or self.packing.stop or not _is_range(ids):
+            return None
+        start = flat.index.position(ids.item(0))
+        if not 0 < start <= len(flat.arrays[0]) - len(ids):
             return None
         return tuple([array[start : start + len(ids)] for array in flat.arrays[fields]])
 
@@ -700,42 +734,42 @@ class Chunked:
         order = self.order()
         if len(order) < 2:
             return
-        chunk_count = order[-1] + 1
-        is_sparse = chunk_count > _FLAT_SPARSENESS_MAX * len(order) + _FLAT_SPARE_CHUNKS
-        if self.is_stored and chunk_count <= _PAGES_SPARSENESS_MAX * len(order):
+        if self.is_stored:
             self._make_pages(order)
             return
-        if is_sparse or self.is_stored or not SPARE_MEMORY.has_room(self.memory_bytes()):
+        if not SPARE_MEMORY.has_room(self.memory_bytes()):
             self._debt = -16 * len(order)
             return
-        cells = chunk_count * CHUNK_IDS
+        index = ChunkIndex(order, _FLAT_SPARSENESS_MAX)
+        cells = index.count * CHUNK_IDS
         assert not any(fill for _, fill in self.layout), "holes are zeros"
-        filled = len(order) / chunk_count
+        filled = len(order) / index.count
         arrays = tuple([zeros_with_holes(cells + 2, dtype, filled) for dtype, _ in self.layout])
         for number in order:
-            start = number * CHUNK_IDS + 1
+            start = index.position(number << CHUNK_BITS)
             views = tuple([array[start : start + CHUNK_IDS] for array in arrays])
             chunk = self.chunks[number]
             for view, source in zip(views, chunk.arrays, strict=True):
                 view[:] = source
             self.chunks[number] = chunk.with_arrays(views)
-        self._flat = _Flat(arrays, np.zeros(chunk_count + 2, np.bool_), False, len(order))
+        self._flat = _Flat(index, arrays, np.zeros(index.count + 2, np.bool_), False, len(order))
 
     def _make_pages(self, order: list[int]) -> None:
         """Make a page table the flat form. Chunks that are left unread count as dirty."""
         chunks = self.chunks.copy()
         unread = [number for number in order if not chunks[number].is_read]
-        dirty = np.zeros(order[-1] + 3, np.bool_)
+        index = ChunkIndex(order, PAGES_SPARSENESS_MAX)
+        dirty = np.zeros(index.count + 2, np.bool_)
         for number in unread:
             if worth_reading(len(unread), len(order)):
                 with suppress(CorruptionError):  # whoever needs the chunk's cells gets the error
                     chunks[number].load()
             if not chunks[number].is_read:
-                dirty[number + 1] = True
+                dirty[index.row(number)] = True
                 del chunks[number]
         layers = {number: chunk.layers() for number, chunk in chunks.items()}
         pages = CellPages([dtype for dtype, _ in self.layout], layers, CHUNK_BITS)
-        self._flat = _Flat((), dirty, len(chunks) < len(order), len(order), pages)
+        self._flat = _Flat(index, (), dirty, len(chunks) < len(order), len(order), pages)
 
     def exchange(self, chunks: dict[int, CellChunk]) -> None:
         """Replace some chunks by stored ones of equal contents, and let go of the old arrays."""
@@ -753,7 +787,7 @@ class Chunked:
         flat = self._flat
         if flat is None or not flat.dirty_any or flat.pages is not None:
             return 0.0
-        return min(int(np.count_nonzero(flat.dirty[:-1])) / flat.chunks, 1.0)
+        return min(int(np.count_nonzero(flat.dirty[1:-1])) / flat.chunks, 1.0)
 
     def leave_flat(self) -> None:
         """Give each chunk arrays of its own, so that the flat form can be freed."""

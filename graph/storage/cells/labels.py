@@ -10,12 +10,13 @@ import numpy as np
 from rayft.graph.storage.base.distinct import numbered, spans
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, Epoch, Piece
+from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import CellTable, texts_of
 from rayft.graph.storage.cells.tagged_cells import NULL
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["Labels", "SparseMembers"]
+__all__ = ["Labels", "PackedMembers", "SparseMembers"]
 
 # The first labels of a graph always have bitmaps, which take one byte each for a node.
 _ALWAYS_DENSE = 16
@@ -39,14 +40,14 @@ class Labels(CellTable[Bitmap]):
     def _is_thin(self, name: int) -> bool:
         return name >= _ALWAYS_DENSE and super()._is_thin(name)
 
-    def __getitem__(self, label: int) -> Bitmap | SparseMembers:
+    def __getitem__(self, label: int) -> Bitmap | SparseMembers | PackedMembers:
         """The nodes of one label, to be read until the table is changed."""
         bitmap, sparse = self.arrays.get(label, _NO_MEMBERS), self.sparse
-        if sparse.totals and sparse.total(label):
-            return SparseMembers(bitmap, sparse, label)
-        return bitmap
+        is_sparse = sparse.totals and sparse.total(label)
+        members = SparseMembers(bitmap, sparse, label) if is_sparse else bitmap
+        return PackedMembers(members, self.packing) if self.packing.stop else members
 
-    def __iter__(self) -> Iterator[Bitmap | SparseMembers]:
+    def __iter__(self) -> Iterator[Bitmap | SparseMembers | PackedMembers]:
         return map(self.__getitem__, self.used())
 
     def add(self, label: int, ids: IntArray, parts: list[Piece] | None = None) -> int:
@@ -58,6 +59,8 @@ class Labels(CellTable[Bitmap]):
 
     def of_one(self, node: int, texts: Sequence[str]) -> tuple[str, ...]:
         """The labels of one node in the order of the catalog, which has their ``texts``."""
+        if node < self.packing.stop:
+            node = self.packing.slot(node)
         bitmaps, dense = self.arrays, self.dense_in(node >> CHUNK_BITS)
         if self.sparse.totals and (row := self.sparse.row(node)):
             labels = sorted([*row, *[label for label in dense if node in bitmaps[label]]])
@@ -66,12 +69,13 @@ class Labels(CellTable[Bitmap]):
 
     def sets(self, ids: IntArray, texts: Sequence[str]) -> tuple[IntArray, list[tuple[str, ...]]]:
         """Which set of labels each node has, and those sets."""
-        (dense, _), *others = self._dense_groups(ids)
-        if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(ids), None):
+        slots = self.packing.slots(ids)
+        (dense, _), *others = self._dense_groups(slots)
+        if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(slots), None):
             return self._sets_of_cells(ids, texts)
         if not len(ids):
             return ids, []
-        masks = [self.arrays[label].mask(ids) for label in dense]
+        masks = [self.arrays[label].mask(slots) for label in dense]
         masks = [mask for mask in masks if 0 < np.count_nonzero(mask) < len(ids)]
         bits: IntArray = np.zeros(len(ids), dtype=np.int64)
         if not masks:
@@ -102,6 +106,31 @@ class Labels(CellTable[Bitmap]):
         _, first, numbers = np.unique(codes, return_index=True, return_inverse=True)
         listed = tuple(texts_of(labels[spans(starts[first], counts[first])], texts))
         return numbers, [listed[a:b] for a, b in pairwise([0, *counts[first].cumsum().tolist()])]
+
+
+class PackedMembers:
+    """The reads of a label by id, in a table that has packs."""
+
+    __slots__ = ("_members", "_packing")
+
+    def __init__(self, members: Bitmap | SparseMembers, packing: Packing) -> None:
+        self._members, self._packing = members, packing
+
+    @property
+    def count(self) -> int:
+        return self._members.count
+
+    def __contains__(self, node: int) -> bool:
+        return self._packing.slot(node) in self._members
+
+    def mask(self, ids: IntArray) -> BoolArray:
+        return self._members.mask(self._packing.slots(ids))
+
+    def scan(self, start: int, limit: int) -> tuple[IntArray, int | None]:
+        return self._packing.scanned(*self._members.scan(self._packing.scan_start(start), limit))
+
+    def spread(self, limit: int) -> IntArray:
+        return self._packing.ids(self._members.spread(limit))
 
 
 class SparseMembers:

@@ -20,9 +20,10 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.cells.chunk_index import ChunkIndex
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["CellPages"]
+__all__ = ["PAGES_SPARSENESS_MAX", "CellPages"]
 
 Array = npt.NDArray[Any]
 Layers = tuple[Mapping[int, tuple[int, ...]], Sequence[Array]]  # edits by offset, and arrays
@@ -33,6 +34,8 @@ _Window = list[tuple[Array, dict[int, int]]]
 _FILTER_PLACES = 32
 # More chunks that lie in the heap are copied into one window, if there is room.
 _LOOSE_CHUNKS_MAX = 4
+# A hole takes only a few bytes in a page table.
+PAGES_SPARSENESS_MAX = 256
 
 
 @cache
@@ -103,20 +106,20 @@ class _Exceptions:
 class CellPages:
     """The cells of a chunked array, whose chunks have ``2 ** bits`` ids each."""
 
-    __slots__ = ("_bits", "_edited", "_edits", "_fields", "_window_of")
+    __slots__ = ("_bits", "_edited", "_edits", "_fields", "_index", "_window_of")
 
     def __init__(self, dtypes: Sequence[Any], chunks: Mapping[int, Layers], bits: int) -> None:
         self._bits = bits
         windows = _windows(chunks, bits)
         windows.append([(_zeros(np.dtype(dtype), 1 << bits), {}) for dtype in dtypes])
-        # The index of a table is a chunk's number plus one. Both of its ends stand for no chunk.
-        length = max(chunks, default=0) + 3
+        self._index = ChunkIndex(sorted(chunks), PAGES_SPARSENESS_MAX)
+        length = self._index.count + 2
         self._window_of = np.full(length, len(windows) - 1, np.min_scalar_type(len(windows)))
         self._fields: list[tuple[list[Array], IntArray]] = []
         for field in zip(*windows, strict=True):
             table = np.zeros(length, dtype=np.int64)
             for place, (_, positions) in enumerate(field[:-1]):
-                indexes = np.array(list(positions)) + 1
+                indexes = self._index.rows(np.array(list(positions)))
                 self._window_of[indexes], table[indexes] = place, list(positions.values())
             self._fields.append(([array for array, _ in field], table))
         ids: list[int] = []
@@ -132,8 +135,7 @@ class CellPages:
 
     def gather(self, ids: IntArray, fields: slice = slice(None)) -> tuple[Array, ...]:
         """Read the cells at ``ids`` into one new array for each of ``fields``."""
-        numbers = ids >> self._bits
-        numbers += 1
+        numbers = self._index.rows(ids.astype(np.int64, copy=False) >> self._bits)
         offsets = ids & ((1 << self._bits) - 1)
         windows = self._window_of.take(numbers, mode="clip")
         others = (windows != 0).nonzero()[0]  # the rows that the first window does not have

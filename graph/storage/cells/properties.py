@@ -13,6 +13,7 @@ import numpy as np
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, Chunked, Epoch, pieces
 from rayft.graph.storage.cells.columns import Column
+from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.portions import sizes_of
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import CellTable, by_row, texts_of
@@ -26,7 +27,7 @@ from rayft.graph.storage.cells.tagged_cells import (
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Properties", "SparseColumn"]
+__all__ = ["PackedColumn", "Properties", "SparseColumn"]
 
 # A page of a scan ends with the entity that makes its large values exceed this.
 _PAGE_BYTES = 8 * 1024 * 1024
@@ -48,19 +49,25 @@ class Properties(CellTable[Column]):
     def new_array(self, epoch: Epoch) -> Column:
         return Column(epoch)
 
-    def __getitem__(self, key: int) -> Column | SparseColumn:
+    def __getitem__(self, key: int) -> Column | SparseColumn | PackedColumn:
         """The values of one key, to be read until the table is changed."""
+        column = self._by_slot(key)
+        return PackedColumn(column, self.packing) if self.packing.stop else column
+
+    def _by_slot(self, key: int) -> Column | SparseColumn:
         column, sparse = self.arrays.get(key, _NO_VALUES), self.sparse
         return SparseColumn(column, sparse, key) if sparse.totals and sparse.total(key) else column
 
     def reader(self, key: int) -> Callable[[int], Any]:
         """``self[key].value``, with one call for a value that lies in the key's own column."""
+        if self.packing.stop:
+            return self[key].value
         column, sparse = self.arrays.get(key, _NO_VALUES), self.sparse
         if sparse.totals and sparse.total(key):
             return column.reader(SparseColumn(column, sparse, key).value)
         return column.value
 
-    def __iter__(self) -> Iterator[Column | SparseColumn]:
+    def __iter__(self) -> Iterator[Column | SparseColumn | PackedColumn]:
         return map(self.__getitem__, self.used())
 
     def heap_owners(self) -> list[TaggedCells]:
@@ -73,11 +80,12 @@ class Properties(CellTable[Column]):
         if len(ids) < 2 or not (large or self.sparse.heap.has_large):
             return ids, end
         sizes = np.zeros(len(ids), dtype=np.int64)
+        slots = self.packing.slots(ids)
         for column in large:
-            tags, cells = column.gather(ids)
+            tags, cells = column.gather(slots)
             rows = np.flatnonzero(tags >= STRING)
             sizes[rows] += sizes_of(column.heap, cells[rows])
-        for rows, _, tags, cells in self.sparse.rows(ids) if self.sparse.heap.has_large else ():
+        for rows, _, tags, cells in self.sparse.rows(slots) if self.sparse.heap.has_large else ():
             np.add.at(
                 sizes, rows[tags >= STRING], sizes_of(self.sparse.heap, cells[tags >= STRING])
             )
@@ -98,7 +106,7 @@ class Properties(CellTable[Column]):
                 heap = column.heap
                 size = heap.size_bytes // heap.count * (_UNPACKED_TIMES if heap.packs else 1)
                 if size * len(ids) > _PAGE_BYTES:
-                    sizes.append(size * (column.gather(ids)[0] >= STRING))
+                    sizes.append(size * (column.gather(self.packing.slots(ids))[0] >= STRING))
         if not sizes:
             return len(ids)
         return max(int(np.sum(sizes, axis=0).cumsum().searchsorted(_PAGE_BYTES)), _OBJECT_ROWS_MIN)
@@ -107,10 +115,13 @@ class Properties(CellTable[Column]):
         """At least those columns in which ``ids`` have values."""
         if len(self.arrays) <= _FEW_COLUMNS:
             return self.arrays.values()
-        return [self.arrays[k] for k in {k for keys, _ in self._dense_groups(ids) for k in keys}]
+        groups = self._dense_groups(self.packing.slots(ids))
+        return [self.arrays[k] for k in {k for keys, _ in groups for k in keys}]
 
     def of_one(self, owner: int, texts: Sequence[str]) -> dict[str, Any]:
         """All properties of one entity in the order of the catalog, which has the keys' texts."""
+        if owner < self.packing.stop:
+            owner = self.packing.slot(owner)
         columns, sparse, values = self.arrays, self.sparse, {}
         for key in (dense := self.dense_in(owner >> CHUNK_BITS)):
             if (value := columns[key].value(owner)) is not None:
@@ -124,6 +135,7 @@ class Properties(CellTable[Column]):
 
     def of_many(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
         """The same as ``of_one`` for each of ``ids``."""
+        ids = self.packing.slots(ids)
         decode = self.sparse.decode
         parts = [
             (rows, keys, decode(tags, cells)) for rows, keys, tags, cells in self.sparse.rows(ids)
@@ -148,12 +160,13 @@ class Properties(CellTable[Column]):
 
         Embeddings in columns stay packed.
         """
+        slots = self.packing.slots(ids)
         for key in distinct(self.held(ids)[1]).tolist():
-            column = self[key]
+            column = self._by_slot(key)
             if isinstance(column, SparseColumn) or column.counts[STRING]:
-                yield texts[key], column.vector(ids).to_list()
+                yield texts[key], column.vector(slots).to_list()
             elif column.counts[OBJECT]:
-                yield texts[key], column.stored(ids)
+                yield texts[key], column.stored(slots)
 
     def _of_columns(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
         result: list[dict[str, Any]] = [{} for _ in range(len(ids))]
@@ -167,6 +180,35 @@ class Properties(CellTable[Column]):
                     if value is not None:
                         properties[text] = value
         return result
+
+
+class PackedColumn:
+    """The reads of a key by id, in a table that has packs."""
+
+    __slots__ = ("_column", "_packing")
+
+    def __init__(self, column: Column | SparseColumn, packing: Packing) -> None:
+        self._column, self._packing = column, packing
+
+    @property
+    def count(self) -> int:
+        return self._column.count
+
+    def value(self, owner: int) -> Any:
+        return self._column.value(self._packing.slot(owner))
+
+    def vector(self, ids: IntArray) -> Vector:
+        return self._column.vector(self._packing.slots(ids))
+
+    def stored(self, ids: IntArray) -> list[Any]:
+        return self._column.stored(self._packing.slots(ids))
+
+    def counted(self, members: Chunked) -> tuple[Vector, IntArray] | None:
+        return self._column.counted(members)
+
+    def holders(self, value: int | str) -> Iterator[IntArray] | None:
+        slots = self._column.holders(value)
+        return None if slots is None else map(self._packing.ids, slots)
 
 
 class SparseColumn:
@@ -218,7 +260,9 @@ class SparseColumn:
         return found
 
     def counted(self, members: Chunked) -> tuple[Vector, IntArray] | None:
-        if not self._column.chunks or members.gather(self._sparse.listed(self._key).ids)[0].any():
+        if not self._column.chunks:
+            return None
+        if members.gather(members.packing.ids(self._sparse.listed(self._key).ids))[0].any():
             return None
         return self._column.counted(members)
 

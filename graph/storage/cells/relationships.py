@@ -43,6 +43,8 @@ class RelationshipTable(Chunked):
 
     def get(self, relationship: int) -> tuple[int, int, int] | None:
         """Type id, source and target of one relationship; None if it does not exist."""
+        if relationship < self.packing.stop:
+            relationship = self.packing.slot(relationship)
         chunk = self.chunks.get(relationship >> CHUNK_BITS)
         if chunk is None:
             return None

@@ -229,6 +229,14 @@ class SparseCells(TaggedCells):
         """Remove some cells of one chunk."""
         self.merge(number, cells._replace(tags=np.zeros_like(cells.tags)))
 
+    def replace_chunks(self, numbers: list[int], chunks: dict[int, CellArrays]) -> None:
+        """Replace some chunks by others that hold the same cells in different slots."""
+        self._lists = {}
+        for number in numbers:
+            del self.chunks[number]
+        for number, arrays in chunks.items():
+            self._set_chunk(number, arrays)
+
     def _set_chunk(self, number: int, arrays: CellArrays) -> None:
         if arrays.size:
             self.chunks[number] = SparseChunk(self.epoch, Rows(arrays))

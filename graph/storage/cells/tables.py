@@ -8,6 +8,9 @@ nowhere has no object at all.
 A name becomes dense in a chunk when an eighth of the chunk's ids have it, or earlier if that is
 likely to happen (``_suits_array``). Compaction makes the names of thin arrays sparse again. Where a
 cell lies thus depends on the history, and may differ between servers. No result depends on it.
+
+The public methods of a table take ids, and translate them by its ``packing``. Its private methods,
+its arrays and its sparse cells take slots, and chunk numbers and pieces refer to slots.
 """
 
 from __future__ import annotations
@@ -30,6 +33,8 @@ from rayft.graph.storage.cells.chunked import (
     pieces,
 )
 from rayft.graph.storage.cells.columns import Column
+from rayft.graph.storage.cells.packing import NO_PACKS
+from rayft.graph.storage.cells.relocation import Relocation
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, CellArrays
 from rayft.graph.storage.cells.tagged_cells import encode_vector
@@ -61,12 +66,13 @@ Dense = TypeVar("Dense", Column, Bitmap)
 class CellTable(Generic[Dense]):
     """Cells by entity and name, copied on write. ``arrays`` has no empty array."""
 
-    __slots__ = ("_dense", "_owns_dense", "arrays", "epoch", "has_many_names", "sparse")
+    __slots__ = ("_dense", "_owns_dense", "arrays", "epoch", "has_many_names", "packing", "sparse")
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
         self.arrays: MutableMapping[int, Dense] = {}
         self.sparse = _NO_CELLS
+        self.packing = NO_PACKS
         self.has_many_names = False  # in its catalog: then most of them are rare
         self._dense: _DenseNames | None = None  # it is made at its first use
         self._owns_dense = False
@@ -74,7 +80,7 @@ class CellTable(Generic[Dense]):
     def copy(self, epoch: Epoch) -> Self:
         twin = type(self)(epoch)
         twin.arrays, twin.sparse, twin._dense = forked(self.arrays), self.sparse, self._dense
-        twin.has_many_names = self.has_many_names
+        twin.has_many_names, twin.packing = self.has_many_names, self.packing
         return twin
 
     def new_array(self, epoch: Epoch) -> Dense:
@@ -125,6 +131,7 @@ class CellTable(Generic[Dense]):
 
     def held(self, ids: IntArray) -> tuple[IntArray, IntArray]:
         """The row in ``ids`` and the name of each cell that these entities have, in any order."""
+        ids = self.packing.slots(ids)
         parts = [(_NO_IDS, _NO_IDS), *[part[:2] for part in self.sparse.rows(ids)]]
         for names, rows in self._dense_groups(ids):
             some = ids[rows]
@@ -161,6 +168,7 @@ class CellTable(Generic[Dense]):
 
         Those are new chunks, and copies of stored ones. The name is None if it is new.
         """
+        ids = self.packing.slots(ids)
         if len(ids) <= _FEW_CELLS or ids.item(-1) - ids.item(0) == len(ids) - 1:
             return 0  # consecutive ids fill their chunks, now or with the next batch
         array = None if name is None else self.arrays.get(name)
@@ -198,6 +206,11 @@ class CellTable(Generic[Dense]):
 
     def put(self, name: int, owner: int, value: Any) -> bool:
         """Set one cell, or remove it with None. Returns whether there was one before."""
+        if owner < self.packing.stop:
+            owner = self.packing.slot(owner)
+        return self._put(name, owner, value)
+
+    def _put(self, name: int, owner: int, value: Any) -> bool:
         number, array = owner >> CHUNK_BITS, self.arrays.get(name)
         if array is None or number not in array.chunks:
             if value is None or not self._suits_array(name, number, 1):
@@ -232,8 +245,9 @@ class CellTable(Generic[Dense]):
         """Set one name's cells of distinct ids to values that are not null.
 
         Returns how many had a cell before. ``fresh`` promises that none had one. ``parts`` are the
-        ``pieces`` of the ids, if the caller has them.
+        ``pieces`` of their slots, if the caller has them.
         """
+        ids = self.packing.slots(ids)
         array = self.arrays.get(name)
         if not len(ids) or (array is None and len(ids) <= _FEW_CELLS):
             return self._put_each(name, ids, values)
@@ -258,6 +272,7 @@ class CellTable(Generic[Dense]):
 
     def write_cells(self, names: IntArray, ids: IntArray, values: Vector) -> None:
         """Set cells of many names to values that are not null. The last one of a cell counts."""
+        ids = self.packing.slots(ids)
         for number, rows, _, count in pieces(ids):
             every = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
             if not self.sparse.takes_singly(number, count):
@@ -269,10 +284,10 @@ class CellTable(Generic[Dense]):
                 self._promote(number)
             cells = names[every].tolist(), ids[every].tolist(), values.take(every).to_list()
             for cell in zip(*cells, strict=True):
-                self.put(*cell)
+                self._put(*cell)
 
     def _put_each(self, name: int, ids: IntArray, values: Vector) -> int:
-        return sum(map(self.put, [name] * len(ids), ids.tolist(), values.to_list()))
+        return sum(map(self._put, [name] * len(ids), ids.tolist(), values.to_list()))
 
     def _write_sparse(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
         if self.sparse.takes_singly(number, len(ids)):
@@ -291,6 +306,7 @@ class CellTable(Generic[Dense]):
         """Remove one name's cells of distinct ids, and return how many there were."""
         if not len(ids):
             return 0
+        ids = self.packing.slots(ids)
         removed = 0
         if self.sparse.total(name):
             held = ids[self.sparse.gather(name, ids)[0] != 0]
@@ -309,11 +325,13 @@ class CellTable(Generic[Dense]):
 
     def erase_one(self, owner: int) -> None:
         """Remove all cells of one entity."""
+        if owner < self.packing.stop:
+            owner = self.packing.slot(owner)
         for name in self.dense_in(owner >> CHUNK_BITS):
             if owner in self.arrays[name]:
-                self.put(name, owner, None)
+                self._put(name, owner, None)
         for name in self.sparse.row(owner):
-            self.put(name, owner, None)
+            self._put(name, owner, None)
 
     def erase(self, parts: list[Piece]) -> None:
         """Remove all cells of distinct entities."""
@@ -327,6 +345,26 @@ class CellTable(Generic[Dense]):
                     self.own_sparse().remove(part.chunk, cells)
         for name, some in of_names.items():
             self._clear_array(name, some)
+
+    def relocate(self, relocation: Relocation) -> None:
+        """Move cells to their new slots. A name is dense in a new chunk if it was in an old one."""
+        dense: dict[int, list[int]] = {}
+        for name in sorted(self.arrays):
+            if before := relocation.within(self.arrays[name].order()):
+                dense |= {number: [] for number in before if number not in dense}
+                relocation.move(array := self.own_array(name))
+                for number in relocation.within(array.order()):
+                    dense.setdefault(number, []).append(name)
+                if not array.chunks:
+                    del self.arrays[name]
+        for number, names in dense.items():
+            self._set_dense(number, names)
+        if numbers := relocation.within(sorted(self.sparse.chunks)):
+            moved = dict(relocation.sparse_chunks(self.sparse, numbers))
+            self.own_sparse().replace_chunks(numbers, moved)
+            for number in moved:
+                self._move_to_arrays(number, self.dense_in(number))
+                self._promote(number)
 
     # dense or sparse
 
@@ -358,6 +396,9 @@ class CellTable(Generic[Dense]):
         self._set_dense(number, sorted([*self.dense_in(number), *names]))
         for name in names:
             self.own_array(name).own(number)
+        self._move_to_arrays(number, names)
+
+    def _move_to_arrays(self, number: int, names: Sequence[int]) -> None:
         chunk = self.sparse.chunks.get(number)
         if chunk is None or not any(map(self.sparse.total, names)):
             return

@@ -17,6 +17,7 @@ from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import Epoch
 from rayft.graph.storage.cells.labels import Labels
+from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.cells.tables import MANY_NAMES
@@ -141,6 +142,20 @@ class RootState:
         if len(self.key_names) > MANY_NAMES and not self.node_columns.has_many_names:
             self.own_node_columns().has_many_names = True
             self.own_relationship_columns().has_many_names = True
+
+    @property
+    def has_packs(self) -> bool:
+        return bool(self.alive.packing.stop or self.table.packing.stop)
+
+    def set_packing(self, of_nodes: bool, packing: Packing) -> None:
+        """Give a packing to all pieces of the nodes, or to all pieces of the relationships."""
+        if of_nodes:
+            self.own_alive().packing = self.own_labels().packing = packing
+            self.own_node_columns().packing = packing
+            for side in self.own_topology().sides():
+                side.packing = packing
+        else:
+            self.own_table().packing = self.own_relationship_columns().packing = packing
 
     # pieces for writing: copied first if an older epoch made them
 

@@ -55,7 +55,7 @@ def _tables(root: RootState) -> list[CellTable[Any]]:
 
 def arrays_of(root: RootState) -> list[Chunked]:
     """All bitmaps and columns of a root, and its relationship table."""
-    dense = [one for table in _tables(root) for one in table.arrays.values()]
+    dense = [one for table in _tables(root) for one in list(table.arrays.values())]
     return [root.alive, root.table, *dense]
 
 
@@ -132,9 +132,14 @@ def open_entities(root: RootState, top: Directory, *, of_nodes: bool) -> None:
     """Open the bitmap of the nodes that exist, or the relationship table."""
     # What is kept with a chunk depends on the names of labels and types, or on the heap.
     if of_nodes:
-        open_chunks(root.alive, top, ("label", None))
+        open_chunks(root.alive, top, root.alive.packing, ("label", None))
     else:
-        open_chunks(root.table, top, ("relationships", repr(list(root.type_names.names))))
+        open_chunks(
+            root.table,
+            top,
+            root.table.packing,
+            ("relationships", repr(list(root.type_names.names))),
+        )
 
 
 def open_array(
@@ -144,10 +149,10 @@ def open_array(
     dense = table.array_to_load(name)
     if isinstance(dense, Bitmap):
         dense.count = count
-        open_chunks(dense, top, ("label", root.label_names.names[name]))
+        open_chunks(dense, top, table.packing, ("label", root.label_names.names[name]))
     else:
         kind = "column", table is root.node_columns, root.key_names.names[name]
-        open_chunks(dense, top, kind, _open_heap(dense, top))
+        open_chunks(dense, top, table.packing, kind, _open_heap(dense, top))
 
 
 def _open_heap(cells: TaggedCells, top: Directory) -> bytes | None:
@@ -172,7 +177,7 @@ def _open_sparse(root: RootState, table: CellTable[Any], top: Directory) -> None
             raise block.malformed()
         sparse.totals[number] = page
     kind = "sparse", repr(list(names.names)) if is_labels else table is root.node_columns
-    open_parts(sparse, "chunks", _SparseForm(kind, heap), top)
+    open_parts(sparse, "chunks", _SparseForm(kind, heap), top, table.packing)
 
 
 class _SparseForm(NamedTuple):

@@ -37,8 +37,10 @@ from rayft.graph.storage.cells.chunked import (
     Layout,
     StoredChunk,
     base_chunk,
+    encoded_patch,
     patch_dtype,
 )
+from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
 
 __all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
@@ -95,10 +97,7 @@ def _differences(arrays: Arrays, others: Arrays) -> Any:
 
 
 def _patch(arrays: Arrays, offsets: Any, layout: Layout) -> bytes:
-    rows = np.empty(len(offsets), patch_dtype(layout))
-    for place, cells in enumerate([offsets, *[array[offsets] for array in arrays]]):
-        rows[f"f{place}"] = cells
-    return rows.tobytes()
+    return encoded_patch(offsets, tuple([array[offsets] for array in arrays]), layout)
 
 
 class _ChunkForm(NamedTuple):
@@ -115,14 +114,16 @@ class _ChunkForm(NamedTuple):
         return stored is not None and stored.patch == patch and stored.heap == self.heap
 
 
-def open_chunks(piece: Chunked, top: Directory, kind: Hashable, heap: Hashable = None) -> None:
+def open_chunks(
+    piece: Chunked, top: Directory, packing: Packing, kind: Hashable, heap: Hashable = None
+) -> None:
     """Give an empty array the chunks that ``top`` lists next.
 
     ``kind`` and ``heap`` say what the cells mean. Roots share a chunk, and what is kept with it,
     only if it has the same meaning, number and contents in them.
     """
     piece.is_stored = True
-    open_parts(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top)
+    open_parts(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top, packing)
 
 
 def adopt_chunks(piece: Chunked, source: Source) -> None:

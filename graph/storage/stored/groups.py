@@ -207,7 +207,7 @@ class _GroupForm:
 
 def open_groups(adjacency: Adjacency, top: Directory) -> None:
     """Give an empty adjacency the groups that ``top`` lists next."""
-    open_parts(adjacency, "groups", _GroupForm(), top)
+    open_parts(adjacency, "groups", _GroupForm(), top, adjacency.packing)
 
 
 def adopt_groups(adjacency: Adjacency, source: Source) -> None:

@@ -31,6 +31,7 @@ from rayft.graph.storage.base.blocks import (
     Steps,
 )
 from rayft.graph.storage.cells.chunked import CHUNK_BITS
+from rayft.graph.storage.cells.packing import Packing
 
 __all__ = ["Blocks", "Form", "StoredPart", "Unopened", "open_parts", "read_parts", "write_parts"]
 
@@ -117,10 +118,17 @@ class Unopened(MutableMapping[int, T]):
     """
 
     def __init__(
-        self, piece: object, attribute: str, form: Form[T], opened: list[_Opened], shared: Shared
+        self,
+        piece: object,
+        attribute: str,
+        form: Form[T],
+        opened: list[_Opened],
+        shared: Shared,
+        packing: Packing,
     ) -> None:
         self._piece, self._attribute = weakref.ref(piece), attribute
         self._form, self._shared = form, shared
+        self._packs = packing.packs
         self._opened = {directory.first >> _DIRECTORY_BITS: directory for directory in opened}
         self._count = self._lookups_left = sum([len(directory.numbers()) for directory in opened])
         self._made: dict[int, T] = {}
@@ -158,7 +166,9 @@ class Unopened(MutableMapping[int, T]):
             return made
         # Of the parts with a patch only the first is offered to other roots. That is the parent's
         # as a rule, and an entry for each fork's own would take as much memory as the part itself.
-        form, key = self._form, (self._form.kind, number, blocks, not patch)
+        # Digests that are kept with a part also depend on the ids that its slots stand for.
+        form, pack = self._form, self._packs.get(number)
+        key = form.kind, number, blocks, not patch, pack and pack.block and pack.block.name
         known: T | None = self._shared.get(key)
         if known is not None and form.fits(known, patch):
             return known
@@ -243,10 +253,12 @@ def _write_directory(
     return directory.put(sink)
 
 
-def open_parts(piece: Any, attribute: str, form: Form[Any], top: Directory) -> None:
+def open_parts(
+    piece: Any, attribute: str, form: Form[Any], top: Directory, packing: Packing
+) -> None:
     """Set a piece's dictionary, its ``attribute``, to the parts that ``top`` lists next."""
     opened = [_open_directory(top.next_directory()) for _ in range(top.number())]
-    setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared))
+    setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
 
 
 def read_parts(top: Directory) -> Iterator[tuple[int, StoredPart]]:

@@ -12,7 +12,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.stored.cells import purge_cells
 from rayft.graph.storage.stored.groups import purge_groups
 from rayft.graph.storage.stored.index_runs import purged_entries
-from rayft.graph.storage.stored.roots import SEARCH_VERSION, open_root, write_root
+from rayft.graph.storage.stored.roots import SEARCH_VERSION, WITH_PACKS, open_root, write_root
 from rayft.graph.storage.stored.searches import purge_searches
 
 __all__ = ["purge_root"]
@@ -31,5 +31,5 @@ def purge_root(top: bytes, store: Store) -> Steps[bytes]:
     yield from purge_cells(root, store)
     for name, entries in list(root.ranges.items()):
         root.ranges[name] = yield from purged_entries(entries, store)
-    # The root has search indexes only if it was stored in the version that has them.
-    return (yield from write_root(root, store, SEARCH_VERSION))
+    # The root has search indexes and packs only if it was stored in the version that has them.
+    return (yield from write_root(root, store, SEARCH_VERSION | WITH_PACKS))

@@ -42,13 +42,16 @@ from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells,
 from rayft.graph.storage.stored.description import open_description, write_description
 from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_groups
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
+from rayft.graph.storage.stored.packs import adopt_packs, open_packs, write_packs
 from rayft.graph.storage.stored.searches import StoredSearches, adopt_searches, write_searches
 from rayft.graph.storage.writes.index_upkeep import build_index
+from rayft.graph.storage.writes.repacking import unpack_all
 
 __all__ = [
     "LEGACY_VERSION",
     "SEARCH_VERSION",
     "VERSION",
+    "WITH_PACKS",
     "Lender",
     "adopt",
     "blocks_of",
@@ -66,6 +69,8 @@ VERSION = 3
 SEARCH_VERSION = 4
 # The version that the release before reads (``legacy/``).
 LEGACY_VERSION = 2
+# This bit is added to the version of a root that has packs (``packs.py``).
+WITH_PACKS = 256
 # The segments of the change log in one directory have their numbers in a range of this length.
 _TRANSACTIONS_PER_DIRECTORY = 16_384
 
@@ -79,10 +84,15 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
     ``sink.keep`` is called for every block that the root uses. Nobody may change ``root`` until the
     last step, but its forks may be changed. Writing may be given up after any step.
 
+    Unless ``version`` has the bit ``WITH_PACKS``, a root is written as it would be without packs.
+
     Raises:
         CorruptionError: a stored block that had to be read is damaged.
     """
     root = root.fork()  # ends the epoch in which its pieces could be changed in place
+    if not version & WITH_PACKS:
+        yield from unpack_all(root)
+    version &= ~WITH_PACKS
     # From now on no reader makes a flat copy, which would replace what is being written.
     for array in arrays_of(root):
         array.is_stored |= bool(array.chunks)
@@ -93,7 +103,7 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
             top.directories.append(searches)
         else:
             version = VERSION
-    top.numbers(version)
+    top.numbers(version | WITH_PACKS if root.has_packs else version)
     if version == LEGACY_VERSION:
         sides = yield from write_sides(topology, root.table, type_count, sink)
         top.data(describe(root))
@@ -102,6 +112,8 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
         yield from list_sides(sides, sink, top)
     else:
         write_description(root, sink, top)
+        if root.has_packs:
+            yield from write_packs(root, sink, top)
         yield from write_cells(root, sink, top)
         for side in topology.sides():
             yield from write_groups(side, sink, top)
@@ -158,7 +170,7 @@ def open_root(
     """
     directory = Directory(source, top, shared)
     version = directory.number()
-    if version not in (LEGACY_VERSION, VERSION, SEARCH_VERSION):
+    if version & ~WITH_PACKS not in (LEGACY_VERSION, VERSION, SEARCH_VERSION):
         raise CorruptionError(
             f"the graph is stored in version {version}, but this server reads versions up to "
             f"{SEARCH_VERSION}; use the release that wrote it"
@@ -176,11 +188,15 @@ def version_of(top: bytes, source: Source) -> int:
 
 def searches_of(top: Directory) -> bytes | None:
     """The name of the directory of a root's search and vector indexes, which it can do without."""
-    return top.directories[0] if top.directories and top.number() == SEARCH_VERSION else None
+    return (
+        top.directories[0]
+        if top.directories and top.number() & ~WITH_PACKS == SEARCH_VERSION
+        else None
+    )
 
 
 def _open(top: Directory, version: int, lend: Lender | None) -> Root:
-    stored = StoredSearches(top, are_listed=version == SEARCH_VERSION)
+    stored = StoredSearches(top, are_listed=version & ~WITH_PACKS == SEARCH_VERSION)
     if version == LEGACY_VERSION:
         root, indexes, constraints = described(top.data())
         root.alive.count, root.table.count = top.numbers(2)
@@ -189,6 +205,8 @@ def _open(top: Directory, version: int, lend: Lender | None) -> Root:
         open_sides(topology, type_count, open_arrays(root, top), top)
     else:
         root, indexes, constraints = open_description(top)
+        if version & WITH_PACKS:
+            open_packs(root, top)
         open_cells(root, top)
         for side in root.topology.sides():
             open_groups(side, top)
@@ -243,6 +261,7 @@ def adopt(root: Root, source: Source) -> None:
     """
     for names in (root.label_names, root.type_names, root.key_names):
         names.flatten()
+    adopt_packs(root, source)
     adopt_cells(root, source)
     for side in root.topology.sides():
         adopt_groups(side, source)

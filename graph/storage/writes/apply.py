@@ -52,6 +52,7 @@ from rayft.graph.storage.writes.index_upkeep import (
 from rayft.graph.storage.writes.joined import JoinedRelationships, unjoined, with_joined_creations
 from rayft.graph.storage.writes.many_keys import ManyKeys, set_many_keys, with_many_keys
 from rayft.graph.storage.writes.regrouped import CHANGES_MIN, regrouped
+from rayft.graph.storage.writes.repacking import make_slots
 from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
 from rayft.graph.storage.writes.validate import check_outcome, check_references, dangling
@@ -129,6 +130,7 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
     root.next_node_id = max(root.next_node_id, int(ids.max()) + 1)
     counters.nodes_created += count
     counters.labels_added += count * len(op.labels)
+    make_slots(root, True, ids)
     parts = pieces(ids)
     root.own_alive().add(parts)
     for label in op.labels:
@@ -225,7 +227,7 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
     ids = ids[root.nodes_alive(ids)]
     if not len(ids):
         return
-    parts = pieces(ids)
+    parts = pieces(root.alive.packing.slots(ids))
     before = entries_before(root, _exact_indexes(root, NODE, ids), ids)
     root.own_labels().erase(parts)
     root.own_node_columns().erase(parts)
@@ -245,6 +247,7 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     number: IntArray | int = root.type_names.ids[op.type]
     if type(op) is JoinedRelationships:
         number = np.array([root.type_names.ids[step.type] for step in op.steps]).take(op.places)
+    make_slots(root, False, ids)
     table = root.own_table()
     key_ids = root.key_names.ids
     parts = pieces(ids)
@@ -286,7 +289,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
         ids, types, sources, targets = ids[alive], types[alive], sources[alive], targets[alive]
     if not len(ids):
         return
-    parts = pieces(ids)
+    parts = pieces(root.table.packing.slots(ids))
     before = entries_before(root, _exact_indexes(root, RELATIONSHIP, ids), ids)
     table = root.own_table()
     table.erase(parts)

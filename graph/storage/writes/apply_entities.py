@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+import numpy as np
+
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.entity_changes import (
     LabelAdded,
@@ -32,6 +34,7 @@ from rayft.graph.storage.writes.index_upkeep import (
     replace_entries,
     update_entries,
 )
+from rayft.graph.storage.writes.repacking import make_slots
 
 __all__ = ["ENTITY_APPLIERS", "indexes_on"]
 
@@ -61,6 +64,8 @@ def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
     node = change.id
     if node >= root.next_node_id:
         root.next_node_id = node + 1
+    elif node < root.alive.packing.stop:
+        make_slots(root, True, np.array([node]))
     counters.nodes_created += 1
     counters.labels_added += len(change.labels)
     root.own_alive().add_one(node)
@@ -75,6 +80,8 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
     relationship, source, target = change.id, change.source, change.target
     if relationship >= root.next_relationship_id:
         root.next_relationship_id = relationship + 1
+    elif relationship < root.table.packing.stop:
+        make_slots(root, False, np.array([relationship]))
     counters.relationships_created += 1
     number = root.type_names.ids[change.type]
     table = root.own_table()

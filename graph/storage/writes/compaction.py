@@ -76,9 +76,14 @@ def is_mostly_garbage(root: RootState) -> bool:
 def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
     """Give ``root`` the form that ``equal`` has of each piece that it still shares with ``start``.
 
-    ``equal`` has the contents of ``start``, and is not changed any more: it is a compacted fork, or
-    was opened from the blocks of ``start``.
+    ``equal`` has the contents of ``start``, and is not used any more. It is a
+    compacted fork, or was opened from the blocks of ``start``.
     """
+    for of_nodes, old, new in ((True, start.alive, equal.alive), (False, start.table, equal.table)):
+        if new.packing.differences(old.packing):  # it was stored for a release without packs
+            return
+        if new.packing is not old.packing:  # all pieces of a root use one object
+            equal.set_packing(of_nodes, old.packing)
     root.alive = _chosen(root.alive, start.alive, equal.alive)
     root.table = _chosen(root.table, start.table, equal.table)
     equal.topology.share_matrices(start.topology)

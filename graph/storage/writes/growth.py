@@ -131,6 +131,8 @@ def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> i
 
     The old chunks stay while other roots have them. For ids from all over the graph that is much.
     """
+    nodes = root.alive.packing.slots(nodes)
+    relationships = root.table.packing.slots(relationships)
     size = _copied(nodes, root.node_columns, root.labels_members)
     size += _copied(relationships, root.relationship_columns)
     return size + len(_copied_chunks(relationships)) * root.table.chunk_bytes

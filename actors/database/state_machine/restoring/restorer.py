@@ -275,8 +275,9 @@ class Restorer:
                     self._require(formats.BACKUP_MANIFESTS, "A backup with a manifest")
                 if gathered.is_newer_than(root_version(formats.CHECKPOINTS)):
                     self._require(formats.COMPACT_ROOTS, "The blocks of this backup")
-                for top in upload.tops:
-                    gathered.branch(top, unfilled_index)
+                has_packs = [gathered.branch(top, unfilled_index).has_packs for top in upload.tops]
+                if any(has_packs) or gathered.is_newer_than(root_version(formats.COMPACT_ROOTS)):
+                    self._require(formats.PACKED_CHUNKS, "The blocks of this backup")
                 found: Root | Exception = gathered.graph(check)
             except Exception as error:
                 found = error

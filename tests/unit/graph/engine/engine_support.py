@@ -7,7 +7,6 @@ from pathlib import Path as File
 from random import Random
 from typing import Any
 
-import numpy as np
 import pytest
 from neo4j.time import DateTime
 
@@ -92,7 +91,7 @@ class Graph:
 
 def lay_flat(graph: Graph) -> None:
     """Read relationships until the store has laid them out flat, as it does in a busy graph."""
-    ids = np.arange(graph.root.next_node_id)
+    ids = graph.root.scan_nodes(None, 0, graph.root.node_count)[0]
     for _ in range(40):
         graph.root.expand(ids, "both")
 

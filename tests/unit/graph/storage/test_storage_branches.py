@@ -17,6 +17,7 @@ from rayft.graph.branches.merge import Winner, merge
 from rayft.graph.branches.merged_constraints import check_constraints
 from rayft.graph.errors import ConstraintError
 from rayft.graph.privileges import privileges, restrictions_of
+from rayft.graph.storage.cells.packing import NO_PACKS
 from rayft.graph.storage.digest import quick_digest
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root
@@ -178,7 +179,7 @@ def test_heaps_that_have_grown_apart_are_compared_from_their_first_difference(la
         for name in ("ours", "theirs")
     )
     columns = one.node_columns[0], other.node_columns[0]
-    assert changed_cells(*columns, lambda: None).tolist() == [5]
+    assert changed_cells(*columns, lambda: None, (NO_PACKS, NO_PACKS)).tolist() == [5]
 
 
 def test_conflicts_beyond_a_limit_are_only_counted(large, monkeypatch):

@@ -7,6 +7,7 @@ that chunks and holes occur.
 
 from __future__ import annotations
 
+from random import Random
 from typing import Any
 
 import numpy as np
@@ -24,6 +25,7 @@ from hypothesis.stateful import (
 )
 from storage_model import Model, assert_same
 
+from rayft.graph.branches.diff import diff
 from rayft.graph.errors import ConflictError, ConstraintError
 from rayft.graph.storage import schema
 from rayft.graph.storage.adjacency import groups, lists
@@ -35,9 +37,10 @@ from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored import chunks, heaps
-from rayft.graph.storage.stored.roots import adopt
+from rayft.graph.storage.stored.roots import LEGACY_VERSION, VERSION, adopt
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.writes.repacking import pack_chunks
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
 from tests.sparse_cells import prefer_sparse_cells
@@ -342,6 +345,63 @@ class StorageMachine(RuleBasedStateMachine):
             assert quick_digest(pair.root, turn=15) == digest(pair.root)
 
 
+class AgedStorageMachine(StorageMachine):
+    """The same with ids beyond 2^40 and with packs, into whose ranges new ids may fall."""
+
+    def __init__(self):
+        super().__init__()
+        self.ids = ScatteredIds()
+        self.patch.setattr("rayft.graph.storage.cells.packing._FEW_IDS", 2)
+        self.patch.setattr("rayft.graph.storage.cells.packing._IDS_PER_PACK", 0)
+        self.patch.setattr("rayft.graph.storage.cells.relocation.PATCH_CELLS_MAX", 2)
+
+    def write(self, pair, write_set, coded):
+        super().write(pair, write_set, coded)
+        root, rng = pair.root, self.ids.rng
+        before = digest(root)
+        for of_nodes, entities in ((True, root.alive), (False, root.table)):
+            order = sorted({*entities.chunks, *entities.packing.packs})
+            if numbers := order[rng.randrange(3) :][: rng.randrange(6)]:
+                pack_chunks(root, of_nodes, numbers)
+        assert digest(root) == before
+
+    @rule(pair=StorageMachine.pairs, version=st.sampled_from([LEGACY_VERSION, VERSION]))
+    def store_for_an_earlier_release(self, pair, version):
+        reopened = BlockStore(version).reopened(pair.root)
+        assert not reopened.has_packs
+        assert_same(reopened, pair.model)
+
+    @invariant()
+    def diffs_are_exact(self):
+        for old, new in zip(self.live, self.live[1:], strict=False):
+            found = diff(old.root, new.root)
+            for kind in ("nodes", "relationships"):
+                before, after = getattr(old.model, kind), getattr(new.model, kind)
+                changed = [id for id in before | after if _differs(before.get(id), after.get(id))]
+                assert getattr(found, kind).ids().tolist() == sorted(changed)
+
+
+class ScatteredIds:
+    """Hands out ids from a few distant ranges, in random order."""
+
+    def __init__(self):
+        self.rng = Random(7)
+        self._next = [4_090, 3 << 20, 2**31 - 2, 2**40 + 4_094, 2**41, 2**47]
+
+    def nodes(self, count):
+        place = self.rng.randrange(len(self._next))
+        self._next[place] += count
+        return self._next[place] - count
+
+    relationships = nodes
+
+
+def _differs(old, new):
+    if old is None or new is None or getattr(old, "labels", ()) != getattr(new, "labels", ()):
+        return True
+    return repr(sorted(old.properties.items())) != repr(sorted(new.properties.items()))
+
+
 StorageMachine.TestCase.settings = settings(
     max_examples=40,
     stateful_step_count=30,
@@ -350,3 +410,5 @@ StorageMachine.TestCase.settings = settings(
     derandomize=True,
 )
 TestStorage = StorageMachine.TestCase
+AgedStorageMachine.TestCase.settings = settings(TestStorage.settings, max_examples=12)
+TestAgedStorage = pytest.mark.extended(AgedStorageMachine.TestCase)

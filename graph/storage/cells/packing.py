@@ -1,0 +1,247 @@
+"""Translates ids to *slots*, the positions at which the pieces of a root keep their entities.
+
+In a young graph, an entity's slot is its id. When deletions have thinned out a range of chunks,
+compaction moves the survivors into the first chunk of that range (``writes/repacking.py``). A
+*pack* lists their ids in ascending order, like an array container of a Roaring bitmap, and the
+position of an id in that list is its offset in the chunk. So slots have the same order as ids.
+
+A root has one packing for its nodes and one for its relationships. All bitmaps, columns and
+adjacency groups of those entities use the same slots. Values are never translated: the cells of the
+relationship table, adjacency entries and indexes hold ids.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise
+
+import numpy as np
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Block, Extent, Source
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.base.numbering import Numbering
+from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_MASK
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["NO_PACKS", "NO_SLOT", "Pack", "Packing"]
+
+# The slot of an id that lies in the range of a pack but is not listed there. No chunk has this
+# slot.
+NO_SLOT = -1
+# Up to this many ids are translated faster without NumPy.
+_FEW_IDS = 16
+# The fixed cost of searching one pack equals that of this many ids.
+_IDS_PER_PACK = 128
+# The most that the hash table takes for one id.
+_HASHED_BYTES = 48
+
+
+class Pack:
+    """The ``size`` ids that have slots in the chunks from ``first`` to ``last``. They never change.
+
+    The ids lie in the heap or in ``block``. A deleted entity keeps its slot until the next
+    repacking.
+    """
+
+    __slots__ = ("__weakref__", "_extent", "_loaded", "block", "first", "last", "size")
+
+    def __init__(self, first: int, last: int, size: int, block: Block | None) -> None:
+        self.first, self.last, self.size, self.block = first, last, size, block
+        self._extent: Extent | None = None if block is None else block.extent
+        self._loaded: tuple[IntArray, memoryview] | None = None
+
+    @staticmethod
+    def of(ids: IntArray) -> Pack:
+        """Make a pack of 1 to 4,096 ascending ids."""
+        pack = Pack(ids.item(0) >> CHUNK_BITS, ids.item(-1) >> CHUNK_BITS, len(ids), None)
+        own = ids.copy()
+        pack._loaded = own, own.data
+        return pack
+
+    def _load(self) -> tuple[IntArray, memoryview]:
+        assert self.block is not None and self._extent is not None
+        data = self._extent.read()
+        if len(data) != 8 * self.size:
+            raise self.block.malformed()
+        ids = np.frombuffer(data, np.int64)
+        ends = ids.item(0) >> CHUNK_BITS, ids.item(-1) >> CHUNK_BITS
+        if ends != (self.first, self.last) or (ids[1:] <= ids[:-1]).any():
+            raise self.block.malformed()
+        loaded = self._loaded = ids, ids.data
+        return loaded
+
+    @property
+    def ids(self) -> IntArray:
+        """The ids by their offsets. Raises ``CorruptionError`` if their block is damaged."""
+        return (self._loaded or self._load())[0]
+
+    def slot(self, id: int) -> int:
+        ids = (self._loaded or self._load())[1]
+        offset = bisect_left(ids, id)
+        is_listed = offset < self.size and ids[offset] == id
+        return (self.first << CHUNK_BITS) + offset if is_listed else NO_SLOT
+
+    def slots(self, ids: IntArray) -> IntArray:
+        listed = self.ids
+        slots = listed.searchsorted(ids)
+        are_missing = listed.take(slots, mode="clip") != ids
+        slots += self.first << CHUNK_BITS
+        slots[are_missing] = NO_SLOT
+        return slots
+
+    def has_same_ids(self, other: Pack) -> bool:
+        if self.block is not None and other.block is not None:
+            return self.block.name == other.block.name
+        return self is other or np.array_equal(self.ids, other.ids)
+
+    def adopt(self, source: Source) -> None:
+        """Read the ids from their block from now on, if ``source`` has that block."""
+        block = self.block
+        if block is not None and block.locate(source) and self._extent is not block.extent:
+            self._extent, self._loaded = block.extent, None
+
+
+class Packing:
+    """An immutable set of packs with disjoint ranges. ``packs`` has them by their first chunk.
+
+    Ids from ``stop`` on are their own slots, so hot paths test that before they call ``slot``.
+
+    Translating ids from many packs costs something for each pack. When readers have paid as much as
+    a hash table of all packed ids costs, that table is built and kept in the cache of copies.
+    """
+
+    __slots__ = (
+        "__weakref__",
+        "_bound_array",
+        "_bounds",
+        "_debt",
+        "_hashed",
+        "_ordered",
+        "packs",
+        "size",
+        "stop",
+    )
+
+    def __init__(self, packs: Iterable[Pack] = ()) -> None:
+        self._ordered = sorted(packs, key=lambda pack: pack.first)
+        self.packs = {pack.first: pack for pack in self._ordered}
+        # The start and stop of each range. A packed id has an odd number of bounds at or below it.
+        self._bounds = [
+            number << CHUNK_BITS for pack in self._ordered for number in (pack.first, pack.last + 1)
+        ]
+        self._bound_array = np.array(self._bounds, dtype=np.int64)
+        self.stop = self._bounds[-1] if self._bounds else 0
+        self.size = sum([pack.size for pack in self._ordered])
+        self._debt = 0
+        self._hashed: tuple[Numbering, IntArray] | None = None
+
+    def covering(self, id: int) -> Pack | None:
+        """The pack in whose range an id lies."""
+        place = bisect_right(self._bounds, id)
+        return self._ordered[place >> 1] if place & 1 else None
+
+    def slot(self, id: int) -> int:
+        """The slot of an id, or ``NO_SLOT``."""
+        place = bisect_right(self._bounds, id)
+        return self._ordered[place >> 1].slot(id) if place & 1 else id
+
+    def slots(self, ids: IntArray) -> IntArray:
+        """The ``slot`` of each of ``ids``. The result may be ``ids`` itself."""
+        if not self.stop:
+            return ids
+        if len(ids) <= _FEW_IDS:
+            return np.array([self.slot(id) for id in ids.tolist()], dtype=np.int64)
+        low = bisect_right(self._bounds, int(ids.min()))
+        high = low if low == len(self._bounds) else bisect_right(self._bounds, int(ids.max()))
+        if low == high and not low & 1:
+            return ids
+        if (hashed := self._hashed) is None:
+            return self._search(ids)
+        positions = hashed[0][ids]
+        slots = hashed[1].take(positions)
+        if len(rows := (positions < 0).nonzero()[0]):
+            others = ids.take(rows)
+            others[self._bound_array.searchsorted(others, "right") & 1 != 0] = NO_SLOT
+            slots[rows] = others
+        return slots
+
+    def _search(self, ids: IntArray) -> IntArray:
+        slots = ids.astype(np.int64)
+        for pack, rows in self.by_pack(ids):
+            slots[rows] = pack.slots(ids.take(rows))
+            self._debt += _IDS_PER_PACK + len(rows)
+        if self._debt > self.size:
+            self._debt = 0
+            if COPIES.has_room(_HASHED_BYTES * self.size):
+                self._build_hash_table()
+        return slots
+
+    def by_pack(self, ids: IntArray) -> Iterator[tuple[Pack, IntArray]]:
+        """Yield each pack in whose range some of ``ids`` lie, with the rows of those."""
+        places = self._bound_array.searchsorted(ids, "right")
+        rows = (places & 1).nonzero()[0]
+        rows = rows.take(places.take(rows).argsort(kind="stable"))
+        places = places.take(rows)
+        for start, stop in pairwise([*np.diff(places, prepend=0).nonzero()[0].tolist(), len(rows)]):
+            yield self._ordered[places.item(start) >> 1], rows[start:stop]
+
+    def _build_hash_table(self) -> None:
+        try:
+            ids = np.concatenate([pack.ids for pack in self._ordered])
+        except CorruptionError:  # only the readers of the damaged pack get the error
+            return
+        slots = [np.arange(pack.size) + (pack.first << CHUNK_BITS) for pack in self._ordered]
+        numbering = Numbering(ids)
+        self._hashed = numbering, np.concatenate(slots)
+        COPIES.add(self, numbering.size_bytes + 2 * ids.nbytes)
+
+    def drop(self) -> None:
+        self._hashed = None
+
+    def ids(self, slots: IntArray) -> IntArray:
+        """The ids at ascending slots, each of which must belong to an id."""
+        if not len(slots) or slots.item(0) >= self.stop:
+            return slots
+        low, high = (bisect_right(self._bounds, slots.item(end)) for end in (0, -1))
+        first, stop = low >> 1, high + 1 >> 1
+        cuts = slots.searchsorted(self._bound_array[2 * first : 2 * stop]).reshape(-1, 2)
+        ids = slots.copy()
+        for pack, (start, end) in zip(self._ordered[first:stop], cuts.tolist(), strict=True):
+            if start < end:
+                ids[start:end] = pack.ids.take(slots[start:end] & CHUNK_MASK)
+        return ids
+
+    def ids_in(self, number: int, offsets: IntArray) -> IntArray:
+        """The ids at some offsets of one chunk."""
+        pack = self.packs.get(number)
+        return offsets + (number << CHUNK_BITS) if pack is None else pack.ids.take(offsets)
+
+    def scan_start(self, id: int) -> int:
+        """The slot at which a scan of the ids from ``id`` on begins."""
+        pack = self.covering(id)
+        return id if pack is None else (pack.first << CHUNK_BITS) + int(pack.ids.searchsorted(id))
+
+    def scanned(self, slots: IntArray, following: int | None) -> tuple[IntArray, int | None]:
+        """Translate a page of a scan to ids, and also the slot at which the next page begins."""
+        if following is not None and (pack := self.packs.get(following >> CHUNK_BITS)) is not None:
+            following = pack.ids.item(following & CHUNK_MASK)
+        return self.ids(slots), following
+
+    def replaced(self, numbers: range, packs: Sequence[Pack]) -> Packing:
+        """A packing with ``packs`` in place of those that begin in a range of chunks."""
+        return Packing([*[pack for pack in self._ordered if pack.first not in numbers], *packs])
+
+    def differences(self, other: Packing) -> set[int]:
+        """The chunks whose slots stand for different ids in two packings."""
+        if self is other:
+            return set()
+        both = self.packs.keys() & other.packs.keys()
+        changed = {
+            number for number in both if not self.packs[number].has_same_ids(other.packs[number])
+        }
+        return changed | (self.packs.keys() ^ other.packs.keys())
+
+
+NO_PACKS = Packing()

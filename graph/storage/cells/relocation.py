@@ -1,0 +1,111 @@
+"""Moves cells to the slots that they have under another packing (``packing.py``)."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.storage.cells.chunked import (
+    CHUNK_IDS,
+    CHUNK_MASK,
+    PATCH_CELLS_MAX,
+    ZEROS,
+    Arrays,
+    CellChunk,
+    Chunked,
+    StoredChunk,
+    encoded_patch,
+    pieces,
+)
+from rayft.graph.storage.cells.packing import NO_PACKS, NO_SLOT, Packing
+from rayft.graph.storage.cells.sparse_cells import SparseCells
+from rayft.graph.storage.cells.sparse_chunks import CellArrays
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Relocation", "chunks_by_id", "sparse_chunks_by_id"]
+
+
+class Relocation(NamedTuple):
+    """A change from the ``old`` packing to the ``new`` one, within a range of chunks."""
+
+    old: Packing
+    new: Packing
+    numbers: range
+
+    def within(self, order: list[int]) -> list[int]:
+        """Those of some ascending chunk numbers that lie in the range."""
+        return order[bisect_left(order, self.numbers.start) : bisect_left(order, self.numbers.stop)]
+
+    def new_slots(self, numbers: Sequence[int], offsets: Sequence[IntArray]) -> IntArray:
+        """The new slots of the entities at some offsets of each of some chunks, end to end."""
+        slots = self.new.slots(np.concatenate([*map(self.old.ids_in, numbers, offsets)]))
+        assert NO_SLOT not in slots, "only entities that exist have cells"
+        return slots
+
+    def dense_chunks(self, array: Chunked, numbers: list[int]) -> Iterator[tuple[int, CellChunk]]:
+        """Yield the chunks that take the place of some chunks of an array, with their numbers."""
+        offsets, parts = [], []
+        for number in numbers:
+            arrays = array.chunks[number].arrays
+            offsets.append((arrays[0] != 0).nonzero()[0])
+            parts.append([field.take(offsets[-1]) for field in arrays])
+        if not sum(map(len, offsets)):
+            return
+        slots = self.new_slots(numbers, offsets)
+        fields = [np.concatenate(field) for field in zip(*parts, strict=True)]
+        for number, rows, _, _ in pieces(slots):
+            cells = tuple([field[rows] for field in fields])
+            yield number, _new_chunk(array, slots[rows] & CHUNK_MASK, cells)
+
+    def sparse_chunks(
+        self, sparse: SparseCells, numbers: list[int]
+    ) -> Iterator[tuple[int, CellArrays]]:
+        """Yield the cells that take the place of some sparse chunks (at least one)."""
+        parts = [sparse.chunks[number].arrays() for number in numbers]
+        slots = self.new_slots(numbers, [part.offsets for part in parts])
+        joined = CellArrays(*map(np.concatenate, zip(*parts, strict=True)))
+        for number, rows, _, _ in pieces(slots):
+            some = joined.take(rows)
+            names = some.names.astype(np.int64)
+            yield number, CellArrays.of(names, slots[rows] & CHUNK_MASK, some.tags, some.cells)
+
+    def move(self, array: Chunked) -> None:
+        """Move the cells of an array that the caller owns."""
+        numbers = self.within(array.order())
+        array.replace_chunks(numbers, dict(self.dense_chunks(array, numbers)))
+
+
+def _new_chunk(array: Chunked, offsets: IntArray, cells: Arrays) -> CellChunk:
+    if len(offsets) <= PATCH_CELLS_MAX:  # a patch over the shared zeros needs no arrays
+        patch = encoded_patch(offsets, cells, array.layout)
+        return CellChunk.unread(StoredChunk(ZEROS, patch, array.layout))
+    arrays = tuple([np.zeros(CHUNK_IDS, dtype) for dtype, _ in array.layout])
+    for field, values in zip(arrays, cells, strict=True):
+        field[offsets] = values
+    return CellChunk(array.epoch, arrays)
+
+
+def _unpacking(packing: Packing) -> Relocation:
+    return Relocation(packing, NO_PACKS, range(packing.stop // CHUNK_IDS))
+
+
+def chunks_by_id(array: Chunked, packing: Packing) -> Iterator[tuple[int, Arrays]]:
+    """Yield the chunks that an array would have without packs, in order and one at a time."""
+    for number in array.order():
+        if number in packing.packs:
+            for plain, chunk in _unpacking(packing).dense_chunks(array, [number]):
+                yield plain, chunk.arrays
+        else:
+            yield number, array.chunks[number].arrays
+
+
+def sparse_chunks_by_id(sparse: SparseCells, packing: Packing) -> Iterator[tuple[int, CellArrays]]:
+    """Yield the sparse chunks that a table would have without packs, in order."""
+    for number in sorted(sparse.chunks):
+        if number in packing.packs:
+            yield from _unpacking(packing).sparse_chunks(sparse, [number])
+        else:
+            yield number, sparse.chunks[number].arrays()

@@ -1,0 +1,64 @@
+"""Estimates the memory that the chunks and adjacency groups of a root hold outside mapped files.
+
+Unlike the size of the contents (``writes/growth.py``), this includes the room of deleted entities.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.base.part_map import PartMap
+from rayft.graph.storage.cells.chunked import CellChunk
+from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, SparseChunk
+from rayft.graph.storage.reading.state import RootState
+from rayft.graph.storage.stored.cells import arrays_of
+from rayft.graph.storage.stored.parts import Unopened
+
+__all__ = ["structure_bytes"]
+
+T = TypeVar("T")
+
+# Of a piece with more chunks or groups, only a sample is looked at.
+_SAMPLED_PARTS = 64
+# Python's objects for a chunk or group, and for one of its edits.
+_PART_BYTES, _EDIT_BYTES = 600, 120
+
+
+def structure_bytes(root: RootState) -> int:
+    """Estimate the bytes, including those that other roots share. No block is read."""
+    size = sum([_sampled(array.chunks, _chunk_bytes) for array in arrays_of(root)])
+    for table in (root.labels_members, root.node_columns, root.relationship_columns):
+        size += _sampled(table.sparse.chunks, _sparse_bytes)
+    for side in root.topology.sides():
+        groups, buffered_bytes = side.unbuffered()
+        size += buffered_bytes + _sampled(groups, _group_bytes)
+    return size
+
+
+def _sampled(parts: dict[int, T] | PartMap[T], part_bytes: Callable[[T], int]) -> int:
+    if isinstance(parts, Unopened):
+        return parts.size_bytes
+    listed = list(parts.copy().values())  # another thread may write to the piece
+    sample = listed[:: len(listed) // _SAMPLED_PARTS + 1]
+    return len(listed) * (_PART_BYTES + sum(map(part_bytes, sample)) // max(len(sample), 1))
+
+
+def _chunk_bytes(chunk: CellChunk) -> int:
+    held = sum([view.nbytes for view in chunk.views]) if chunk.extent is None else 0
+    return held + _EDIT_BYTES * len(chunk.edits)
+
+
+def _sparse_bytes(chunk: SparseChunk) -> int:
+    held = CELL_BYTES * chunk.rows.size if chunk.rows.extent is None else 0
+    return held + _EDIT_BYTES * chunk.edit_count
+
+
+def _group_bytes(group: Group) -> int:
+    size = _EDIT_BYTES * group.latest_count
+    for run in group.runs:
+        size += run.heap_bytes
+        if run.extent is not None and run.is_read and run.arrays().offsets.flags.owndata:
+            size += run.arrays().offsets.nbytes  # those of a short run are not stored
+    return size

@@ -1,0 +1,57 @@
+"""The packs of a root (``cells/packing.py``) as blocks.
+
+A pack is a block with its ids, as 64-bit integers. The nodes and the relationships each have one
+directory, which lists the first chunk, the last chunk and the size of each pack.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from rayft.graph.limits import ID_MAX
+from rayft.graph.storage.base.blocks import Block, Directory, Listing, Sink, Source, Steps, put
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
+from rayft.graph.storage.cells.packing import Pack, Packing
+from rayft.graph.storage.reading.state import RootState
+
+__all__ = ["adopt_packs", "open_packs", "write_packs"]
+
+
+def write_packs(root: RootState, sink: Sink, top: Listing) -> Steps[None]:
+    """Write the packs of a root that nobody changes, and list them in ``top``."""
+    for entities in (root.alive, root.table):
+        listing = Listing()
+        for pack in entities.packing.packs.values():
+            block = pack.block
+            if block is None or not block.keep(sink):
+                block = pack.block = Block(put(sink, pack.ids.tobytes()))
+            listing.numbers(pack.first, pack.last, pack.size)
+            listing.leaves.append(block.name)
+            yield
+        top.directories.append(listing.put(sink))
+
+
+def open_packs(root: RootState, top: Directory) -> None:
+    """Give a new root the packs that ``top`` lists next."""
+    for of_nodes in (True, False):
+        directory = top.next_directory()
+        packing = top.shared.part(("packing", directory.name), partial(_opened, directory))
+        root.set_packing(of_nodes, packing)
+
+
+def _opened(directory: Directory) -> Packing:
+    packs, previous = [], -1
+    while directory.has_more:
+        first, last, size = directory.numbers(3)
+        if not (previous < first <= last < ID_MAX >> CHUNK_BITS and 0 < size <= CHUNK_IDS):
+            raise directory.malformed()
+        packs.append(Pack(first, last, size, directory.next_block()))
+        previous = last
+    return Packing(packs)
+
+
+def adopt_packs(root: RootState, source: Source) -> None:
+    """Let a root read from ``source`` the packs that have been written."""
+    for entities in (root.alive, root.table):
+        for pack in entities.packing.packs.values():
+            pack.adopt(source)

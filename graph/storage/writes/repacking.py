@@ -1,0 +1,237 @@
+"""Merges thinned-out chunks into packs, so that storage follows the live entities.
+
+A *survey* walks the chunks of the nodes or of the relationships in order, and merges each run of
+thin neighbours whose entities fit into one chunk (``cells/packing.py``). One merge is a bounded
+step. It changes no id and no contents, so each server packs its own roots when it likes.
+
+An entity may be created with an id in the range of a pack: by a long transaction, or by the merge
+of a branch. Its chunk is then taken out of the pack first.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
+from rayft.graph.storage.cells.packing import Pack
+from rayft.graph.storage.cells.relocation import Relocation
+from rayft.graph.storage.reading.state import RootState
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Packer", "make_slots", "pack_chunks", "unpack_all"]
+
+# A chunk with more entities is left alone, because reads of a pack pay for the translation.
+_THIN_ENTITIES_MAX = CHUNK_IDS // 8
+# A run that can still grow is merged once it has this many chunks.
+_RUN_CHUNKS_MIN = 4
+# One merge reads at most this many chunks of all arrays together, and this many adjacency entries.
+_STEP_CHUNKS_MAX = 1_024
+_STEP_ENTRIES_MAX = 1 << 18
+# There is no survey while this fraction of all slots is in use.
+_FULL_PART = 0.75
+# A survey is due when the ids that were given up since the last one reach this fraction of the live
+# ones. So surveys cost a constant amount for each deletion.
+_CHURN_PART = 1 / 16
+
+
+class _Survey(NamedTuple):
+    unused_ids: int  # when the survey began
+    next_chunk: int | None  # None when it has ended
+
+
+class Packer:
+    """Packs the successive roots of one database, and remembers how far it has come.
+
+    Its state only saves work: any state is correct for any root.
+    """
+
+    __slots__ = ("_surveys",)
+
+    def __init__(self) -> None:
+        self._surveys = [_Survey(0, None)] * 2  # of the relationships, and of the nodes
+
+    def pack(
+        self, root: RootState, *, thorough: bool = False, goes_on: Callable[[], bool] = lambda: True
+    ) -> bool:
+        """Merge thin chunks until ``goes_on`` is false, and return whether any were merged.
+
+        Only the thread that may change ``root`` may call this. ``thorough`` begins a new survey
+        even if little was deleted. After a ``CorruptionError`` the root is still whole.
+        """
+        changed = False
+        for of_nodes in (True, False):
+            unused_ids, start = self._due(root, of_nodes, thorough)
+            if start is None:
+                continue
+            for numbers, following in _runs(root, of_nodes, start):
+                self._surveys[of_nodes] = _Survey(unused_ids, following)
+                if numbers:
+                    pack_chunks(root, of_nodes, numbers)
+                    changed = True
+                if (numbers or following > start) and not goes_on():
+                    return changed
+            self._surveys[of_nodes] = _Survey(unused_ids, None)
+        return changed
+
+    def is_due(self, root: RootState) -> bool:
+        """Whether ``pack`` would begin or continue a survey. This reads no block."""
+        return any(self._due(root, nodes, False).next_chunk is not None for nodes in (True, False))
+
+    def _due(self, root: RootState, of_nodes: bool, thorough: bool) -> _Survey:
+        survey, entities = self._surveys[of_nodes], root.alive if of_nodes else root.table
+        unused_ids = _next_id(root, of_nodes) - entities.count
+        has_churned = abs(unused_ids - survey.unused_ids) > _CHURN_PART * entities.count
+        chunk_count = max(len(entities.chunks), len(entities.packing.packs))
+        if unused_ids < CHUNK_IDS or root.dangling:
+            return _Survey(unused_ids, None)
+        is_wasteful = entities.count < _FULL_PART * CHUNK_IDS * chunk_count
+        if thorough or (survey.next_chunk is None and has_churned and is_wasteful):
+            return _Survey(unused_ids, 0)
+        return survey
+
+
+def _entities(root: RootState, of_nodes: bool) -> Chunked:
+    return root.alive if of_nodes else root.table
+
+
+def _next_id(root: RootState, of_nodes: bool) -> int:
+    return root.next_node_id if of_nodes else root.next_relationship_id
+
+
+def _live_offsets(entities: Chunked, number: int) -> IntArray:
+    chunk = entities.chunks.get(number)
+    return np.empty(0, np.int64) if chunk is None else (chunk.first_array != 0).nonzero()[0]
+
+
+@dataclass(slots=True)
+class _Run:
+    """Neighbouring chunks that could become one pack."""
+
+    numbers: list[int] = field(default_factory=list)
+    entities: int = 0
+    entries: int = 0  # of adjacency
+    chunks: int = 0  # of all arrays
+    packs: int = 0
+    is_half_dead: bool = False  # whether one of the packs is
+
+    def has_room(self, other: _Run) -> bool:
+        return (
+            self.entities + other.entities <= CHUNK_IDS
+            and self.entries + other.entries <= _STEP_ENTRIES_MAX
+            and (self.chunks + other.chunks <= _STEP_CHUNKS_MAX or len(self.numbers) < 2)
+        )
+
+    def extend(self, other: _Run) -> None:
+        self.numbers += other.numbers
+        self.entities += other.entities
+        self.entries += other.entries
+        self.chunks += other.chunks
+        self.packs += other.packs
+        self.is_half_dead |= other.is_half_dead
+
+    def is_worth_merging(self, is_full: bool) -> bool:
+        least = 2 if is_full or self.packs > 1 else _RUN_CHUNKS_MIN
+        return len(self.numbers) >= least or self.is_half_dead
+
+
+def _candidate(root: RootState, of_nodes: bool, number: int) -> _Run | None:
+    """One chunk as a run, or None if the chunk is to stay as it is."""
+    entities = _entities(root, of_nodes)
+    pack, count = entities.packing.packs.get(number), len(_live_offsets(entities, number))
+    if pack is None and count > _THIN_ENTITIES_MAX:
+        return None
+    entries, chunks = 0, 1
+    if of_nodes:
+        groups = [side.groups.get(number) for side in root.topology.sides()]
+        entries = sum([group.size for group in groups if group is not None])
+        chunks += len(groups) + len(root.labels_members.dense_in(number))
+    chunks += len((root.node_columns if of_nodes else root.relationship_columns).dense_in(number))
+    if entries > _STEP_ENTRIES_MAX:  # beside the lists of a hub, the empty cells do not matter
+        return None
+    is_half_dead = pack is not None and 2 * count <= pack.size
+    return _Run([number], count, entries, chunks, int(pack is not None), is_half_dead)
+
+
+def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[int], int]]:
+    """Yield the chunks to merge next, if any, and the chunk at which the survey can be resumed.
+
+    The caller must merge them before it asks for more.
+    """
+    entities, run = _entities(root, of_nodes), _Run()
+    order = sorted({*entities.order(), *entities.packing.packs})
+    newest = _next_id(root, of_nodes) >> CHUNK_BITS  # this chunk is still being filled
+    for number in order[bisect_left(order, start) : bisect_left(order, newest)]:
+        candidate = _candidate(root, of_nodes, number)
+        if candidate is None or not run.has_room(candidate):
+            if run.is_worth_merging(is_full=candidate is not None):
+                yield run.numbers, run.numbers[0]
+                # The new pack may have room for more, if only the size of a step ended the run.
+                packs = _entities(root, of_nodes).packing.packs
+                firsts = [first for first in packs if run.numbers[0] <= first < number]
+                made = [_candidate(root, of_nodes, first) for first in firsts]
+                run = next(filter(None, made), _Run())
+            if candidate is None or not run.has_room(candidate):
+                run = _Run()
+                yield [], number
+        if candidate is not None:
+            run.extend(candidate)
+    if run.is_worth_merging(is_full=False):
+        yield run.numbers, newest
+
+
+def pack_chunks(root: RootState, of_nodes: bool, numbers: list[int]) -> None:
+    """Merge neighbouring chunks, which have at most 4,096 entities together, into one pack."""
+    entities = _entities(root, of_nodes)
+    packing = entities.packing
+    ids = np.concatenate([packing.ids_in(one, _live_offsets(entities, one)) for one in numbers])
+    assert len(ids) <= CHUNK_IDS
+    last = packing.packs[numbers[-1]].last if numbers[-1] in packing.packs else numbers[-1]
+    packed = root.fork()  # a damaged block may stop the step when some of the cells have moved
+    _relocate(packed, of_nodes, range(numbers[0], last + 1), [Pack.of(ids)] if len(ids) else [])
+    root.go_back_to(packed)
+
+
+def make_slots(root: RootState, of_nodes: bool, new_ids: IntArray) -> None:
+    """Take the chunks of ids that are about to be created out of their packs.
+
+    Afterwards each of these ids is its own slot. A root in which this fails must be dropped.
+    """
+    packing = _entities(root, of_nodes).packing
+    if not packing.stop or new_ids.min() >= packing.stop:
+        return
+    for pack, rows in packing.by_pack(new_ids):
+        freed = distinct(new_ids[rows] >> CHUNK_BITS)
+        kept = pack.ids[~among(pack.ids >> CHUNK_BITS, freed)]
+        parts = np.split(kept, kept.searchsorted(freed << CHUNK_BITS))
+        packs = [Pack.of(part) for part in parts if len(part)]
+        _relocate(root, of_nodes, range(pack.first, pack.last + 1), packs)
+
+
+def unpack_all(root: RootState) -> Iterator[None]:
+    """Make each id its own slot again, as earlier releases need it. Yields after each pack."""
+    for of_nodes in (True, False):
+        for pack in _entities(root, of_nodes).packing.packs.values():
+            _relocate(root, of_nodes, range(pack.first, pack.last + 1), [])
+            yield
+
+
+def _relocate(root: RootState, of_nodes: bool, numbers: range, packs: list[Pack]) -> None:
+    """Replace the packs in a range of chunks, and move everything that lies there."""
+    old = _entities(root, of_nodes).packing
+    relocation = Relocation(old, old.replaced(numbers, packs), numbers)
+    if of_nodes:
+        relocation.move(root.own_alive())
+        root.own_labels().relocate(relocation)
+        root.own_node_columns().relocate(relocation)
+        for side in root.own_topology().sides():
+            side.relocate(relocation, root.table)
+    else:
+        relocation.move(root.own_table())
+        root.own_relationship_columns().relocate(relocation)
+    root.set_packing(of_nodes, relocation.new)
