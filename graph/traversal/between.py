@@ -72,15 +72,14 @@ class PairSearch:
                 return PathRef((*before[::-1], *after), (*first[::-1], relationship, *last))
             work += near.network.work
             if (length := length + 1) >= _DEEP_STEPS:
-                # The side that has taken the step is the one whose subgraph may have become due.
-                for side in (backwards, near is back):
-                    if tree := self._complete(side, target if side else source, work):
-                        return tree
+                tree = self._complete(backwards, target if backwards else source, work)
+                if tree is not None:
+                    return tree
         return None
 
     def _complete(self, backwards: bool, start: int, work: int) -> SearchTree | None:
         """The complete tree from one end, if ``work`` has paid for it."""
-        compact = (self._backward if backwards else self._forward).compact()
+        compact = (self._backward if backwards else self._forward).compact(work // 2)
         if compact is None or work < compact.scipy_work(FULL_SEARCH_WORK // 2):
             return None
         if (position := compact.subgraph.position(start)) < 0:

@@ -35,7 +35,9 @@ __all__ = [
 ]
 
 # SciPy's work for each node and entry of a subgraph: to prepare a search, and to search it all.
-_PREPARING_WORK, FULL_SEARCH_WORK = 1, 8
+_PREPARING_WORK, FULL_SEARCH_WORK = 1, 4
+# The expected work of the next step, for each node of the frontier.
+_FRONTIER_NODE_WORK = 300
 # A lazy search reports its tree whenever that has grown by this factor.
 _GROWTH = 4
 _NARROW_NODE_BYTES, _WIDE_NODE_BYTES, _UNCHARGED_BYTES_MAX = 48, 24, 1 << 16
@@ -236,12 +238,12 @@ def _trees(
         if search.numbers.count >= report_at:
             yield search.tree()
             report_at = _GROWTH * search.numbers.count
-        expected = network.work + 100 * len(search.frontier)
-        if expected >= scipy_at and isinstance(network, SubgraphNetwork):
+        next_work = _FRONTIER_NODE_WORK * len(search.frontier)
+        if network.work + next_work >= scipy_at and isinstance(network, SubgraphNetwork):
             del search
             yield scipy_breadth_first(network, starts, depth_max)
             return
-        if (compact := network.compact()) is not None:
+        if (compact := network.compact(next_work)) is not None:
             del search
             positions, work = compact.subgraph.positions(starts), network.work - begun
             present = (positions >= 0).nonzero()[0]
@@ -302,6 +304,11 @@ def reached_subgraph(network: Network, starts: IntArray, depth_max: int | None =
     """The nodes and steps of all walks from ``starts`` that have at most ``depth_max`` steps."""
     nodes, _ = reachable(network, starts, None if depth_max is None else max(depth_max - 1, 0))
     inner = NO_IDS if depth_max == 0 else np.sort(nodes)
+    compact = network.compact() if len(inner) else None
+    if compact is not None and (positions := compact.subgraph.positions(inner)).min() >= 0:
+        whole = compact.subgraph
+        network.budget.expect(48 * int(whole.degrees(positions).sum()))
+        return whole.leaving(positions)
     held, parts = HeldMemory(network.budget), [(NO_IDS, NO_IDS, NO_IDS)]
     for places, relationships, neighbours in network.expand(inner):
         held.add(96 * len(places))

@@ -19,6 +19,7 @@ from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network, SubgraphNetwork
 from rayft.graph.traversal.relaxation import Relaxation
 from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["CheapestPaths"]
@@ -35,12 +36,31 @@ _NODE_BYTES = 250
 class CheapestPaths:
     """Searches one network up to ``cost_max``. Consecutive searches from one node share a tree."""
 
-    __slots__ = ("_cost_max", "_last", "network")
+    __slots__ = ("_backward", "_cost_max", "_last", "_last_pair", "network")
 
     def __init__(self, network: Network, cost_max: float = inf) -> None:
         self.network, self._cost_max = network, max(cost_max, 0.0)
         # The source of the last search, its tree, and whether that has all nodes within reach.
         self._last: tuple[int, SearchTree, bool] | None = None
+        self._last_pair = -1, -1
+        self._backward: CheapestPaths | None = None
+
+    def route(self, source: int, target: int) -> tuple[PathRef, float] | None:
+        """A cheapest path with its cost. Consecutive routes to one target share a search, too."""
+        shares_target = self._last_pair[1] == target and self._last_pair[0] != source
+        self._last_pair = source, target
+        # With a subgraph all weights are known to be valid, also those that lie behind the target.
+        if not shares_target or self.network.compact() is None:
+            tree = self.tree(source, np.array([target]))
+            path = tree.path_to(target)
+            return None if path is None else (path, tree.costs[tree.place(target)].item())
+        self._backward = self._backward or CheapestPaths(self.network.reversed(), self._cost_max)
+        if (back := self._backward.tree(target, np.array([source])).path_to(source)) is None:
+            return None
+        path = PathRef(back.nodes[::-1], back.relationships[::-1])
+        nodes, ids = np.array(path.nodes), np.array(path.relationships, dtype=np.int64)
+        # Floats are added from the source on, so that the cost rounds as it does forwards.
+        return path, self.network.weights(nodes[:-1], ids, nodes[1:]).cumsum()[-1:].sum().item()
 
     def tree(self, source: int, targets: IntArray | None = None) -> SearchTree:
         """The cheapest paths to the ``targets`` within reach, or to all nodes within reach.
@@ -155,7 +175,7 @@ class _Dijkstra:
                 if total <= cost_max and (end not in labels or total < labels[end][0]):
                     labels[end] = total, node, relationship
                     heappush(queue, (total, 0 if end in targets else len(labels), end))
-        network.count_narrow_step(2 * _NODES_AT_A_TIME, 4 * entries)
+        network.count_narrow_step(3 * _NODES_AT_A_TIME, 8 * entries)
         self._held.add(_NODE_BYTES * (len(labels) - known))
 
     def tree(self) -> SearchTree:

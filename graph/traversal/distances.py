@@ -7,6 +7,7 @@ that the search has not reached is further away than its frontier.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final
 
@@ -15,10 +16,13 @@ import numpy as np
 from rayft.graph.traversal.breadth import (
     BreadthFirst,
     breadth_first_tree,
+    growing_trees,
     steps_within,
 )
+from rayft.graph.traversal.limits import DEEP_LEVELS
 from rayft.graph.traversal.relaxation import grown
 from rayft.graph.traversal.stored import StoredNetwork
+from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["FAR", "Distances", "behind_bridges", "step_work"]
@@ -38,37 +42,58 @@ def step_work(network: StoredNetwork, nodes: IntArray) -> int:
 class Distances:
     """The distances to ``target`` in a network."""
 
-    __slots__ = ("_backward", "_credit", "_ends", "_next_work", "_search", "_spent", "target")
-
     def __init__(self, network: StoredNetwork, target: int) -> None:
         self.target = target
         self._backward = network.reversed()
         self._search = BreadthFirst(self._backward, [target])
+        self._numbers, self._beyond = self._search.numbers, 1  # the bound for nodes not reached
+        self._trees: Iterator[tuple[SearchTree, int]] | None = None
         self._ends: IntArray = np.ones(1, dtype=np.int64)  # the number of nodes up to each depth
         self._credit, self._spent = _FIRST_WORK, 0
         self._next_work = step_work(self._backward, np.array([target]))
 
     def at_least(self, nodes: IntArray) -> IntArray:
         """A lower bound for each node; ``FAR`` if it is known to have no way to the target."""
-        numbers = self._search.numbers.find(nodes)
-        beyond = self._search.depth + 1 if len(self._search.frontier) else FAR
-        return np.where(numbers < 0, beyond, self._ends.searchsorted(numbers, "right"))
+        numbers = self._numbers.find(nodes)
+        return np.where(numbers < 0, self._beyond, self._ends.searchsorted(numbers, "right"))
 
     def spend(self, work: int) -> None:
         """Let the search do ``work`` more."""
-        search = self._search
         self._credit += work
-        while self._credit >= self._next_work and len(search.frontier):
+        while self._credit >= self._next_work and self._beyond < FAR:
             self._credit -= self._next_work
-            self._spent += self._next_work
+            self._grow()
+
+    @property
+    def is_deep(self) -> bool:
+        """Whether the search has taken many levels, and has not grown exponentially."""
+        return self._search.depth >= DEEP_LEVELS and self._numbers.count < self._search.depth**3
+
+    def make_exact(self, node: int) -> None:
+        """Search until the distance of a node is known, by many levels at a time from now on."""
+        self._trees = self._trees or growing_trees(self._backward, np.array([self.target]))
+        while not self._numbers.has(node) and self._beyond < FAR:
+            self._grow()
+
+    def _grow(self) -> None:
+        self._spent += self._next_work
+        if self._trees is None:
+            search = self._search
             search.advance()
             self._ends = grown(self._ends, search.depth + 1, FAR)
             self._ends[search.depth] = search.numbers.count
+            self._beyond = search.depth + 1 if len(search.frontier) else FAR
             self._next_work = step_work(self._backward, np.asarray(search.frontier, np.int64))
+        elif (found := next(self._trees, None)) is None:
+            self._beyond = FAR
+        elif len((tree := found[0]).nodes) > self._numbers.count:
+            self._numbers.add(tree.nodes)  # both searches visit the nodes in the same order
+            self._ends = np.bincount(tree.depths).cumsum()
+            self._beyond, self._next_work = len(self._ends), 4 * len(tree.nodes)
 
     def is_outworked(self, work: int) -> bool:
         """Whether all distances are exact, and took far less than ``work``."""
-        return not len(self._search.frontier) and work > 4 * self._spent
+        return self._beyond == FAR and work > 4 * self._spent
 
 
 def behind_bridges(network: StoredNetwork, origin: int, target: int) -> IntArray:

@@ -19,7 +19,7 @@ from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.traversal.between import PairSearch
 from rayft.graph.traversal.breadth import growing_trees
-from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.limits import DEEP_LEVELS, HeldMemory
 from rayft.graph.traversal.stored import StoredNetwork
 from rayft.graph.traversal.walks import Matrix
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -43,7 +43,7 @@ _WAITING_COST = 1 / 8
 # Work is counted in pairs here, and a level costs this many besides its own.
 _LEVEL_PAIRS = 512
 # Searches go on one by one once each has cost this much, or a quarter of it if they are deep.
-_ALONE_PAIRS, _DEEP_LEVELS = 8_192, 10
+_ALONE_PAIRS = 8_192
 
 # Takes the rows that some steps belong to, the nodes left, the relationships and the nodes reached.
 RowTest = Callable[[IntArray, IntArray, IntArray, IntArray], BoolArray | None]
@@ -152,7 +152,7 @@ class BatchCost:
 
     @property
     def is_deep(self) -> bool:
-        return self._levels >= _DEEP_LEVELS and 4 * self._pairs >= _ALONE_PAIRS
+        return self._levels >= DEEP_LEVELS and 4 * self._pairs >= _ALONE_PAIRS
 
     @property
     def is_large(self) -> bool:
@@ -225,7 +225,7 @@ class Frontiers:
     def spread(self, depth_max: int | None, *, lazy: bool) -> Iterator[Edges]:
         """Search forwards from the present level, which has the depth 0.
 
-        Yields searches, nodes and depths. The nodes of one search come once, by ascending depth.
+        Yields searches, nodes and depths. The nodes of one search come once, by depth and id.
         ``lazy``: the caller may not need all of them.
         """
         searches, starts = self.searches, self.nodes
@@ -243,10 +243,19 @@ class Frontiers:
             own = starts[slice(*searches.searchsorted([search, search + 1]))]
             for tree, first in growing_trees(network, own, depth_max, lazy=lazy):
                 first = max(first, int(tree.depths.searchsorted(depth, "right")))
-                nodes = tree.nodes[first:]
-                yield np.full(len(nodes), search), nodes, tree.depths[first:]
+                depths = tree.depths[first:]
+                nodes = _sorted_by_level(tree.nodes[first:], depths, self._stepper.width)
+                yield np.full(len(nodes), search), nodes, depths
                 if self._wanted is not None and not self._wanted[search]:
                     break
+
+
+def _sorted_by_level(nodes: IntArray, depths: IntArray, width: int) -> IntArray:
+    """Sort the nodes of each depth, as a batch and generated code give them. ``depths`` ascend."""
+    if len(nodes) and (depths.item(-1) + 1) * width >= 1 << 63:
+        return nodes[np.lexsort((nodes, depths))]
+    levels = depths * width
+    return np.sort(levels + nodes) - levels
 
 
 def _merged(pairs: IntArray, others: IntArray) -> IntArray:

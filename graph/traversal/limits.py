@@ -7,13 +7,22 @@ from __future__ import annotations
 
 from typing import Protocol
 
-__all__ = ["ARRAY_STEP_WORK", "ENTRY_WORK", "SCIPY_CALL_WORK", "HeldMemory", "SearchBudget"]
+__all__ = [
+    "ARRAY_STEP_WORK",
+    "DEEP_LEVELS",
+    "ENTRY_WORK",
+    "SCIPY_CALL_WORK",
+    "HeldMemory",
+    "SearchBudget",
+]
 
 # The fixed cost of one step with arrays, and of one call of SciPy.
 ARRAY_STEP_WORK = 30_000
 SCIPY_CALL_WORK = 200_000
 # The cost of each relationship that a step follows.
 ENTRY_WORK = 40
+# A search of this many levels is in a deep graph, where the cost of a level matters most.
+DEEP_LEVELS = 10
 
 
 class SearchBudget(Protocol):

@@ -17,7 +17,7 @@ from rayft.graph.traversal.breadth import (
 )
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network, SubgraphNetwork
-from rayft.graph.traversal.subgraph import NO_IDS
+from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
 from rayft.graph.traversal.walks import Matrix
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
@@ -65,19 +65,48 @@ class NarrowTrails:
 
     def advance(self, trails_min: int, length_max: int | None) -> tuple[IntArray, IntArray]:
         """Add whole levels with about ``trails_min`` trails, and return their ends and lengths."""
-        network, compact, first_length = self._network, self._network.compact(), self.length + 1
+        network, first_length = self._network, self.length + 1
+        compact = network.compact(network.node_work * trails_min)
         start = NO_IDS if compact is None else compact.subgraph.positions(self.frontier)
         if compact is None or (start < 0).any():
             nodes, sizes = self._levels(network.incident, self.frontier, trails_min, length_max)
         else:
-            nodes, sizes = self._levels(compact.incident_ids, start, trails_min, length_max)
+            left = trails_min if length_max is None else min(trails_min, length_max - self.length)
+            nodes = self._chain(compact.subgraph, start.item(), left) if len(start) == 1 else NO_IDS
+            sizes = [1] * len(nodes)
+            if not sizes:
+                nodes, sizes = self._levels(compact.incident_ids, start, trails_min, length_max)
             nodes = compact.subgraph.nodes.take(nodes)
         network.count_narrow_step(len(nodes), len(nodes))
         self._held.add(_TRAIL_BYTES * len(nodes))
         if sizes:
             self.frontier = nodes[len(nodes) - sizes[-1] :]
         self.length += len(sizes)
-        return nodes, np.arange(first_length, self.length + 1).repeat(sizes)
+        return nodes, np.arange(first_length, self.length + 1).repeat(
+            np.array(sizes, dtype=np.int64)
+        )
+
+    def _chain(self, subgraph: Subgraph, position: int, steps_max: int) -> IntArray:
+        """Extend the only trail for as long as it has one way on, and return its new positions.
+
+        Does nothing if one of those relationships has been met before.
+        """
+        offsets, targets, entries = subgraph.offsets.data, subgraph.targets.data, []
+        for _ in range(steps_max):
+            if offsets[position + 1] - (entry := offsets[position]) != 1:
+                break
+            entries.append(entry)
+            position = targets[entry]
+        taken, first = np.array(entries, dtype=np.int64), self.count
+        ids = subgraph.relationships.take(taken).tolist()
+        uses = dict(zip(ids, range(first, first + len(ids)), strict=True))
+        if len(uses) < len(ids) or not self._first_use.keys().isdisjoint(ids):
+            return NO_IDS
+        self._first_use.update(uses)
+        self._parents += range(first - 1, first - 1 + len(ids))
+        self._relationships += ids
+        self._origins += self._origins[-1:] * len(ids)
+        return subgraph.targets.take(taken).astype(np.int64)
 
     def _levels(
         self,

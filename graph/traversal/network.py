@@ -5,6 +5,7 @@ Searches know nothing else of the graph. ``stored.py`` has the network that read
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
@@ -30,6 +31,9 @@ WeightedSteps = tuple[Sequence[int], Sequence[int], Sequence[float]]
 PIECE_ENTRIES_MAX = 1 << 17
 # Steps in plain Python look at the deadline after this much work.
 _CHECK_WORK = 200_000
+_NARROW_STEP_WORK = 4_000
+# Importing SciPy takes a third of a second, so only a search of this much work does that.
+_IMPORT_WORK = 8_000_000
 
 
 class Network:
@@ -37,7 +41,7 @@ class Network:
 
     # A frontier is narrow, and is stepped through in plain Python, up to these sizes.
     narrow_nodes_max = 20
-    narrow_entries_max = 400
+    narrow_entries_max = 600
     # The work of one call of ``incident``.
     node_work = 2_000
 
@@ -79,13 +83,16 @@ class Network:
         """A number above all nodes, if it is not much larger than the number of nodes."""
         return None
 
-    def compact(self) -> SubgraphNetwork | None:
-        """All steps as a subgraph, if that is at hand or the work so far justifies building it."""
+    def compact(self, more_work: int = 0) -> SubgraphNetwork | None:
+        """All steps as a subgraph, if that is at hand or the work so far justifies building it.
+
+        ``more_work`` is further work of the search, done elsewhere or about to be done.
+        """
         return None
 
     def count_narrow_step(self, nodes: int, entries: int) -> None:
         """Count work in plain Python, and look at the deadline now and then."""
-        self.work += self.node_work * (nodes + 1) + 2 * ENTRY_WORK * entries
+        self.work += _NARROW_STEP_WORK + self.node_work * nodes + 2 * ENTRY_WORK * entries
         if self.work >= self._check_at:
             self._check_at = self.work + _CHECK_WORK
             self.budget.check()
@@ -171,4 +178,5 @@ class SubgraphNetwork(Network):
         fits = self.subgraph.fits_one_weighted_call if by_weight else self.subgraph.fits_one_call
         if not (fits or self._is_isolated) or needed_bytes > self.budget.left_bytes:
             return np.inf
-        return SCIPY_CALL_WORK + work_per_element * self.subgraph.size
+        fixed = SCIPY_CALL_WORK if "scipy.sparse.csgraph" in sys.modules else _IMPORT_WORK
+        return fixed + work_per_element * self.subgraph.size

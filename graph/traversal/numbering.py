@@ -59,6 +59,7 @@ class NodeNumbers:
     def add(self, nodes: IntArray) -> IntArray:
         """Add nodes, and return the ascending places at which a new one first stands."""
         table = self._table_for(len(nodes))
+        places: IntArray
         if table is None:
             places = (self._look_up(nodes) < 0).nonzero()[0]
             firsts = np.unique(nodes.take(places), return_index=True)[1]

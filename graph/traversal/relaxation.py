@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from math import inf
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -28,7 +28,7 @@ __all__ = ["PathTest", "Relaxation", "grown"]
 # Decides on steps by the paths before them. It gets the tree of all labels, and for each step the
 # label that it extends, its relationship and the node reached.
 PathTest = Callable[[SearchTree, IntArray, IntArray, IntArray], BoolArray]
-_Array = TypeVar("_Array", bound=npt.NDArray[Any])
+_Number = TypeVar("_Number", np.int64, np.float64)
 
 # A round that need not take all waiting labels takes a third of them, and at least this many.
 _ROUND_LABELS_MIN = 512
@@ -36,7 +36,7 @@ _LABEL_BYTES = 64
 _NODE, _NUMBER, _PARENT, _RELATIONSHIP, _DEPTH = range(5)
 
 
-def grown(array: _Array, size: int, fill: float) -> _Array:
+def grown(array: npt.NDArray[_Number], size: int, fill: float) -> npt.NDArray[_Number]:
     """The array, or a copy with at least ``size`` elements along its last axis."""
     known = array.shape[-1]
     if size <= known:

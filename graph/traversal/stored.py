@@ -45,6 +45,9 @@ _DEBT_SHARE = 1 / 4
 _BUILD_BYTES, _ENTRIES_MAX = 96, 1 << 24
 # A narrow step reads ahead up to this many nodes or entries, and keeps this many entries.
 _AHEAD_NODES, _AHEAD_ENTRIES, _KNOWN_ENTRIES_MAX = 48, 256, 8_192
+# While the store has no flat copy, a step with arrays costs this many times more, and so a frontier
+# is narrow up to more nodes.
+_SCATTERED_FACTOR, _SCATTERED_NARROW_NODES = 4, 80
 # Ids are dense if there are at most this many for each node, beyond the first few.
 _IDS_PER_NODE, _SPARE_IDS = 8, 1 << 14
 
@@ -86,8 +89,11 @@ class StoredNetwork(Network):
         expanders = [root.expander(*way) for way in ways]
         self._expander = expanders[0] if len(ways) == 1 else partial(_along_all, expanders)
         self._reads_ahead = rules is None or rules.is_plain
+        self._is_flat = all(root.flat_adjacency(*way) for way in ways)
         if rules is not None:
             self.narrow_nodes_max = 4 if rules.is_plain else 0
+        elif not self._is_flat:
+            self.narrow_nodes_max = _SCATTERED_NARROW_NODES
         if root.restrictions is not None:
             self.node_work = 2 * Network.node_work
         self._known: dict[int, WeightedSteps] = {}
@@ -143,6 +149,8 @@ class StoredNetwork(Network):
     def expand(self, nodes: IntArray) -> Iterator[Edges]:
         for places, relationships, neighbours in self.unfiltered(nodes):
             self.count_wide_step(len(places))
+            if not self._is_flat:
+                self.work += _SCATTERED_FACTOR * (ARRAY_STEP_WORK + ENTRY_WORK * len(places))
             if self.rules is not None:
                 self.work += ARRAY_STEP_WORK + ENTRY_WORK * len(places)
                 mask = self.allowed(nodes.take(places), relationships, neighbours)
@@ -247,7 +255,7 @@ class StoredNetwork(Network):
 
     # ----------------------------------------------------------------- all steps as a subgraph
 
-    def compact(self) -> SubgraphNetwork | None:
+    def compact(self, more_work: int = 0) -> SubgraphNetwork | None:
         if self._compact is not None or not self._reads_ahead:
             return self._compact
         plain, ruled = self._layouts or self._find_layouts()
@@ -255,7 +263,7 @@ class StoredNetwork(Network):
         self._reported_work = self.work
         if (subgraph := ruled.subgraph) is not None:
             self._compact = SubgraphNetwork(subgraph, self.budget)
-        elif self.work >= self._compact_at:
+        elif self.work + more_work >= self._compact_at:
             self._compact_at = inf
             try:
                 self._compact = self._build(plain, ruled)

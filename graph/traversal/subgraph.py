@@ -77,7 +77,9 @@ class Subgraph:
         """The position of each id, or -1 if the subgraph lacks that node."""
         if not len(self.nodes):
             return np.full(len(ids), -1)
-        places = self.nodes.searchsorted(ids)
+        first = self.nodes.item(0)
+        has_no_gaps = self.nodes.item(-1) - first + 1 == len(self.nodes)
+        places = ids - first if has_no_gaps else self.nodes.searchsorted(ids)
         places[self.nodes.take(places, mode="clip") != ids] = -1
         return places
 
@@ -102,6 +104,20 @@ class Subgraph:
         for start in range(0, len(here), _PAGE_ENTRIES):
             page = slice(start, start + _PAGE_ENTRIES)
             yield page, (here[page], self.relationships[page], self.nodes.take(self.targets[page]))
+
+    def degrees(self, positions: IntArray) -> Positions:
+        return self.offsets[1:].take(positions) - self.offsets.take(positions)
+
+    def leaving(self, positions: IntArray) -> Subgraph:
+        """The entries of some ascending positions without weights, and the nodes at their ends."""
+        counts = self.degrees(positions)
+        entries = spans(self.offsets.take(positions).astype(np.int64), counts)
+        kept, numbers = numbered(np.concatenate((positions, self.targets.take(entries))))
+        offsets = np.zeros(len(kept) + 1, dtype=np.int32)
+        offsets[1:][numbers[: len(positions)]] = counts
+        offsets.cumsum(out=offsets)
+        targets = numbers[len(positions) :].astype(np.int32)
+        return Subgraph(self.nodes.take(kept), offsets, targets, self.relationships.take(entries))
 
     def where(self, mask: BoolArray) -> Subgraph:
         """The same nodes, with only the entries for which ``mask`` is true."""

@@ -11,15 +11,17 @@ from collections.abc import Iterator
 import numpy as np
 
 from rayft.graph.storage.base.distinct import among, numbered
+from rayft.graph.traversal.between import PairSearch
 from rayft.graph.traversal.breadth import (
     BreadthFirst,
+    breadth_first_tree,
     steps_within,
 )
-from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.limits import DEEP_LEVELS, HeldMemory
 from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
 from rayft.graph.traversal.tree import SearchTree
-from rayft.graph.traversal.walks import Walks
+from rayft.graph.traversal.walks import Walks, block_rows
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import IntArray
 
@@ -28,8 +30,8 @@ __all__ = ["TOLERANCE", "ShortestSteps", "all_between", "all_cheapest"]
 # Two sums of weights are equal if they differ by less than this fraction.
 TOLERANCE = 1e-9
 _BLOCK_ROWS = 8_192
-# A block of long walks has fewer rows, because blocks of all lengths wait at one time.
-_WAITING_STEPS_MAX = 1 << 22
+# If levels have fewer nodes on average, a search from both ends saves little.
+_THIN = 32
 
 
 class ShortestSteps:
@@ -42,11 +44,12 @@ class ShortestSteps:
             on = (tree.depths.take(there) > tree.depths.take(here)).nonzero()[0]
             self._held.add(32 * len(on))
             parts.append((tree.nodes[there[on]], ids[on], tree.nodes[here[on]]))
-        self._back = Subgraph.of_steps(*map(np.concatenate, zip(*parts, strict=True)), tree.nodes)
+        there, ids, here = map(np.concatenate, zip(*parts, strict=True))
+        self._back = Subgraph.of_steps(there, ids, here, tree.nodes)
 
     def back(self, walks: Walks, depth: int) -> Iterator[Walks]:
         """Extend walks that end at nodes of one ``depth`` to the start, in all shortest ways."""
-        rows_max = min(_BLOCK_ROWS, _WAITING_STEPS_MAX // (depth + walks.nodes.shape[1]) ** 2)
+        rows_max = block_rows(self._budget, depth + walks.relationships.shape[1])
         back, held, stack = self._back, HeldMemory(self._budget), [(depth, walks)]
         held.add(walks.nbytes)
         while stack:
@@ -57,7 +60,7 @@ class ShortestSteps:
                 yield walks
                 continue
             last = back.nodes.searchsorted(walks.nodes[:, -1])
-            for piece in pieces(back.offsets[last + 1] - back.offsets[last], max(rows_max, 16)):
+            for piece in pieces(back.degrees(last), rows_max):
                 rows, entries = back.entries_of(last[piece])
                 nodes = back.nodes.take(back.targets.take(entries))
                 longer = walks.longer(rows + piece.start, back.relationships.take(entries), nodes)
@@ -75,6 +78,9 @@ def all_between(
         near, far = (back, ahead) if len(back.frontier) < len(ahead.frontier) else (ahead, back)
         if not len(near.frontier) or ahead.depth + back.depth == maximum:
             return
+        if ahead.depth + back.depth >= DEEP_LEVELS and ahead.numbers.count < _THIN * ahead.depth:
+            yield from _all_from_source(network, source, target, minimum, maximum)
+            return
         near.advance()
         frontier = np.asarray(near.frontier, dtype=np.int64)
         meeting = frontier[far.numbers.find(frontier) >= 0]
@@ -82,6 +88,17 @@ def all_between(
         first, second = (ShortestSteps(side.network, side.tree()) for side in (ahead, back))
         for walks in first.back(Walks.of_length_zero(np.sort(meeting)), ahead.depth):
             yield from second.back(walks.turned(), back.depth)
+
+
+def _all_from_source(
+    network: Network, source: int, target: int, minimum: int, maximum: int | None
+) -> Iterator[Walks]:
+    """The same as ``all_between``, by searches that can move to SciPy."""
+    length = PairSearch(network, network.reversed(), maximum).distance(source, target)
+    if length >= minimum:
+        tree = breadth_first_tree(network, np.array([source]), length, with_paths=False)
+        end = Walks.of_length_zero(tree.nodes[tree.place(target)])
+        yield from map(Walks.turned, ShortestSteps(network, tree).back(end, length))
 
 
 def all_cheapest(

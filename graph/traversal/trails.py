@@ -27,12 +27,10 @@ from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.stored import StoredNetwork
 from rayft.graph.traversal.tree import SearchTree
-from rayft.graph.traversal.walks import Walks
+from rayft.graph.traversal.walks import Walks, block_rows
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["shortest_cycle", "shortest_trails"]
-
-_BLOCK_ROWS = 8192
 
 
 def shortest_trails(
@@ -53,6 +51,10 @@ def shortest_trails(
     limit = minimum
     distances.spend(0)
     while count > 0:
+        if (
+            limit < FAR and distances.is_deep
+        ):  # or else the enumeration would start again for each level
+            distances.make_exact(origin)
         limit = max(limit, distances.at_least(np.array([origin])).item())
         if limit >= FAR or (maximum is not None and limit > maximum):
             return
@@ -83,6 +85,7 @@ class _Enumeration:
         network, budget = self._network, self._network.budget
         stack = [Walks.of_length_zero(np.array([self._origin], dtype=np.int64))]
         self.following, held = FAR, HeldMemory(budget)
+        rows_max = block_rows(budget, length)
         while stack:
             budget.check()
             walks = stack.pop()
@@ -97,8 +100,8 @@ class _Enumeration:
                 fresh = ~(walks.relationships[positions] == relationships[:, None]).any(axis=1)
                 rows = np.flatnonzero(fresh)
                 rows = rows[self._in_time(nodes[rows], depth + 1, length)]
-                for start in range(0, len(rows), _BLOCK_ROWS):
-                    part = rows[start : start + _BLOCK_ROWS]
+                for start in range(0, len(rows), rows_max):
+                    part = rows[start : start + rows_max]
                     longer = walks.longer(positions[part], relationships[part], nodes[part])
                     held.add(longer.nbytes)
                     stack.append(longer)

@@ -97,7 +97,7 @@ class SearchTree:
 
     def place(self, node: int) -> IntArray:
         """The place of a node as an array, which is empty if the node was not reached."""
-        return (self.nodes == node).nonzero()[0]
+        return np.flatnonzero(self.nodes == node)
 
     def in_ids(self, subgraph: Subgraph) -> SearchTree:
         """Translate a tree of a subgraph's positions and entries into ids."""

@@ -8,11 +8,21 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.traversal.limits import SearchBudget
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Matrix", "Walks"]
+__all__ = ["Matrix", "Walks", "block_rows"]
 
 Matrix = npt.NDArray[np.int64]
+
+_BLOCK_ROWS_MAX = 8_192
+_WAITING_STEPS_MAX, _STEP_BYTES = 1 << 23, 64
+
+
+def block_rows(budget: SearchBudget, length: int) -> int:
+    """The rows of a block in a depth-first listing, where blocks of all lengths wait together."""
+    steps = min(_WAITING_STEPS_MAX, budget.left_bytes // _STEP_BYTES)
+    return max(min(_BLOCK_ROWS_MAX, steps // (length + 1) ** 2), 1)
 
 
 @dataclass(slots=True)

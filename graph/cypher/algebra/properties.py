@@ -95,6 +95,9 @@ def _own_key(step: Any) -> Key:
         return frozenset()
     if isinstance(step, p.Expand):
         return None if step.relationship is None else frozenset((step.relationship,))
+    if isinstance(step, p.VariableExpand):  # a plain breadth-first search visits each node once
+        is_plain = step.reach and step.ends_like_walks and step.minimum <= 1 and not step.into
+        return frozenset((step.target,)) if is_plain else None
     if isinstance(step, p.RelationshipScan) and step.direction is Direction.BOTH:
         return frozenset((step.variable, step.source))
     return frozenset((step.variable,)) if type(step) in SCANS else None

@@ -85,11 +85,9 @@ def _cheapest(
 
 
 def _routes(search: CheapestPaths, start: int, end: int, count: int) -> list[tuple[PathRef, float]]:
-    tree, network = search.tree(start, np.array([end])), search.network
-    if (path := tree.path_to(end)) is None:
-        return []
-    if count == 1:
-        return [(path, tree.costs[tree.place(end)].item())]
+    route, network = search.route(start, end), search.network
+    if route is None or count == 1:
+        return [] if route is None else [route]
     part = network.weighed(reached_subgraph(network, np.array([start])))
     compact = SubgraphNetwork(part, network.budget)
     compact.held.add(part.size_bytes)

@@ -141,17 +141,16 @@ _STATEMENTS: Final = {
     "neighbors.at_hop(node :: NODE, rel_type :: LIST<STRING>, distance :: INTEGER) :: "
     "(nodes :: NODE)": (
         "The nodes at a distance from a node.",
-        "CALL apoc.path.spanningTree($node, {relationshipFilter: apoc.text.join($rel_type, '|'), "
-        "maxLevel: $distance}) YIELD path WITH path WHERE length(path) = $distance "
+        "CALL apoc.path.expandConfig($node, {relationshipFilter: apoc.text.join($rel_type, '|'), "
+        "minLevel: $distance, maxLevel: $distance, uniqueness: 'NODE_GLOBAL'}) "
+        "YIELD path WITH path WHERE length(path) = $distance "
         "RETURN last(nodes(path)) AS nodes",
     ),
     "neighbors.by_hop(node :: NODE, rel_type :: LIST<STRING>, distance :: INTEGER) :: "
     "(nodes :: LIST<NODE>)": (
         "The nodes at each distance from a node, up to the greatest.",
-        "CALL { WITH 1 AS one CALL apoc.path.spanningTree($node, {relationshipFilter: "
-        "apoc.text.join($rel_type, '|'), maxLevel: $distance}) YIELD path "
-        "RETURN collect(path) AS paths } UNWIND range(1, $distance) AS hop "
-        "RETURN [p IN paths WHERE length(p) = hop | last(nodes(p))] AS nodes",
+        "WITH coalesce(nullIf(apoc.text.join($rel_type, '|'), ''), '<>') AS types "
+        "CALL apoc.neighbors.byhop($node, types, $distance) YIELD nodes RETURN nodes",
     ),
     "nodes.relationships_exist(nodes :: LIST<ANY>, relationships :: LIST<STRING>) :: "
     "(result :: MAP)": (

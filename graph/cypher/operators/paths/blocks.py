@@ -8,13 +8,14 @@ plan finds (``repeat``).
 
 Below a LIMIT, the first blocks are small, and each is followed to its end before the next is made.
 Small blocks, as a chain gives, leave the operator together, and their lists are made only for who
-reads them. So the work follows the answer.
+reads them. So the work follows the answer. Where blocks stay small for several levels, the trails
+go on in plain Python until they end or become many (``traversal/listing.py``).
 """
 
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from functools import partial
 from math import inf
@@ -33,9 +34,12 @@ from rayft.graph.cypher.operators.base import (
 from rayft.graph.cypher.operators.paths.histories import Histories
 from rayft.graph.cypher.operators.paths.methods.advice import LISTING_ADVICE
 from rayft.graph.cypher.operators.paths.methods.values import TooManyPathsError
+from rayft.graph.cypher.operators.paths.walks import path_pages
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.traversal.listing import NarrowTrails
+from rayft.graph.traversal.network import Network
 from rayft.graph.values.nested.lazy_lists import LazyLists
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -51,6 +55,11 @@ _WAITED_WORK_MAX = 1 << 16
 _MANY_TRAILS, _MANY_ROWS = 1 << 13, 512
 # A trail counts as one more row of a chunk for so many relationships.
 _STEPS_PER_ROW = 128
+# Trails go on in plain Python after this many ever longer blocks of at most this many trails. The
+# change copies the trails, so it waits for one more block for each 256 of their steps.
+_NARROW_BLOCKS, _NARROW_TRAILS_MAX, _STEPS_PER_NARROW_BLOCK = 4, 24, 256
+# They are passed on in stretches that grow between these sizes.
+_STRETCH_TRAILS_MIN, _STRETCH_TRAILS_MAX = 32, 8_192
 
 
 @dataclass(slots=True)
@@ -70,6 +79,17 @@ class Block:
     def take(self, rows: IntArray | slice) -> Block:
         lists = tuple(each.take(rows) for each in self.lists)
         return Block(self.rows[rows], self.nodes[rows], self.trail.take(rows), lists)
+
+
+@dataclass(slots=True)
+class _Stretch:
+    """Trails of ascending lengths, at the ``places`` of a listing in plain Python."""
+
+    rows: IntArray
+    nodes: IntArray
+    lengths: IntArray
+    places: IntArray
+    trails: NarrowTrails
 
 
 class TrailsOperator(Operator):
@@ -156,6 +176,10 @@ class TrailsOperator(Operator):
         """A test of which trails are worth following. A listing asks for it once they are many."""
         return None
 
+    def plain_network(self, execution: Execution, chunk: Chunk, block: Block) -> Network | None:
+        """The network in which the trails of a block go on, if it alone decides on their steps."""
+        return None
+
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in self.input.stream(execution):
             yield from self.rows_for(execution, chunk)
@@ -177,14 +201,14 @@ class TrailsOperator(Operator):
 
     def _trails(
         self, execution: Execution, chunk: Chunk, rows: IntArray, nodes: IntArray, work_max: float
-    ) -> Iterator[Block]:
+    ) -> Iterator[Block | _Stretch]:
         """All blocks, also those whose trails are too short."""
         allowed = self.repetitions_max(execution)
         budget, maximum, whole = execution.budget, execution.shorter(allowed), execution.limited(0)
         nothing = Histories.empty(len(rows))
         first = Block(rows, nodes, nothing, (nothing,) * len(self.lists))
         stack: list[Block | Iterator[Block]] = [iter((first,))]
-        work = trails = 0
+        work = trails = depth = narrow = 0
         many = _MANY_TRAILS * (1 + len(rows) / _MANY_ROWS)
         if (is_useful := self.first_visits(execution, chunk)) is not None:
             many = inf
@@ -204,11 +228,18 @@ class TrailsOperator(Operator):
             if block is None or not len((block := self._within(execution, chunk, block)).rows):
                 continue
             yield block
-            depth = block.trail.length // self.width
+            before, depth = depth, block.trail.length // self.width
+            narrow = narrow + 1 if depth > before and len(block.rows) <= _NARROW_TRAILS_MAX else 0
             work += _BLOCK_WORK + len(block.rows)
             trails += len(block.rows)
+            is_narrow = narrow >= _NARROW_BLOCKS + depth // _STEPS_PER_NARROW_BLOCK
+            if is_narrow and is_useful is None and depth != maximum:
+                block, count = yield from self._narrowly(execution, chunk, block, work_max - work)
+                work, depth, narrow = work + count, block.trail.length // self.width, 0
             if work > work_max:
                 raise TooManyPathsError
+            if not len(block.rows):
+                continue
             if maximum is not None and depth >= maximum:
                 execution.cut_off(allowed, depth, chunk, block.rows)
             elif execution.soon and work < _LAZY_WORK_MAX and depth < _LAZY_DEPTH_MAX:
@@ -218,6 +249,30 @@ class TrailsOperator(Operator):
                 for longer in self.following(whole, chunk, block):
                     budget.charge(longer.nbytes)
                     stack.insert(place, longer)
+
+    def _narrowly(
+        self, execution: Execution, chunk: Chunk, block: Block, trails_max: float
+    ) -> Generator[_Stretch, None, tuple[Block, int]]:
+        """Extend a few trails in plain Python. Returns the longest ones, and the number of all."""
+        if (network := self.plain_network(execution, chunk, block)) is None:
+            return block, 0
+        maximum = execution.shorter(self.repetitions_max(execution))
+        earlier = block.trail.matrix(np.arange(len(block.rows)))
+        trails = NarrowTrails(network, earlier, block.nodes, repeats=self.mode is PathMode.WALK)
+        while len(trails.frontier) and not trails.is_wide and trails.length != maximum:
+            if (first := trails.count) > trails_max:
+                raise TooManyPathsError
+            size = min(_STRETCH_TRAILS_MIN + 3 * first, _STRETCH_TRAILS_MAX)
+            nodes, lengths = trails.advance(size, maximum)
+            rows = block.rows.take(trails.origins(first))
+            yield _Stretch(rows, nodes, lengths, np.arange(first, trails.count), trails)
+        first = trails.count - len(trails.frontier)
+        origins = trails.origins(first)
+        if not len(origins) or trails.length == block.trail.length:
+            return block.take(origins), trails.count
+        steps = np.stack(trails.relationships_of(np.arange(first, trails.count)), axis=1)
+        longest = block.trail.longer(origins, steps[block.trail.length :])
+        return Block(block.rows.take(origins), trails.frontier, longest), trails.count
 
     def _within(self, execution: Execution, chunk: Chunk, block: Block) -> Block:
         """The trails whose newest relationships ``Execution.within`` allows, each once."""
@@ -234,16 +289,21 @@ class TrailsOperator(Operator):
         return block.take(np.flatnonzero((ids[:, 1:] != ids[:, :-1]).all(axis=1)))
 
     def _chunks(
-        self, execution: Execution, chunk: Chunk, blocks: Iterator[Block]
+        self, execution: Execution, chunk: Chunk, blocks: Iterator[Block | _Stretch]
     ) -> Iterator[Chunk]:
         """The rows for the trails that match, with those of small blocks together."""
         sizes = page_sizes(execution, FEW_ROWS)
         waiting: list[Block] = []
         weight = work = due = 0
         for block in blocks:
+            if isinstance(block, _Stretch):
+                yield from self._output(chunk, waiting, sizes) if waiting else ()
+                yield from self._output_stretch(execution, chunk, block)
+                waiting, weight = [], 0
+                continue
             work += _BLOCK_WORK + len(block.rows)
             if block.trail.length >= self.minimum * self.width:
-                block = self._arrived(chunk, block) if self.into else block
+                block = block.take(self._arrived(chunk, block)) if self.into else block
                 waiting += [block] if len(block.rows) else []
                 weight += len(block.rows) * (1 + block.trail.length // _STEPS_PER_ROW)
             if waiting and (work >= due or 2 * weight >= execution.chunk_rows):
@@ -252,11 +312,33 @@ class TrailsOperator(Operator):
         if waiting:
             yield from self._output(chunk, waiting, sizes)
 
-    def _arrived(self, chunk: Chunk, block: Block) -> Block:
-        """The trails that end at the target of their row."""
+    def _arrived(self, chunk: Chunk, block: Block | _Stretch) -> IntArray:
+        """The places of the trails that end at the target of their row."""
         targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
         mask = targets[block.rows] == block.nodes
-        return block.take(np.flatnonzero(mask if valid is None else mask & valid[block.rows]))
+        return np.flatnonzero(mask if valid is None else mask & valid[block.rows])
+
+    def _output_stretch(
+        self, execution: Execution, chunk: Chunk, stretch: _Stretch
+    ) -> Iterator[Chunk]:
+        def listed(places: IntArray) -> IntArray:
+            lists = stretch.trails.relationships_of(places)
+            return np.concatenate([ids[::-1] for ids in lists] if self.reverse else lists)[None]
+
+        kept = self._arrived(chunk, stretch) if self.into else np.arange(len(stretch.rows))
+        kept = kept[stretch.lengths[kept] >= self.minimum]
+        for page in path_pages(execution, stretch.lengths[kept] * (self.relationships is not None)):
+            execution.budget.check()
+            some, added = kept[page], dict[str, Vector]()
+            lengths = stretch.lengths[some]
+            if self.relationships is not None:
+                makers, places = np.full(len(some), listed, dtype=object), stretch.places[some]
+                added[self.relationships] = LazyLists(Kind.RELATIONSHIP, makers, places, lengths)
+            if self.length is not None:
+                added[self.length] = Vector(Kind.INT, lengths)
+            if not self.into:
+                added[self.target] = Vector(Kind.NODE, stretch.nodes[some])
+            yield pick(chunk, stretch.rows[some], added)
 
     def _output(self, chunk: Chunk, blocks: list[Block], sizes: Iterator[int]) -> Iterator[Chunk]:
         counts, trails = [len(block.rows) for block in blocks], [block.trail for block in blocks]

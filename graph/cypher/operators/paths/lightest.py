@@ -43,6 +43,7 @@ class LightestSearch:
     ) -> None:
         self._execution, self._steps, self._chunk, self._row = execution, steps, chunk, row
         self._network = network
+        self._needs_rounds = steps.maximum is not None or steps.greedy
         self._cost_max = sys.float_info.max  # a step of infinite weight is not taken
         if steps.heaviest is not None and steps.heaviest.constant:
             bound = steps.heaviest.value(execution.context)
@@ -60,6 +61,8 @@ class LightestSearch:
             return
         if every and self._steps.greedy:
             found = self._enumerated(origin, target)
+        elif target is not None and not (every or self._needs_rounds):
+            found = self._route(origin, target)
         else:
             tree, places = self.tree(origin, target, ties=every)
             if not len(places):
@@ -73,10 +76,15 @@ class LightestSearch:
             steps = nodes[:, :-1].ravel(), walks.relationships.ravel(), nodes[:, 1:].ravel()
             yield self._with_totals(FoundPaths.of_walks(walks), costs, steps)
 
+    def _route(self, origin: int, target: int) -> Iterator[tuple[Walks, FloatArray]]:
+        if (route := self._cheapest.route(origin, target)) is not None:
+            path, cost = route
+            yield Walks(np.array([path.nodes]), np.array([path.relationships])), np.array([cost])
+
     def tree(self, origin: int, target: int | None, *, ties: bool) -> tuple[SearchTree, IntArray]:
         """A tree of lightest paths, and the places of the wanted ends in it, the lightest first."""
         targets = None if target is None else np.array([target])
-        if self._steps.maximum is not None or self._steps.greedy:
+        if self._needs_rounds:
             tree, places = self._by_length(origin, targets, ties)
         else:
             tree = self._cheapest.tree(origin, targets)

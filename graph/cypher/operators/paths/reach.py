@@ -134,19 +134,26 @@ class ReachOperator(Operator):
         if len(rows) > 1 and stepper.alike and not self.into:
             starts, numbers = numbered(sources[rows])
             if len(starts) < len(rows):
-                found = self._searched(stepper, arange(len(starts)), starts, targets, lazy)
+                found = self._searched(execution, stepper, arange(len(starts)), starts, targets)
                 yield from _for_each_row(found, rows, numbers)
                 return
-        yield from self._searched(stepper, rows, sources, targets, lazy)
+        yield from self._searched(execution, stepper, rows, sources, targets)
 
     def _searched(
-        self, stepper: Stepper, rows: IntArray, sources: IntArray, targets: IntArray, lazy: bool
+        self,
+        execution: Execution,
+        stepper: Stepper,
+        rows: IntArray,
+        sources: IntArray,
+        targets: IntArray,
     ) -> Iterator[Reached]:
+        sizes, lazy = execution.context.cache, execution.soon > 0
         size = _FIRST_BATCH_ROWS
         if self.into and len(rows) > size and stepper.alike:
             # Rows that have an end in common share a search, if they are in one batch.
             size *= len(rows) // min(len(distinct(ends[rows])) for ends in (sources, targets))
-        for batch in _batches(stepper, len(rows), size):
+        for batch in _batches(stepper, len(rows), max(size, sizes.get(self, 0))):
+            sizes[self] = batch.stop - batch.start  # the next chunk goes on with this size
             origins = Origins.at(rows[batch], sources[rows[batch]])
             if self.into:
                 each = arange(len(origins.rows))

@@ -26,7 +26,7 @@ from rayft.graph.cypher.operators.base import (
 from rayft.graph.cypher.operators.paths.lightest import LightestSearch
 from rayft.graph.cypher.operators.paths.select import path_count
 from rayft.graph.cypher.operators.paths.steps import Steps
-from rayft.graph.cypher.operators.paths.walks import FoundPaths, id_lists
+from rayft.graph.cypher.operators.paths.walks import FoundPaths, id_lists, path_pages
 from rayft.graph.cypher.plan import FROM, HIDDEN, STEP
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.traversal.between import PairSearch
@@ -37,7 +37,6 @@ from rayft.graph.traversal.many import ManySearches
 from rayft.graph.traversal.ties import ShortestSteps, all_between
 from rayft.graph.traversal.trails import shortest_cycle, shortest_trails
 from rayft.graph.traversal.walks import Walks
-from rayft.graph.values.arrays import pieces
 from rayft.graph.values.nested.structs import PathVector
 from rayft.graph.values.references import concat_values
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
@@ -55,8 +54,6 @@ _TOGETHER_MIN = 8
 # Their paths are held until they are in order. A group is given up if that takes more memory.
 _HELD_BYTES_MAX = 64 << 20
 _PATH_BYTES, _NODE_BYTES = 200, 80
-# A chunk of paths has at most this many steps, each of which may take this much when it is read.
-_CHUNK_STEPS_MAX, _STEP_BYTES = 1 << 22, 256
 
 
 class ShortestPathOperator(Operator):
@@ -89,18 +86,9 @@ class ShortestPathOperator(Operator):
             for found in self._found(execution, chunk):
                 added = dict(found.columns)
                 rows, lengths = added.pop(_ROW).data, added.pop(_LENGTH).data
-                for page in self._pages(execution, lengths):
+                for page in path_pages(execution, lengths * any(self.names[:2])):
                     some = {name: each.slice(page.start, page.stop) for name, each in added.items()}
                     yield pick(chunk, rows[page], some)
-
-    def _pages(self, execution: Execution, lengths: IntArray) -> Iterator[slice]:
-        """Cut paths into chunks, which have fewer rows if long paths may be read."""
-        if len(lengths) == 1:
-            return iter([slice(0, 1)])
-        steps_max = min(_CHUNK_STEPS_MAX, execution.budget.left_bytes // _STEP_BYTES)
-        row_steps = max(steps_max // execution.chunk_rows, 1)
-        sizes = np.maximum(lengths * any(self.names[:2]), row_steps)
-        return pieces(sizes, row_steps * execution.chunk_rows)
 
     def _columns(self, parts: list[_Piece]) -> Chunk:
         """The columns for some paths, with their rows. Objects are made only when they are read."""
@@ -138,7 +126,7 @@ class ShortestPathOperator(Operator):
                 execution.budget.check()
                 if search is None or not self.steps.alike:
                     search = _RowSearch(self, execution, chunk, row, changes[0] < changes[1])
-                wanted = self.count and path_count(self.count, chunk, row, execution)
+                wanted = path_count(self.count, chunk, row, execution) if self.count else None
                 for paths in search.paths(sources[row], targets[row], wanted):
                     parts.append((np.full(len(paths.lengths), row), paths))
                     if (count := count + len(paths.lengths)) >= execution.chunk_rows:

@@ -26,6 +26,7 @@ from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.operators.paths.walks import path_vector
 from rayft.graph.cypher.plan import EDGE, PREVIOUS, WALKED
 from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.traversal.network import Network
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["VariableExpandOperator"]
@@ -65,6 +66,16 @@ class VariableExpandOperator(TrailsOperator):
                 corridor = Corridor(execution, chunk, self.steps.bounded(execution), self.goal)
                 return lambda block: corridor.allows(block.rows, block.nodes, block.trail)
         return None
+
+    def plain_network(self, execution: Execution, chunk: Chunk, block: Block) -> Network | None:
+        steps, row = self.steps, block.rows.item(0)
+        reads_path = steps.greedy or steps.pair_test is not None or self.mode is PathMode.ACYCLIC
+        if reads_path or execution.within is not None:
+            return None
+        if not steps.alike and (block.rows != row).any():
+            return None
+        network = steps.network(execution, chunk, row, self.reverse)
+        return network if network.narrow_nodes_max else None
 
     def repetitions_max(self, execution: Execution) -> int | None:
         return self.steps.bounded(execution).maximum

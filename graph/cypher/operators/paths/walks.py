@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 import numpy as np
 
+from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.traversal.walks import Matrix, Walks
+from rayft.graph.values.arrays import pieces
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.lazy_lists import LazyLists
 from rayft.graph.values.nested.lists import ListVector
@@ -16,7 +18,10 @@ from rayft.graph.values.nested.structs import PathVector
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["FoundPaths", "Matrix", "id_lists", "path_vector"]
+__all__ = ["FoundPaths", "Matrix", "id_lists", "path_pages", "path_vector"]
+
+# A chunk of paths has at most this many steps, each of which may take this much when it is read.
+_CHUNK_STEPS_MAX, _STEP_BYTES = 1 << 21, 256
 
 
 class FoundPaths(NamedTuple):
@@ -71,6 +76,15 @@ def id_lists(kind: Kind, found: Sequence[FoundPaths]) -> LazyLists:
     places = np.concatenate([*map(np.arange, counts)])
     sizes = np.concatenate([paths.lengths for paths in found]) + (kind is Kind.NODE)
     return LazyLists(kind, np.fromiter(makers, object, len(makers)).repeat(counts), places, sizes)
+
+
+def path_pages(execution: Execution, lengths: IntArray) -> Iterator[slice]:
+    """Cut rows with paths of these lengths into chunks, which have fewer rows if those are long."""
+    if len(lengths) == 1:
+        return iter([slice(0, 1)])
+    steps_max = min(_CHUNK_STEPS_MAX, execution.budget.left_bytes // _STEP_BYTES)
+    row_steps = max(steps_max // execution.chunk_rows, 1)
+    return pieces(np.maximum(lengths, row_steps), row_steps * execution.chunk_rows)
 
 
 def path_vector(nodes: Matrix, relationships: Matrix) -> Vector:

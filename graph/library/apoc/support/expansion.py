@@ -166,12 +166,13 @@ class Expansion:
     def listed_nodes(self) -> frozenset[int]:
         return self.end_nodes | self.terminators | self.allowed | self.denied
 
-    @property
-    def is_search(self) -> bool:
-        """Whether this is a breadth-first search with the same filters at each level after 0."""
+    def is_search(self, start_count: int) -> bool:
+        """Whether this visits each node once, with the same filters at each level after 0."""
         stops_late = self.min_level > 1 and bool(self.terminators or self.labels[0].terminators)
         is_uniform = len(self.steps) == len(self.labels) == 1 and not stops_late
-        return self.uniqueness == "NODE_GLOBAL" and self.breadth_first and is_uniform
+        # Depth first, one start may be reached from another, and is then filtered like any node.
+        starts_first = self.breadth_first or start_count == 1
+        return self.uniqueness == "NODE_GLOBAL" and starts_first and is_uniform
 
     def judge(self, node: int, its_labels: tuple[str, ...], depth: int) -> _Verdict:
         """What all filters together say of a path to a node."""

@@ -16,6 +16,7 @@ from rayft.graph.library.apoc.support.selection import ids_of, ways_of
 from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.traversal.breadth import growing_trees
+from rayft.graph.traversal.depth import depth_first_trees
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.stored import StepRules, StoredNetwork
 from rayft.graph.traversal.tree import SearchTree
@@ -31,7 +32,7 @@ _PIECE_STEPS_MAX = 1 << 14
 
 def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[PathRef]:
     """The paths of an expansion, in its order."""
-    if not wanted.is_search:
+    if not wanted.is_search(len(start)):
         yield from expand(call, start, wanted)
         return
     held = HeldMemory(call.budget)  # the caller collects the paths of a chunk
@@ -46,7 +47,7 @@ def expanded_nodes(
     call: Call, start: Sequence[NodeRef], wanted: Expansion
 ) -> Iterator[tuple[IntArray, IntArray]]:
     """The last nodes and the lengths of an expansion's paths, in pieces that are not empty."""
-    if wanted.is_search:
+    if wanted.is_search(len(start)):
         for tree, places in _search(call, start, wanted, with_paths=False):
             yield tree.nodes.take(places), tree.depths.take(places)
         return
@@ -68,12 +69,12 @@ def _search(
     rules = None if filters is None else StepRules(filters.allows)
     network = StoredNetwork(call.root, call.budget, ways, rules)
     lazy = left is not None or call.execution is None or call.execution.soon > 0
-    for tree, first in growing_trees(
-        network, starts, wanted.max_level, with_paths=with_paths, lazy=lazy
-    ):
-        places = np.arange(
-            max(first, int(tree.depths.searchsorted(wanted.min_level))), len(tree.nodes)
-        )
+    if wanted.breadth_first:
+        trees = growing_trees(network, starts, wanted.max_level, with_paths=with_paths, lazy=lazy)
+    else:
+        trees = depth_first_trees(network, starts.item(), wanted.max_level)
+    for tree, first in trees:
+        places = first + np.flatnonzero(tree.depths[first:] >= wanted.min_level)
         if filters is not None and len(places):
             places = places[filters.verdicts(tree.nodes[places])[:, 0]]
         if len(places := places[:left]):

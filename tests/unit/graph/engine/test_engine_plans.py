@@ -342,11 +342,17 @@ def test_a_search_along_a_chain_can_be_cancelled() -> None:
         "MATCH (a:N), (b:N) WHERE b.i = a.i + 1 CREATE (a)-[:R]->(b)",
     )
     lay_flat(graph)
-    looks = iter(range(1_000))
-    transaction = graph.transaction(limits=QueryLimits(cancelled=lambda: next(looks) > 100))
-    text = "MATCH (a:N {i: 1}), (b:N {i: 200}) RETURN length(shortestPath((a)-[*]->(b)))"
+    text = "MATCH (a:N {i: 1}), (b:N {i: $end}) RETURN length(shortestPath((a)-[*]->(b)))"
+
+    def search(end: int, looks_max: int) -> int:
+        looks = iter(range(1_000))
+        limits = QueryLimits(cancelled=lambda: next(looks) > looks_max)
+        graph.transaction(limits=limits).run(graph.engine.prepare(text), {"end": end}).rows()
+        return next(looks)
+
+    for_one_step = search(2, 1_000)
     with pytest.raises(LimitError, match="terminated"):
-        transaction.run(graph.engine.prepare(text)).rows()
+        search(200, for_one_step + 2)
 
 
 def test_limits_are_checked() -> None:

@@ -6,13 +6,25 @@ from contextlib import ExitStack, contextmanager
 from math import inf
 from unittest.mock import patch
 
-from rayft.graph.traversal import between, cheapest, network, relaxation, stored
+from rayft.graph.cypher.operators.paths import blocks
+from rayft.graph.traversal import (
+    between,
+    cheapest,
+    distances,
+    frontiers,
+    listing,
+    network,
+    relaxation,
+    stored,
+    ties,
+)
 from rayft.graph.traversal.network import Network, SubgraphNetwork
 from rayft.graph.traversal.stored import StoredNetwork
 
-_LOCAL = [(StoredNetwork, "compact", lambda _: None)]
+_LOCAL = [(StoredNetwork, "compact", lambda *_: None)]
 _WIDE = [
     (Network, "narrow_entries_max", 1),
+    (listing, "_TRAILS_MAX", 3),
     (cheapest, "_QUEUE_MAX", 1),
     (relaxation, "_ROUND_LABELS_MIN", 2),
     (stored, "PIECE_ENTRIES_MAX", 8),
@@ -24,6 +36,13 @@ _COMPACT = [
     (between, "_DEEP_STEPS", 1),
 ]
 _NO_SCIPY = [(SubgraphNetwork, "scipy_work", lambda *_, **__: inf)]
+_ONE_BY_ONE = [
+    *[(module, "DEEP_LEVELS", 2) for module in (frontiers, ties, distances)],
+    (distances, "_FIRST_WORK", 0),
+    (frontiers, "_ALONE_PAIRS", 512),
+    (blocks, "_NARROW_BLOCKS", 1),
+    (blocks, "_STRETCH_TRAILS_MAX", 2),
+]
 METHODS = {
     "python": _LOCAL,
     "arrays": _LOCAL + _WIDE,
@@ -37,6 +56,6 @@ METHODS = {
 @contextmanager
 def forced(method):
     with ExitStack() as stack:
-        for owner, name, value in METHODS[method]:
+        for owner, name, value in METHODS[method] + _ONE_BY_ONE:
             stack.enter_context(patch.object(owner, name, value))
         yield

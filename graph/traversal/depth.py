@@ -1,0 +1,45 @@
+"""Depth-first search in plain Python, for searches that may stop early or at a depth."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.tree import Links, SearchTree
+
+__all__ = ["depth_first_trees"]
+
+# The search reports its tree whenever that has grown by this factor, or by this many nodes.
+_GROWTH, _VISITS_MAX = 4, 1 << 16
+_NODE_BYTES = 600
+
+
+def depth_first_trees(
+    network: Network, start: int, depth_max: int | None
+) -> Iterator[tuple[SearchTree, int]]:
+    """Yield ever larger trees in preorder, each with the first place that is new."""
+    incident, held, seen = network.incident, HeldMemory(network.budget), set[int]()
+    visits: list[tuple[int, int, int, int]] = []  # node, place of its parent, relationship, depth
+    table = np.zeros((4, 0), dtype=np.int64)  # the visits that have been reported
+    stack: list[tuple[int, Iterator[tuple[int, int]]]] = [(-1, iter([(-1, start)]))]
+    while stack:
+        parent, steps = stack[-1]
+        for relationship, node in steps:
+            if node not in seen:
+                held.add(_NODE_BYTES)
+                visits.append((node, parent, relationship, len(stack) - 1))
+                ids, ends = ((), ()) if len(stack) - 1 == depth_max else incident(node)
+                network.count_narrow_step(1, len(ends))
+                stack.append((len(seen), zip(ids, ends, strict=True)))
+                seen.add(node)
+                break
+        else:
+            stack.pop()
+        known = table.shape[1]
+        if visits and (not stack or len(seen) >= _GROWTH * known or len(visits) >= _VISITS_MAX):
+            table, visits = np.concatenate((table, np.array(visits).T), axis=1), []
+            links = Links(table[1], table[2].take)
+            yield SearchTree(network.budget, table[0], links, depths=table[3]), known
