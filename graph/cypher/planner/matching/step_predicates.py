@@ -1,7 +1,7 @@
 """A predicate on all relationships or nodes of a path is tested at each step of the path.
 
 With ``WHERE all(r IN relationships(p) WHERE r.open)`` no trail is followed beyond a relationship
-that fails. And the predicate no longer needs the path, so ``rules/reach.py`` may apply. In the same
+that fails. And the predicate no longer needs the path, so ``rules/paths/`` may apply. In the same
 way ``WHERE length(p) <= $depth`` ends the trails, since a pattern's bounds cannot be parameters.
 
 ``all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)`` fails for every path of which a part

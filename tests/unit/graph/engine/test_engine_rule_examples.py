@@ -11,11 +11,19 @@ from __future__ import annotations
 import re
 from functools import cache
 from importlib import import_module
+from pathlib import Path
+from textwrap import dedent
 
 import pytest
 from engine_support import Graph
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import planner
+from rayft.graph.cypher.binder.clauses import bind
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.planner.logical.building import pipeline_of
+from rayft.graph.cypher.planner.logical.joins import whole_patterns
+from rayft.graph.cypher.planner.logical.optimizer import optimized
 from rayft.graph.cypher.reports import explain
 from rayft.graph.cypher.rules import ends, rewrite, separate_aggregates, stages
 from rayft.graph.engine import Engine
@@ -99,3 +107,17 @@ def test_a_rule_does_what_its_example_shows(rule, monkeypatch):
         found = plans(rule, text, monkeypatch, "Prune" in table)
         assert [*map(_abridged, found, written)] == written
         assert written[0] != written[1]
+
+
+def test_the_planners_design_shows_the_stages_of_its_statement(monkeypatch):
+    page = Path(planner.__file__).with_name("DESIGN.md").read_text()
+    blocks = [dedent(block).splitlines() for block in re.findall(r"(?:^    .*\n)+", page, re.M)]
+    text, _, logical, rewritten, physical, final = blocks
+    first, *_, last = rewrite.RULES
+    assert plans(first, " ".join(text), monkeypatch)[0] == physical
+    assert plans(last, " ".join(text), monkeypatch)[1] == final
+    query = bind(parse(" ".join(text)).parts[0], {})
+    built = pipeline_of(query.clauses, (), (), str).operators
+    better = whole_patterns(optimized(built, frozenset("n"), query.types))
+    for operators, lines in ((built, logical), (better, rewritten)):
+        assert [type(each).__name__ for each in operators] == [line.split()[0] for line in lines]

@@ -1,0 +1,106 @@
+"""Names, the order of commutative operands and the place of NOT do not change a plan."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from importlib import import_module
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from rayft.graph.cypher.analysis.analysis import analyse
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.planner.context import IndexUse
+from rayft.graph.cypher.planner.planner import plan_query
+from rayft.graph.cypher.planner.statistics import statistics_of
+from rayft.graph.cypher.rules import rewrite_plan
+from rayft.graph.cypher.syntax import Query
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
+from tests.differential.pipelines import pipeline
+from tests.differential.respellings import renamed, respelled, shadowed, without_names
+from tests.tck.__main__ import DEFAULT_FOLDER
+from tests.tck.features import read_feature
+
+_TOP = Path(__file__).parents[2]
+_FEATURES = Path(os.environ.get("RAYFT_TCK", DEFAULT_FOLDER)) / "features"
+_SEEDS = [
+    pytest.param(0, marks=pytest.mark.extended),
+    *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2, 3)),
+]
+
+# A large graph with indexes, in which many ways cost the same, so that any tie shows.
+_STATISTICS = replace(
+    statistics_of(Root.empty()),
+    nodes=1e6,
+    relationships=1e7,
+    label_count=lambda _: 100_000,
+    type_count=lambda _: 1_000_000,
+    degree=lambda *_: 10.0,
+    degree_behind=lambda *_: 20.0,
+    share=lambda *_: 0.5,
+    values=lambda *_: (1.0, 100.0),
+    indexes=lambda *_: tuple(IndexUse((k,), "range", k == "id", 1e5, 1e4) for k in ("id", "name")),
+)
+
+
+def _plan(query):
+    analyse(query, procedures={})
+    plan, columns, _ = plan_query(query, _STATISTICS, {})
+    return without_names(rewrite_plan(plan, columns, _STATISTICS))
+
+
+def _compare(texts, seed):
+    """Assert that all plans are equal. Return how many statements changed in more than names."""
+    different, changed = [], 0
+    for text in texts:
+        random = Random(f"{seed} {text}")
+        try:
+            if not isinstance(query := parse(text), Query):
+                continue
+            expected = _plan(renamed(query, random))
+        except GraphError:  # the statement is meant to fail, or calls a procedure
+            continue
+        other = shadowed(respelled(query, random), random)
+        changed += other != query
+        if _plan(renamed(other, random)) != expected:
+            different.append(text)
+    assert not different, "\n".join(different)
+    return changed
+
+
+@pytest.mark.skipif(not _FEATURES.is_dir(), reason="RAYFT_TCK does not name the openCypher TCK")
+@pytest.mark.parametrize("seed", _SEEDS)
+def test_statements_of_the_tck(seed):
+    # Of the examples of an outline, which mostly differ in literals, each seed takes one.
+    examples = {}
+    for path in sorted(_FEATURES.rglob("*.feature")):
+        for scenario in read_feature(path, _FEATURES):
+            texts = [step.document for step in scenario.steps if "executing query" in step.text]
+            examples.setdefault((path, scenario.name), []).extend(filter(None, texts))
+    assert _compare([Random(seed).choice(each) for each in examples.values() if each], seed) > 400
+
+
+@pytest.mark.parametrize("seed", _SEEDS)
+def test_statements_of_the_benchmarks(seed, monkeypatch):
+    monkeypatch.syspath_prepend(_TOP / "benchmarks")
+    texts = [query.text for query in import_module("engine_workload").QUERIES]
+    for name in ("bank_workload", "social_network"):
+        texts += import_module(name).STATEMENTS.values()
+    for path in sorted((_TOP / "tests/growth/statements").glob("*.cypher")):
+        texts += path.read_text().splitlines()
+    assert _compare(texts, seed) > 200
+
+
+@pytest.mark.parametrize("seed", _SEEDS)
+def test_generated_statements(seed):
+    random = Random(seed)
+    assert _compare([pipeline(random) for _ in range(100)], seed) > 50
+
+
+def test_different_questions_have_different_plans():
+    tests = "a.k < b.k", "b.k < a.k", "NOT a.k >= b.k", "a.k + b.k = 1", "b.k + a.k = 1"
+    queries = [parse(f"MATCH (a)-->(b) WHERE {test} RETURN a") for test in tests]
+    assert len({str(_plan(renamed(query, Random(0)))) for query in queries}) == len(tests)
