@@ -67,6 +67,7 @@ from rayft.graph.storage.stored.roots import Lender
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
 from rayft.graph.storage.writes.compaction import adopt_pieces, compact, is_mostly_garbage
 from rayft.graph.storage.writes.growth import data_bytes
+from rayft.graph.storage.writes.repacking import Packer
 
 __all__ = ["READ_ONLY", "Database", "Databases", "RemoteDatabase", "View", "open_graph", "owner_of"]
 
@@ -156,6 +157,7 @@ class Database:
     locks = WriteLocks()
     _view: Root | None = None
     _quota: Quota | None = None  # of this leader's term
+    packer: Packer | None = None  # once all servers can read packs, and the graph has needed any
     _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
     _opened_ids = 0  # that the graph had used when it was last opened
     _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
@@ -408,6 +410,21 @@ class Database:
     def compact(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
         """Compact the head (``compaction.py``); return whether that freed memory."""
         if not compact(self.head, thorough=thorough, goes_on=goes_on):
+            return False
+        self.set_changed()
+        self._show_head()
+        return True
+
+    def needs_packing(self) -> bool:
+        """Whether the open graph may have thin chunks. Ask only if the log's format has packs."""
+        packer = self.packer or Packer()
+        if is_due := packer.is_due(self.head):
+            self.packer = packer
+        return is_due
+
+    def pack(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
+        """Merge the head's thin chunks (``repacking.py``); return whether there were any."""
+        if not (self.packer and self.packer.pack(self.head, thorough=thorough, goes_on=goes_on)):
             return False
         self.set_changed()
         self._show_head()

@@ -11,6 +11,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
+from rayft.actors.base import formats
 from rayft.actors.database.databases.catalog import Move
 
 __all__ = [
@@ -72,6 +73,8 @@ class Fetch(_Step, frozen=True):
     copy: int
     piece: int
     known: bytes = b""
+    # The format in force in the target. A gateway of release 0.6.0 does not pass it on.
+    target_format: int = formats.GROUPS
 
 
 class Store(_Step, frozen=True):
@@ -98,6 +101,7 @@ class Answer(Struct, frozen=True, omit_defaults=True):
     data: bytes = b""  # blocks, or their names
     ends_round: bool = False  # all blocks of one state of the database have been sent
     top: bytes = b""  # set if that state is the frozen one
+    format: int = formats.GROUPS  # in force in the group, in the answer to ``Look``
 
 
 def stage_of(transit: Transit | None, move: Move) -> Stage:

@@ -25,7 +25,10 @@ from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.cells.stored_values import DECODED
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.heap_usage import structure_bytes
 from rayft.graph.storage.writes.growth import graph_bytes
 
 _PACKER = Packer()
@@ -139,6 +142,7 @@ def storage_info(
             ("edge_count", relationships),
             ("average_degree", 2 * relationships / nodes if nodes else 0.0),
             ("database_memory", graph_bytes(root) + pending_bytes(database.record, root)),
+            ("structure_memory", structure_bytes(root)),
             *((f"{part.name}_bytes", part.size_bytes(database.state(root))) for part in PARTS),
         ]
         reports = active_reports(replica.standby, replica.databases.directory)
@@ -151,6 +155,7 @@ def storage_info(
         ("disk_usage", directory.bytes_on_disk()),
         ("memory_limit", pool.limit_bytes),
         ("data_memory", pool.measured.data_bytes),
+        ("cache_memory", COPIES.size_bytes + DECODED.size_bytes),
         ("query_memory", pool.lent_bytes()),
         ("transactions_stopped_for_memory", pool.stopped),
         ("long_queries", load.long_running),

@@ -107,6 +107,8 @@ class Reclaimer:
         self._last_index = 0  # that the last checkpoint waits for; 0 if none is wanted
         self._last_deadline = inf
         self._current: set[Database] = set()  # open ones that need no conversion any more
+        self._seen_open: set[Database] = set()  # those that were asked whether they need packing
+        self._packing: dict[Database, None] = {}  # those whose survey has run out of time
         self._compacting = False
         self._fork_from = clock()  # when a column may be compacted on a fork
         self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
@@ -175,19 +177,22 @@ class Reclaimer:
         if not self._machine.has_graph:
             self._compacting = False
             return
-        databases, until = self._machine.replica.databases, self._clock() + _COMPACTION_SECONDS
+        databases = self._machine.replica.databases
         waiting, long_writes = databases.uncompacted, self._machine.writer.long_writes
 
         def goes_on() -> bool:
             return thorough or self._clock() < until
 
+        self._pack(thorough)
+        until = self._clock() + _COMPACTION_SECONDS
         for database in list(databases.open if thorough else waiting):
             if not goes_on():
                 break
             waiting.pop(database, None)
             if not database.is_open or not database.gains_by_compacting(database.head):
                 continue
-            if not self._fits_on_disk(database):
+            # Thin columns are not made sparse while their chunks are being packed.
+            if database in self._packing or not self._fits_on_disk(database):
                 waiting[database] = None
                 continue
             # What its branches still read is no garbage, and a compacted column would be a copy.
@@ -217,6 +222,34 @@ class Reclaimer:
         if thorough or self._clock() > self._last_due:
             self._want_last_checkpoint()
         self._compacting = False
+
+    def _pack(self, thorough: bool) -> None:
+        """Merge the thin chunks of written and newly opened graphs, for a limited time."""
+        replica, until = self._machine.replica, self._clock() + _COMPACTION_SECONDS
+        if replica.format < formats.PACKED_CHUNKS:
+            return
+
+        def goes_on() -> bool:
+            return thorough or self._clock() < until
+
+        opened = dict.fromkeys(replica.databases.open)
+        # A branch that is only read keeps sharing its chunks.
+        new = [one for one in opened if thorough or one not in self._seen_open]
+        asked = dict.fromkeys([one for one in new if not one.record.is_branch])
+        asked = self._packing | replica.databases.uncompacted | asked
+        self._seen_open, self._packing = set(opened), {}
+        for database in asked:
+            if not database.is_open or not (database.needs_packing() or thorough):
+                continue
+            # The fork of a long write takes the place of the head, and is packed by that write.
+            if self._machine.writer.long_writes.of(database) or not self._fits_on_disk(database):
+                self._seen_open.discard(database)
+                continue
+            with suppress(CorruptionError):  # the store has reported it
+                if goes_on() and database.pack(thorough, goes_on):
+                    self._note_large_work()
+                if database.needs_packing():
+                    self._packing[database] = None
 
     def _fits_on_disk(self, database: Database) -> bool:
         """Whether a checkpoint could write a compacted graph. One that cannot frees no space."""

@@ -41,6 +41,9 @@ from rayft.actors.database.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.statements.refused_writes import ADDING, ALL, LARGE
 from rayft.graph.errors import ErrorText
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.cells.stored_values import DECODED
+from rayft.graph.storage.stored.heap_usage import structure_bytes
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.growth import data_bytes, growth_bytes
 
@@ -296,9 +299,14 @@ class RoomWatch:
             if room.refuses_small_writes if small else not fits:
                 room.refused_at = now
                 if self._pool.has_program:
-                    roots = (one.recent_root() for one in list(self._replica.databases.open))
-                    raise no_room(_process_text(memory, size_bytes, sum(map(data_bytes, roots))))
+                    raise no_room(_process_text(memory, size_bytes, self._graphs_bytes()))
                 raise no_room(_memory_text(server, memory, size_bytes))
+
+    def _graphs_bytes(self) -> int:
+        """Estimate the open graphs, with the room of deleted entities and with their caches."""
+        roots = [database.recent_root() for database in list(self._replica.databases.open)]
+        size = sum([max(data_bytes(root), structure_bytes(root)) for root in roots])
+        return size + COPIES.size_bytes + DECODED.size_bytes
 
     def _disk_refusal(self) -> ErrorText | None:
         voters, directory = self._host.voters(), self._replica.databases.directory
@@ -357,7 +365,7 @@ def _process_text(memory: MemoryRoom, size_bytes: int, graphs_bytes: int) -> Err
         f"{-(-size_bytes // _MIB)} MiB. It holds {memory.data_bytes // _MIB} MiB, its limit is "
         f"{memory.limit_bytes // _MIB} MiB, and {1 - LARGE_WRITES_PART:.0%} are kept for queries. "
         "The limit counts your program's own data, too; the graphs have about "
-        f"{graphs_bytes // _MIB} MiB.",
+        f"{graphs_bytes // _MIB} MiB, with their caches.",
         f"{'Delete data' if is_graph else 'Free memory in the program'}, or open the database "
         "with a higher memory_limit_mib.",
     )

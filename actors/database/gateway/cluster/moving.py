@@ -120,16 +120,19 @@ class MoveDriver:
                 await self._check_room()
             # The target must have the database's record, and all that was revoked before.
             await publish(self._caller, (move.source, move.target), STEP_SECONDS)
-            await self._step(move.target, Advance(move, Stage.READY, await self._copy(found.data)))
+            await self._step(move.target, Advance(move, Stage.READY, await self._copy(found)))
         await self._step(move.source, Advance(move, Stage.LEFT))
 
-    async def _copy(self, known: bytes) -> bytes:
+    async def _copy(self, target: Answer) -> bytes:
         """Copy the blocks in rounds, the last one of the frozen database; return its top."""
+        known = target.data
         move, pieces, rounds = self._move, count(), Rounds(self._clock())
         copy = self._caller.view.key ^ self._caller.router.delivery.new_id()
         deadline = inf
         while True:
-            piece = await self._step(move.source, Fetch(move, copy, next(pieces), known))
+            piece = await self._step(
+                move.source, Fetch(move, copy, next(pieces), known, target.format)
+            )
             known = b""
             if piece.data:
                 await self._step(move.target, Store(move, piece.data))

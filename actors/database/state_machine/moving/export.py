@@ -22,12 +22,12 @@ from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.packed_blocks import PackedBlock, split_names
-from rayft.actors.database.storage.roots import Roots, StoredRoot, opened
+from rayft.actors.database.storage.roots import Roots, StoredRoot, checkpoint_version, opened
 from rayft.actors.database.storage.uploaded_blocks import UploadedGraph
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.storage.base.blocks import Block, Listing, Steps, blocks_of
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import SEARCH_VERSION, write_root
+from rayft.graph.storage.stored.roots import version_of, write_root
 from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["Export", "estimated_bytes"]
@@ -60,6 +60,7 @@ class Export:
         self.piece = -1  # the number of the newest piece
         self.answer: Answer | None = None  # that piece; None while it is being made
         self.round_bytes = 0  # the size of the database's graph when the newest round began
+        self._version = checkpoint_version(first.target_format)
         self._known = set(split_names(first.known))
         self._walked: set[bytes] = set()  # the blocks of stored graphs that were looked at
         self._round: Iterator[None] | None = None
@@ -107,13 +108,14 @@ class Export:
         self._round = None
 
     def _write_root(self, root: Root | StoredRoot) -> Steps[bytes]:
-        if not isinstance(root, StoredGraph | UploadedGraph):
-            return (yield from write_root(opened(root, unfilled_index), self, SEARCH_VERSION))
-        source = root.checkpoint if isinstance(root, StoredGraph) else root.blocks
-        for name in blocks_of(root.top, source, self._walked):
-            Block(name, source.find(name)).keep(self)
-            yield
-        return root.top
+        if isinstance(root, StoredGraph | UploadedGraph):
+            source = root.checkpoint if isinstance(root, StoredGraph) else root.blocks
+            if version_of(root.top, source) <= self._version:
+                for name in blocks_of(root.top, source, self._walked):
+                    Block(name, source.find(name)).keep(self)
+                    yield
+                return root.top
+        return (yield from write_root(opened(root, unfilled_index), self, self._version))
 
 
 def _roots(replica: Replica, family: list[Database]) -> Roots:

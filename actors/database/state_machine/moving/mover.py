@@ -101,7 +101,8 @@ class Mover:
             self._store(context, step)
         else:
             names = self._replica.arrivals.blocks.names if isinstance(step, Look) else ()
-            self._answer(context, Answer(stage, data=b"".join(islice(names, _NAMES_MAX))))
+            data = b"".join(islice(names, _NAMES_MAX))
+            self._answer(context, Answer(stage, data=data, format=self._replica.format))
 
     def sweep(self, *, may_propose: bool) -> None:
         """Give up a move that has stopped writes for too long. That needs no other group."""

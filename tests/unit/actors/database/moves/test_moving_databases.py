@@ -14,6 +14,7 @@ from bolt_cluster import WAIT_SECONDS
 from bolt_groups import BoltGroups
 from neo4j.exceptions import ClientError, Neo4jError, TransientError
 
+from rayft.actors.base import formats
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.execution.database import RemoteDatabase
 from rayft.actors.database.gateway.cluster import heartbeats, publishing
@@ -22,6 +23,7 @@ from rayft.actors.database.moves.protocol import Stage
 from rayft.actors.database.state_machine.moving import export, mover
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.graph.storage.stored import roots
+from rayft.graph.storage.writes.repacking import Packer
 
 pytestmark = pytest.mark.extended
 
@@ -143,6 +145,26 @@ def test_each_managed_transaction_counts_once(cluster):
     for replica in map(cluster.replica, (1, 2)):
         assert isinstance(replica.databases.find(name), RemoteDatabase)
         assert not replica.arrivals.blocks.names
+
+
+@pytest.mark.parametrize("target_reads_packs", [True, False])
+def test_packs_move_only_to_a_group_that_reads_them(cluster, monkeypatch, target_reads_packs):
+    name = cluster.create(1)
+    cluster.run("UNWIND range(0, 19999) AS i CREATE (:N {i: i})", name)
+    cluster.run("MATCH (n:N) WHERE n.i % 1000 > 0 DELETE n", name)
+    roots_of = export._roots
+
+    def packed_roots(*arguments):
+        found = {number: root.fork() for number, root in roots_of(*arguments).items()}
+        assert all(Packer().pack(root) or root.has_packs for root in found.values())
+        return found
+
+    monkeypatch.setattr(export, "_roots", packed_roots)
+    if not target_reads_packs:
+        monkeypatch.setattr(formats, "PACKED_CHUNKS", cluster.replica(2).format + 1)
+    cluster.move(name, 2)
+    assert cluster.run(VALUES, name) == [[i] for i in range(0, 20_000, 1_000)]
+    assert cluster.replica(2).databases.named(name).recent_root().has_packs == target_reads_packs
 
 
 def test_branches_ids_and_the_quota_move_along(cluster):
