@@ -19,7 +19,7 @@ that can fail is left out, and no operand of AND or OR moves past one, which it 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 
 from rayft.graph.cypher import syntax as s
@@ -50,6 +50,8 @@ class Canonicalizer:
 
     types: Types
     numbers: Mapping[str, int]
+    # By its id, each junction with its negation, so that nested NOTs repeat no work.
+    _negations: dict[int, tuple[s.Expression, s.Expression]] = field(default_factory=dict)
 
     def of(self, node: s.Expression) -> s.Expression:
         """The canonical form of a node whose children are canonical."""
@@ -86,12 +88,17 @@ class Canonicalizer:
 
     def negation(self, test: s.Expression) -> s.Expression:
         """The canonical form of ``NOT test``."""
+        if known := self._negations.get(id(test)):
+            return known[1]
         match test:
             case s.Unary("NOT", operand) if kind_of(operand, self.types) == BOOLEAN:
                 return operand
             case s.Binary("AND" | "OR" as operator):
                 operands = [*map(self._negated_operand, junction_operands(test, operator))]
-                return self.junction(_DUAL[operator], operands)
+                negated = self.junction(_DUAL[operator], operands)
+                self._negations[id(negated)] = negated, test
+                self._negations[id(test)] = test, negated
+                return negated
             case s.Binary("=" | "<>" as operator, left, right):
                 return s.Binary(_DUAL[operator], left, right)
             case s.Quantifier("all" | "any" as quantifier, name, source, each):

@@ -15,16 +15,16 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
-from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.types import Types
 from rayft.graph.cypher.analysis.subqueries import imported_names
 from rayft.graph.cypher.binder.expressions import ExpressionBinder, NameScope
 from rayft.graph.cypher.binder.projected import ProjectedColumns
 from rayft.graph.cypher.binder.variables import VariableTable
+from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher.runtime.procedure import Procedures, find_procedure
 from rayft.graph.cypher.syntax.kinds import ANY, MAP, common, element
-from rayft.graph.cypher.syntax.trees import declared_anew
+from rayft.graph.cypher.syntax.trees import aggregates, declared_anew
 from rayft.graph.cypher.syntax.variables import with_children
 
 __all__ = ["BoundQuery", "bind"]
@@ -191,7 +191,7 @@ class _QueryBinder(ExpressionBinder):
 
     def _projection(self, clause: s.With | s.Return) -> s.Clause:
         shape, before = clause.projection, self.scope
-        written = (*map(_handed_on, self._starred(clause)), *shape.items)
+        written = (*self._starred(clause), *shape.items)
         columns, items = NameScope(), []
         for item in written:
             value = self.expression(item.expression)
@@ -201,7 +201,7 @@ class _QueryBinder(ExpressionBinder):
         order, where = shape.order_by, clause.where if isinstance(clause, s.With) else None
         if order or where:
             self.scope = before | columns
-            projected = ProjectedColumns(shape, before, columns, self._imported, self.scope)
+            projected = ProjectedColumns(shape, before, columns, self._imported, self)
             self.find_column = projected.of_part
             keys = [
                 projected.of_whole(i.expression) or self.expression(i.expression) for i in order
@@ -218,17 +218,25 @@ class _QueryBinder(ExpressionBinder):
         self.scope = (before if shape.star else self._imported) | columns
         return s.With(bound, where)
 
-    def _starred(self, clause: s.With | s.Return) -> list[str]:
-        """The names that the ``*`` of a projection stands for."""
-        if not clause.projection.star:
+    def _starred(self, clause: s.With | s.Return) -> list[s.ProjectionItem]:
+        """The items that the ``*`` of a projection stands for."""
+        shape = clause.projection
+        if not shape.star:
             return []
-        names = [name for name in self.scope if not name.startswith(HIDDEN)]
+        visible = [name for name in self.scope if not name.startswith(HIDDEN)]
+        names = [name for name in visible if self.scope[name] != self._imported.get(name)]
         if isinstance(clause, s.Return):
-            # A subquery returns its own variables, but that of an EXISTS may have none.
-            own = [name for name in names if name not in self._imported] or names
-            names = sorted(name for name in own if not name.startswith(" "))  # not the parser's
-        listed = {item.name for item in clause.projection.items}
-        return [name for name in names if name not in listed]
+            # The RETURN of an EXISTS may have no variables of its own.
+            names = names or ([] if self._union_columns is None else visible)
+            names = sorted(name for name in names if not name.startswith(" "))  # not the parser's
+        listed = {item.name for item in shape.items}
+        items = [_handed_on(name) for name in names if name not in listed]
+        merges_rows = shape.distinct or any(aggregates(item.expression) for item in shape.items)
+        covers_imports = isinstance(clause, s.With) or not names
+        if merges_rows and covers_imports and not items and self._imported.keys() - listed:
+            # Imported variables stay visible anyway. As keys, they act like one constant.
+            return [s.ProjectionItem(s.Literal(True), f"{HIDDEN}imported", True)]
+        return items
 
     def _column(self, item: s.ProjectionItem, value: s.Expression, clause: s.Clause) -> str:
         """The identity of the column that an item with this bound value defines."""

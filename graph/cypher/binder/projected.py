@@ -14,21 +14,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.binder.expressions import ExpressionBinder
+from rayft.graph.cypher.syntax.kinds import ENTITIES, MAP
 from rayft.graph.cypher.syntax.trees import aggregates
-from rayft.graph.cypher.syntax.variables import free_variables
+from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables
 
 __all__ = ["ProjectedColumns"]
 
-_WITH_KEYS = s.ValueType(
-    tuple(s.TypeName(name, not_null=True) for name in ("MAP", "NODE", "RELATIONSHIP"))
-)
+_WITH_KEYS = ("MAP", "NODE", "RELATIONSHIP")
+_WITH_FIELDS = ("DATE", "LOCAL DATETIME", "LOCAL TIME", "ZONED DATETIME", "ZONED TIME")
+_WITH_MEMBERS = (*_WITH_KEYS, *_WITH_FIELDS, "DURATION", "POINT")
 
 
 class ProjectedColumns:
     """The items of a projection as they are written.
 
-    All mappings lead from names to identities. ``scope`` is the binder's, which changes while the
-    binder is inside a comprehension.
+    All mappings lead from names to identities. The ``binder`` has the current scope, which
+    changes inside a comprehension.
     """
 
     def __init__(
@@ -37,10 +39,10 @@ class ProjectedColumns:
         before: Mapping[str, str],
         columns: Mapping[str, str],
         imported: Mapping[str, str],
-        scope: Mapping[str, str],
+        binder: ExpressionBinder,
     ) -> None:
         self._shape, self._before, self._columns = shape, before, columns
-        self._imported, self._scope = imported, scope
+        self._imported, self._binder = imported, binder
         # The name of a column always means that column, whichever item has a variable of that name.
         self._items = {
             item.expression: columns[item.name]
@@ -58,32 +60,39 @@ class ProjectedColumns:
         """The bound form of a part of a sort key or predicate, if it reads a column."""
         if (column := self.of_whole(written)) is None:
             return None
-        names, before = free_variables(written), self._before
-        changed = [name for name in names if self._scope.get(name) != before.get(name)]
+        names, before, scope = free_variables(written), self._before, self._binder.scope
+        changed = [name for name in names if scope.get(name) != before.get(name)]
         if not changed or aggregates(written):
             return column
-        if any(self._scope.get(name) != self._columns.get(name) for name in changed):
+        if any(scope.get(name) != self._columns.get(name) for name in changed):
             return None  # a comprehension hides the name
         dropped = (names & before.keys()).difference(self._columns, self._imported)
         if dropped and self._merges_rows():
             return column
-        return self._of_replaced_subject(written, column)
+        return self._or_column(written, sorted(before.keys() & changed), column)
 
     def _merges_rows(self) -> bool:
         return self._shape.distinct or any(map(aggregates, self._items))
 
-    def _of_replaced_subject(self, written: s.Expression, column: s.Variable) -> s.Case | None:
-        """Bind the ``n.name`` in ``RETURN n.name AS n ORDER BY toLower(n.name)``.
+    def _or_column(
+        self, written: s.Expression, names: list[str], column: s.Variable
+    ) -> s.Case | None:
+        """Bind a part that reads properties of ``names``, whose new values may have none.
 
-        Released versions read the column there. That stays so if the new ``n`` has no keys, where
-        the alternative is a type error.
+        An example is the ``n.name`` in ``RETURN n.name AS n ORDER BY toLower(n.name)``. Released
+        versions read the column there. That stays so where the alternative is a type error.
         """
-        if not isinstance(written, s.Property) or not isinstance(written.subject, s.Variable):
+        binder, tests = self._binder, []
+        types = binder.variables.types
+        subjects = [node.subject for node in descendants(written) if isinstance(node, s.Property)]
+        for name in names:
+            new, was_entity = self._columns[name], types[self._before[name]] in ENTITIES
+            if types[new] not in (*ENTITIES, MAP) and (was_entity or s.Variable(name) in subjects):
+                allowed = map(s.TypeName, _WITH_KEYS if was_entity else _WITH_MEMBERS)
+                tests.append(s.IsTyped(s.Variable(new), s.ValueType(tuple(allowed)), False))
+        if (has_properties := all_of(tests)) is None:
             return None
-        name = written.subject.name
-        value = next(item.expression for item in self._shape.items if item.name == name)
-        if not isinstance(value, s.Property):
-            return None
-        subject = s.Variable(self._columns[name])
-        has_keys = s.IsTyped(subject, _WITH_KEYS, False)
-        return s.Case(None, ((has_keys, s.Property(subject, written.key)),), column)
+        binder.find_column = None
+        of_new_values = binder.expression(written)
+        binder.find_column = self.of_part
+        return s.Case(None, ((has_properties, of_new_values),), column)

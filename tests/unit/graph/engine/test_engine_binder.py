@@ -58,10 +58,17 @@ _LARGE = "size(l) AS total, [x IN l WHERE x > 5] AS l"
         (f"{_LISTS} tail(l) AS l WHERE size(tail(l)) = 0 RETURN l", [[2], [9]]),
         ("UNWIND [1, 2] AS x RETURN -x AS x ORDER BY -x + 1", [-1, -2]),
         ("UNWIND [{k: {}}, {k: {k: 1}}] AS m WITH m.k AS m WHERE m.k IS NULL RETURN m", [{}]),
+        (
+            "WITH datetime('2020-01-01') AS d WITH d.year AS y, d + duration('P1Y') AS d"
+            " WHERE d.year > y RETURN y",
+            [2020],
+        ),
         # These mean the column: a whole key, an aggregate, and a property that the new u lacks.
         ("UNWIND [1, 2] AS x RETURN -x AS x ORDER BY -x", [-2, -1]),
         ("MATCH (u) WITH u.team AS t, count(u) AS u ORDER BY count(u) + 1 RETURN t", [2, 1]),
         ("MATCH (u) RETURN u.id AS u ORDER BY -u.id", [3, 2, 1]),
+        ("MATCH (u) WITH u.team AS t, sum(u.id) AS u WHERE u.team > 1 RETURN u", [3]),
+        ("MATCH (u) WITH coalesce(u.x, u.id) AS u WHERE coalesce(u.x, u.id) > 2 RETURN u", [3]),
     ],
 )
 def test_where_and_order_by_read_the_new_meaning_of_a_name(graph, text, expected):
@@ -100,3 +107,18 @@ def test_an_error_shows_the_names_of_the_text(graph, rest, message):
 def test_a_name_may_look_like_an_identity(graph):
     result = graph.result("WITH 1 AS a WITH a + 1 AS a WITH a, 3 AS `a\x1f1` RETURN *")
     assert (result.fields, result.rows()) == (("a", "a\x1f1"), [(2, 3)])
+
+
+@pytest.mark.parametrize(
+    ("inner", "rows"),
+    [
+        ("UNWIND [1, 1] AS i WITH * RETURN i", 2),
+        ("MATCH () WITH DISTINCT * RETURN *", 1),
+        ("MATCH () RETURN DISTINCT *", 1),
+        ("MATCH (:None) WITH *, count(*) AS n RETURN n", 0),
+    ],
+)
+def test_a_star_in_a_subquery_reads_no_variable_that_a_grouping_has_dropped(graph, inner, rows):
+    start = "MATCH (u {id: 3}) WITH DISTINCT u.team AS t"
+    assert graph.column(f"{start} WHERE COUNT {{ {inner} }} = {rows} RETURN t") == [2]
+    assert graph.column(f"{start}, count(*) * COUNT {{ {inner} }} AS c RETURN c") == [rows]
