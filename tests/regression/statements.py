@@ -59,7 +59,7 @@ def graph_script(people: int) -> list[Statement]:
 
 def statement_of(seed: int, people: int) -> Statement:
     writer = _Writer(Random(seed), people)
-    kinds = [writer.join] * 3 + [writer.paths] * 2
+    kinds = [writer.join, writer.far_ends, writer.far_ends, writer.paths, writer.paths]
     kinds += writer.guarded, writer.shadowed, writer.write, writer.inner_statement, writer.subquery
     text = " ".join(kinds[seed % len(kinds)]().split())
     parameters = {name: value for name, value in writer.parameters.items() if f"${name}" in text}
@@ -186,6 +186,38 @@ class _Writer:
             f"MATCH (b)-[:KNOWS*1..2]->(c:Person) WHERE {self.person('c')}",
         )
         return f"{self.match()} {more} {self.result('a', 'b')}"
+
+    def far_ends(self):
+        """Long paths from few people to more of them, so that a wrong start costs much."""
+        near = self.one(
+            *[self.few("a")] * 4,
+            f"a.name {self.one('CONTAINS', 'ENDS WITH')} {self.value('123')}",
+            f"a.banned AND {self.many('a')}",
+        )
+        far = self.one(
+            "b.age = 30",
+            f"b.id IN {self.value([*range(0, self.people, 20)])}",
+            "b.banned = false",
+            self.many("b"),
+            self.many("b"),
+        )
+        since = self.range("r.since", 1_000, self.one(0.05, 0.5, 0.9))
+        link = self.one(
+            f"-[:KNOWS*{self.one('1..3', '1..4', '3', '2..4')}]-",
+            f"-[:KNOWS*1..{self.one(5, 6)}]->",
+            f"-[r:KNOWS WHERE {since}]-{{{self.one('1,4', '2,5', '3')}}}",
+            f" (()-[:KNOWS]-(y) WHERE {self.many('y')}){{1,4}} ",
+            "-[:KNOWS*1..3 {kind: 3}]-()-[:KNOWS*1..3]-",
+            "-[:KNOWS*1..2]-()-[:LIVES_IN]->()<-[:LIVES_IN]-",
+        )
+        start, pattern = f"MATCH (a:Person) WHERE {near}", f"(a:Person){link}(b:Person)"
+        match = self.one(
+            f"{start} WITH a MATCH {pattern} WHERE {far}",
+            f"{start} MATCH {pattern} WHERE {far}",
+            f"{start} MATCH {pattern} WITH a, b WHERE {far}",
+            f"MATCH {pattern} WHERE {near} AND {far}",
+        )
+        return f"{match} {self.result('a', 'b')}"
 
     def paths(self):
         steps = "relationships(p)"
