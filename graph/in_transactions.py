@@ -31,7 +31,10 @@ from rayft.graph.cypher.binder.clauses import BoundQuery, bind
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
-from rayft.graph.cypher.planner.statistics import RangeRows, statistics_of
+from rayft.graph.cypher.planner.probes import (
+    Measure,
+)
+from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.reports.remark_notifications import notifications_of
 from rayft.graph.cypher.rules.transaction_pieces import Piece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
@@ -42,8 +45,8 @@ from rayft.graph.cypher.runtime.budget import (
     chunk_bytes,
 )
 from rayft.graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
+from rayft.graph.cypher.statements.measurements import RunValues
 from rayft.graph.cypher.statements.prepared import Executable, Prepared, Shape
-from rayft.graph.cypher.statements.range_counts import RunValues
 from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
 from rayft.graph.errors import CypherArgumentError, ErrorText, GraphError
 from rayft.graph.library.apoc.periodic import call_columns, statistics_of_batches, with_call_pieces
@@ -84,8 +87,8 @@ class PieceShape(Shape):
         self._query = query
         self._number = number
 
-    def _plan(self, root: GraphReads, range_rows: RangeRows) -> Executable:
-        statistics = statistics_of(root, range_rows)
+    def _plan(self, root: GraphReads, measure: Measure) -> Executable:
+        statistics = statistics_of(root, measure)
         planned = plan_pieces(self._query, statistics, self.procedures)[self._number]
         plan = planned.plan
         operator = compile_plan(plan, self.procedures, self.functions, planned.columns)

@@ -31,8 +31,8 @@ from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_b
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
 from rayft.graph.cypher.statements.division import one_part
+from rayft.graph.cypher.statements.measurements import RunValues
 from rayft.graph.cypher.statements.prepared import Executable, Prepared
-from rayft.graph.cypher.statements.range_counts import RunValues
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement

@@ -155,7 +155,7 @@ def _invented(root: Root, seed: int) -> Statistics:
         label_count=number,
         type_count=number,
         degree=number,
-        range_rows=number,
+        measure=number,
         degree_behind=number,
         share=lambda *_: random.uniform(0.001, 1),
     )

@@ -21,6 +21,10 @@ from rayft.graph.cypher.functions.signatures import signature_of
 from rayft.graph.cypher.planner.logical.arguments import by_values
 from rayft.graph.cypher.planner.logical.building import pipeline_of
 from rayft.graph.cypher.planner.logical.operators import Pipeline
+from rayft.graph.cypher.planner.probes import (
+    Measure,
+    not_measured,
+)
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables
 from rayft.graph.cypher.syntax.variables import (
@@ -117,10 +121,7 @@ class Statistics:
     values: Callable[[str, str | None, str], tuple[float, float]]
     # (entity, label or type, key) -> whether each value of the property is likely to be common.
     few_values: Callable[[str, str | None, str], bool]
-    # (entity, label or type, keys, range) -> how many lie in the range; None if unknown.
-    range_rows: Callable[[str, str | None, tuple[str, ...], p.KeyRange], float | None] = lambda *_: (
-        None
-    )
+    measure: Measure = not_measured
     # Gives the ``limited_sort_keys`` of the statement that is being planned.
     sort_keys: Callable[[], frozenset[str]] = frozenset
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.

@@ -15,9 +15,8 @@ import numpy as np
 from rayft.graph.cypher.planner.context import Way
 from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.restricted.estimates import counts_of
-from rayft.graph.storage.index.sort_keys import equality_keys
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Sample"]
 
@@ -31,8 +30,8 @@ _ARRIVALS_MAX = 256
 _VALUES_MAX, _LARGE_MAX = 255, 16
 # The same for a restricted user, whose estimates must not show whether a hidden value is large.
 _RESTRICTED_MAX = 64
-# A plan keeps the sampled keys of its ranges, so long ones are cut off.
-_KEY_BYTES_MAX = 64
+# A sampled node is replaced by one of this many next ids, which breaks any period up to 6.
+_JITTER_IDS = 60
 # A property that a sample lacks is taken to have so many values.
 _UNSEEN_VALUES = 10.0
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
@@ -220,12 +219,18 @@ class Sample:
             self._values[entity, label, key] = _average(sum(found), len(ids)), distinct
         return self._values[entity, label, key]
 
-    def sorted_keys(self, entity: str, label: str | None, key: str) -> tuple[list[bytes], float]:
-        """The index keys of some values of a property, and how many entities each stands for."""
-        ids, total = self._holders(entity, label, key)
-        read = self._root.node_property if entity == "node" else self._root.relationship_property
-        keys = [each[:_KEY_BYTES_MAX] for each in equality_keys([read(ids, key)]) if each]
-        return sorted(keys), total / max(len(ids), 1)
+    def some_values(self, entity: str, label: str | None, key: str) -> tuple[Vector, int]:
+        """The values of a key for a sample of some entities, and the number of all of these."""
+        root, (ids, total) = self._root, self._holders(entity, label, key)
+        if entity != "node":
+            return root.relationship_property(ids, key), total
+        if total > _NODES_MAX:  # ids at even steps might all fail ``n.id % 2 = 1``
+            near = np.minimum(
+                ids + _SHUFFLED[::-1][: len(ids)] % _JITTER_IDS, root.next_node_id - 1
+            )
+            fits = root.nodes_alive(near) if label is None else root.has_label(near, label)
+            ids = np.where(fits, near, ids)
+        return root.node_property(ids, key), total
 
     def _holders(self, entity: str, label: str | None, key: str) -> tuple[IntArray, int]:
         """The entities whose values of a key are sampled, and the number of all such entities."""

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Hashable
 from dataclasses import replace
 
-from rayft.graph.cypher.plan import KeyRange
 from rayft.graph.cypher.planner.context import IndexUse, Statistics, Way
+from rayft.graph.cypher.planner.probes import (
+    Measure,
+    not_measured,
+)
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import POINT, RANGE, SEARCHED, TEXT
 
-__all__ = ["Counted", "RangeRows", "graph_magnitude", "noting_counts", "statistics_of"]
+__all__ = ["Counted", "graph_magnitude", "noting_counts", "statistics_of"]
 
 Counted = tuple[bool, str]  # whether it is a label or else a type, and its name
-RangeRows = Callable[[str, str | None, tuple[str, ...], KeyRange], float | None]
 
 # A plan is made anew when the number of nodes or of relationships has grown or shrunk by a factor
 # of about 2 ** _BITS: estimates only choose between ways that are all correct.
@@ -51,7 +53,7 @@ def noting_counts(statistics: Statistics, asked: set[Counted]) -> Statistics:
     )
 
 
-def statistics_of(root: GraphReads, range_rows: RangeRows = lambda *_: None) -> Statistics:
+def statistics_of(root: GraphReads, measure: Measure = not_measured) -> Statistics:
     """Counts and indexes of a root at this moment."""
     counts = counts_of(root)
 
@@ -80,7 +82,7 @@ def statistics_of(root: GraphReads, range_rows: RangeRows = lambda *_: None) -> 
         indexes=indexes,
         values=sample.values,
         few_values=sample.few_values,
-        range_rows=range_rows,
+        measure=measure,
         dangling=bool(root.dangling),
     )
 

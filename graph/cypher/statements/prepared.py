@@ -28,9 +28,11 @@ from rayft.graph.cypher.plan import CountStore, Plan
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.access_paths.sort_keys import limited_sort_keys
 from rayft.graph.cypher.planner.planner import plan_query
+from rayft.graph.cypher.planner.probes import (
+    Measure,
+)
 from rayft.graph.cypher.planner.statistics import (
     Counted,
-    RangeRows,
     graph_magnitude,
     noting_counts,
     statistics_of,
@@ -40,8 +42,8 @@ from rayft.graph.cypher.rules.products import multiplies
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.statements.division import Division
+from rayft.graph.cypher.statements.measurements import RunValues
 from rayft.graph.cypher.statements.plan_variants import PlanVariants
-from rayft.graph.cypher.statements.range_counts import RunValues
 from rayft.graph.cypher.syntax import Mode, Query, SchemaCommand
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.restricted.view import stored_root
@@ -187,9 +189,9 @@ class Shape:
             plans = self._restricted_plans[restrictions] = _Plans()
         return plans
 
-    def _plan(self, root: GraphReads, range_rows: RangeRows) -> Executable:
+    def _plan(self, root: GraphReads, measure: Measure) -> Executable:
         try:
-            return self._planned(root, range_rows)
+            return self._planned(root, measure)
         except RecursionError:
             # The parser's limit leaves room for planning, but not below any caller.
             raise CypherSemanticError(
@@ -197,10 +199,10 @@ class Shape:
                 detail="NestedTooDeeply",
             ) from None
 
-    def _planned(self, root: GraphReads, range_rows: RangeRows) -> Executable:
+    def _planned(self, root: GraphReads, measure: Measure) -> Executable:
         assert isinstance(self.statement, Query)
         asked: set[Counted] = set()
-        statistics = noting_counts(statistics_of(root, range_rows), asked)
+        statistics = noting_counts(statistics_of(root, measure), asked)
         sort_keys = cache(partial(limited_sort_keys, self.statement))
         statistics = replace(statistics, sort_keys=sort_keys)
         planned = plan_query(self.statement, statistics, self.procedures)

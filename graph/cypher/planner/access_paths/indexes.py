@@ -33,9 +33,14 @@ from rayft.graph.cypher.planner.access_paths.conditions import (
 )
 from rayft.graph.cypher.planner.access_paths.predicates import members_of
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
-from rayft.graph.cypher.syntax.variables import free_variables
+from rayft.graph.cypher.planner.probes import (
+    IndexProbe,
+    ListProbe,
+    sample_probe,
+)
+from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
-__all__ = ["IN_ROWS", "AccessPath", "index_paths"]
+__all__ = ["IN_ROWS", "AccessPath", "index_paths", "list_length", "measured_range"]
 
 IN_ROWS = 5.0  # members expected of a list whose length is not known
 _WIDER = 1.01  # of two indexes that find the same, the narrower one or a range index is taken
@@ -95,6 +100,26 @@ def index_paths(wanted: Conditions, label: str, statistics: Statistics) -> Itera
         yield from lookup.by_range() if index.kind == "range" else lookup.by_search()
 
 
+def measured_range(
+    wanted: Conditions, label: str | None, keys: tuple[str, ...], statistics: Statistics
+) -> float | None:
+    """The entities in the range that is wanted of some keys, by an index or else by a sample."""
+    if label is not None and any(i.keys == keys for i in statistics.indexes(wanted.entity, label)):
+        counted = statistics.measure(IndexProbe(wanted.entity, label, keys, wanted.range(keys)))
+        if counted is not None:
+            return counted
+    test = all_of([each.test for each in wanted.bounds(keys[0])])
+    probe = sample_probe(wanted.entity, label, test) if test else None
+    return statistics.measure(probe) if probe else None
+
+
+def list_length(members: s.Expression, statistics: Statistics) -> float:
+    """The members expected of a list. Short parameters count as equal, and so share a plan."""
+    if isinstance(members, s.ListLiteral):
+        return len(members.items)
+    return max(statistics.measure(ListProbe(members)) or 0.0, IN_ROWS)
+
+
 class _Lookup(NamedTuple):
     """One index, and the conditions that it might answer."""
 
@@ -135,7 +160,7 @@ class _Lookup(NamedTuple):
         if part.given:
             scan = wanted.index_range(p.Argument(), self.label, keys)
             path = self._path(scan, self._range_rows(part), *tests, implied=bounds)
-            if bounds and keys[length] in self.statistics.sort_keys():
+            if part.given != part.equal and keys[length] in self.statistics.sort_keys():
                 rows_max = max(index.rows_of(length) * _LIMITED_SHARE, _RANGE_ROWS_MIN)
                 path = replace(path, rows=min(path.rows, rows_max), gives_order=True)
             yield path
@@ -147,7 +172,7 @@ class _Lookup(NamedTuple):
         index, length = self.used, len(part.equal)
         bounds = len(part.given) - length
         if bounds and index.size >= _COUNTED_ENTRIES_MIN:
-            counted = self.statistics.range_rows(self.wanted.entity, self.label, index.keys, part)
+            counted = measured_range(self.wanted, self.label, index.keys, self.statistics)
             if counted is not None:
                 return min(max(counted, _RANGE_ROWS_MIN), index.size)
         # An index on just the first keys knows best how many entries they have.
@@ -160,23 +185,28 @@ class _Lookup(NamedTuple):
         """In an index of several properties, ``key IN list`` is an equality for each member."""
         if len(self.used.keys) == 1:
             step = p.IndexIn(*self._head, key, listed.value, self.wanted.entity)
-            yield self._path(step, IN_ROWS * max(self.used.rows_of(), 1.0), listed.test)
+            yield self._path(
+                step, self._list_rows(listed, max(self.used.rows_of(), 1.0)), listed.test
+            )
             return
         name, wanted = f"{p.HIDDEN}{self.wanted.variable}.{key}", copy(self.wanted)
         wanted.equal = {**wanted.equal, key: listed._replace(value=s.Variable(name))}
         members = p.Unwind(p.Argument(), members_of(listed.value), name, rows=IN_ROWS)
         *_, each = self._replace(wanted=wanted).by_range()
-        yield replace(each, rows=each.rows * IN_ROWS, leaf=each.on(members))
+        yield replace(each, rows=self._list_rows(listed, each.rows), leaf=each.on(members))
+
+    def _list_rows(self, listed: Compared, member_rows: float) -> float:
+        """The entries expected for all members of a list."""
+        rows, size = IN_ROWS * member_rows, self.used.size
+        if size < _COUNTED_ENTRIES_MIN:
+            return rows
+        return max(rows, min(list_length(listed.value, self.statistics) * member_rows, size))
 
     def by_search(self) -> Iterator[AccessPath]:
         """The ways through a text or point index."""
         wanted, index, key = self.wanted, self.used, self.used.keys[0]
         for each in wanted.on(key, *_SEARCHES) if index.kind == "text" else ():
-            if each.operator == "STARTS_WITH":
-                rows = self._range_rows(p.KeyRange(prefix=each.value))
-            else:
-                rows = max(index.size * _SEARCHES[each.operator], 1.0)
-            yield self._path(self._search(each), rows * _WIDER, each.test)
+            yield self._path(self._search(each), self._search_rows(each) * _WIDER, each.test)
         if equal := wanted.equal.get(key):
             # The index does not know all values, so the predicate is tested again.
             yield self._path(self._search(equal), index.rows_of() * _WIDER, implied=(equal.test,))
@@ -184,6 +214,13 @@ class _Lookup(NamedTuple):
             if property_of(wanted.variable, point) == key and wanted.knows(values):
                 step = p.IndexArea(*self._head, key, shape, values, wanted.entity)
                 yield self._path(step, max(index.size * _AREA_SHARE, 1.0), implied=(test,))
+
+    def _search_rows(self, compared: Compared) -> float:
+        if compared.operator == "STARTS_WITH":
+            return self._range_rows(p.KeyRange(prefix=compared.value))
+        size, probe = self.used.size, sample_probe(self.wanted.entity, self.label, compared.test)
+        sampled = self.statistics.measure(probe) if probe and size >= _COUNTED_ENTRIES_MIN else None
+        return max(sampled or size * _SEARCHES[compared.operator], 1.0)
 
     def _search(self, compared: Compared) -> p.IndexSearch:
         asked = self.used.keys[0], compared.operator.replace("_", " "), compared.value

@@ -15,10 +15,13 @@ from rayft.graph.cypher.planner.access_paths.conditions import (
     links_of,
     property_of,
 )
-from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS
+from rayft.graph.cypher.planner.access_paths.indexes import list_length, measured_range
 from rayft.graph.cypher.planner.context import Statistics, Way
 from rayft.graph.cypher.planner.labels import label_share, labels_in
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, flipped
+from rayft.graph.cypher.planner.probes import (
+    sample_probe,
+)
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables
 
@@ -45,7 +48,9 @@ class Estimates:
     types: dict[str, tuple[str, ...]] = field(default_factory=dict)  # of the relationships
     # All predicates of the pattern that are about a single variable, by its name.
     tests: dict[str, list[s.Expression]] = field(default_factory=dict)
-    _conditions: dict[str, Conditions] = field(default_factory=dict)
+    _measured_shares: dict[tuple[s.Expression, str, bool], float | None] = field(
+        default_factory=dict
+    )
     _step_shares: dict[s.Expression, float] = field(default_factory=dict)
 
     def add_predicate(self, test: s.Expression, variables: Collection[str]) -> None:
@@ -179,44 +184,46 @@ class Estimates:
 
     def _sampled_share(self, predicate: s.Expression, reached: Reached) -> float | None:
         """The share that passes a test of a property, by a sample of its values."""
-        match predicate if self.types else None:  # without relationships there is little to choose
+        if not self.types:  # without relationships there is little to choose
+            return None
+        match predicate:
             case s.Binary("=", left, right):
-                known = [found for side in (left, right) if (found := self._values(side, reached))]
-                return min((present / distinct for present, distinct in known), default=None)
-            case s.Binary("IN", left, s.ListLiteral() | s.Parameter() as listed):
-                count = len(listed.items) if isinstance(listed, s.ListLiteral) else IN_ROWS
-                found = self._values(left, reached)
-                return found and found[0] * min(count / found[1], 1.0)
-            case s.Comparison() | s.Binary("<" | "<=" | ">" | ">=" | "STARTS_WITH"):
-                return self._range_share(predicate, reached)
+                if known := [found for x in (left, right) if (found := self._values(x, reached))]:
+                    return min(present / distinct for present, distinct in known)
+            case s.Binary("IN", left, listed) if not free_variables(listed):
+                if found := self._values(left, reached):
+                    return found[0] * min(list_length(listed, self.statistics) / found[1], 1.0)
             case s.IsNull(value, negated) if found := self._values(value, reached):
                 return found[0] if negated else max(1 - found[0], _SHARE_MIN)
-        return None
+            case s.HasLabels() | s.MatchesLabels():
+                return None
+        if len(names := free_variables(predicate)) != 1:
+            return None
+        asked = predicate, min(names), min(names) in reached
+        if asked not in self._measured_shares:
+            self._measured_shares[asked] = self._measured_share(*asked)
+        return self._measured_shares[asked]
 
-    def _range_share(self, predicate: s.Expression, reached: Reached) -> float | None:
-        """The share that lies in a range. Of two bounds, the lower one gets the share of both."""
-        name = min(free_variables(predicate), default="")
-        if name not in self.tests or (sampled := self._sampled(name)) is None:
+    def _measured_share(self, test: s.Expression, name: str, is_reached: bool) -> float | None:
+        """The share that passes a test of one property, for the values of the run."""
+        if (sampled := self._sampled(name)) is None or not (probe := sample_probe(*sampled, test)):
             return None
-        if name not in self._conditions:
-            self._conditions[name] = Conditions(name, self.tests[name], frozenset())
-        conditions, links = self._conditions[name], links_of(predicate)
-        if predicate not in conditions.tests:  # a branch of an OR
-            conditions = conditions.given([predicate])
-        key = next((each.key for each in conditions.comparisons if each.test in links), None)
-        if key is None or key in conditions.equal or not (bounds := conditions.bounds(key)):
-            return None
-        rows = self.statistics.range_rows(*sampled, (key,), conditions.range((key,)))
+        entity, label = sampled
+        own = self.tests.get(name, [])
+        conditions = Conditions(name, own if test in own else [test], frozenset(), entity)
+        is_bound = [each.test in links_of(test) for each in conditions.bounds(probe.key)]
+        if any(is_bound):
+            rows = measured_range(conditions, label, (probe.key,), self.statistics)
+        else:
+            rows = self.statistics.measure(probe)
         if rows is None:
             return None
-        if bounds[0].test not in links:
+        if is_bound == [False, True]:  # the lower bound has the share of both
             return 1.0
-        if name in self.types:
-            total = self.statistics.relationships_of(self.types[name])
-        elif sampled[1] is None and name in reached:  # see ``_values``
-            total = self.nodes(name) * self.statistics.values(*sampled, key)[0]
-        else:
-            total = self.nodes(name)
+        types = self.types.get(name)
+        total = self.statistics.relationships_of(types) if types else self.nodes(name)
+        if label is None and is_reached:  # see ``_values``
+            total *= self.statistics.values(entity, label, probe.key)[0]
         return min(max(rows, 1.0) / total, 1.0)
 
     def _values(self, value: s.Expression, reached: Reached) -> tuple[float, float] | None:

@@ -15,7 +15,7 @@ from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.statements.range_counts import RunValues
+from rayft.graph.cypher.statements.measurements import RunValues
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import CypherArgumentError, LimitError

@@ -9,7 +9,7 @@ from engine_support import Graph
 
 from rayft.graph.cypher.plan.walk import chain_of
 from rayft.graph.cypher.statements import prepared
-from rayft.graph.cypher.statements.range_counts import RangeCounter
+from rayft.graph.cypher.statements.measurements import Measurement
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.privileges import Restrictions, privileges
 
@@ -54,6 +54,8 @@ def estimate_of(graph, text):
         ("a.name STARTS WITH $x", "p997", "p"),
         ("a.at > datetime() - duration({days: $x})", 2, 900),
         ("a.score >= 500 AND a.score < $x", 502, 990),
+        ("a.name CONTAINS $x", "997", "p"),
+        ("a.id IN $x", [1, 2], [*range(900)]),
     ],
 )
 def test_the_values_of_a_range_decide_where_a_pattern_begins(graph, test, narrow, wide):
@@ -61,6 +63,11 @@ def test_the_values_of_a_range_decide_where_a_pattern_begins(graph, test, narrow
         starts = [start_of(graph, TEXT.format(test), x=x) for x in (narrow, wide, narrow, wide)]
     assert starts == ["a", "b", "a", "b"]
     assert planner.call_count == 2
+
+
+def test_a_computed_predicate_is_evaluated_on_a_sample(graph):
+    text = TEXT.format("a.score % $x = 1").replace("WITH a", "")
+    assert [start_of(graph, text, x=x) for x in (500, 2)] == ["a", "b"]
 
 
 def test_a_range_that_has_filled_gets_another_plan(graph):
@@ -72,7 +79,7 @@ def test_a_range_that_has_filled_gets_another_plan(graph):
 def test_a_generated_function_counts_no_range_until_it_runs_too_long(graph):
     for _ in range(12):
         graph.run(BY_ID, x=998)
-    with patch.object(RangeCounter, "rows", side_effect=AssertionError):
+    with patch.object(Measurement, "size", side_effect=AssertionError):
         graph.run(BY_ID, x=999)
     assert start_of(graph, BY_ID, x=0) == "b"
 
@@ -80,6 +87,12 @@ def test_a_generated_function_counts_no_range_until_it_runs_too_long(graph):
 def test_a_bound_that_fails_or_is_missing_is_guessed(graph):
     for bound in ("$missing", "1 / 0"):
         assert estimate_of(graph, f"MATCH (a:P) WHERE a.id > {bound} RETURN a") == 300
+
+
+def test_a_sample_does_not_follow_the_period_of_its_values():
+    graph = Graph("UNWIND range(0, 1999) AS i CREATE (n:P {id: i})-[:R]->(n)")
+    text = "MATCH (a:P)-->(b) WHERE a.id % 2 = 1 RETURN b"
+    assert estimate_of(graph, text) == pytest.approx(1_000, rel=0.3)
 
 
 def test_conditions_within_a_repetition_reduce_its_paths(graph):

@@ -1,0 +1,78 @@
+"""The sizes that depend on a run's values, which the planner asks for with ``Statistics.measure``.
+
+``statements/measurements.py`` measures them, and ``statements/plan_variants.py`` replaces a plan
+when they have changed much.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.plan import HIDDEN, KeyRange
+from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
+
+__all__ = [
+    "SAMPLED_VALUE",
+    "IndexProbe",
+    "ListProbe",
+    "Measure",
+    "Probe",
+    "SampleProbe",
+    "not_measured",
+    "sample_probe",
+]
+
+SAMPLED_VALUE = f"{HIDDEN}sampled"
+
+
+@dataclass(frozen=True, slots=True)
+class IndexProbe:
+    """The number of entries in a range of an index."""
+
+    entity: str
+    label: str
+    keys: tuple[str, ...]
+    bounds: KeyRange
+
+
+@dataclass(frozen=True, slots=True)
+class SampleProbe:
+    """The number of entities whose property passes a test of the variable ``SAMPLED_VALUE``."""
+
+    entity: str
+    label: str | None
+    key: str
+    test: s.Expression
+
+
+@dataclass(frozen=True, slots=True)
+class ListProbe:
+    """The length of a list."""
+
+    members: s.Expression
+
+
+Probe = IndexProbe | SampleProbe | ListProbe
+# Gives None for a size that cannot be known before the statement runs.
+Measure = Callable[[Probe], float | None]
+
+
+def not_measured(_: Probe) -> None:
+    """The measure for a plan that knows no values."""
+
+
+def sample_probe(entity: str, label: str | None, test: s.Expression) -> SampleProbe | None:
+    """The probe for a predicate, if it reads nothing of its row but a single property."""
+    read = {
+        part
+        for part in descendants(test)
+        if isinstance(part, s.Property) and isinstance(part.subject, s.Variable)
+    }
+    if len(read) != 1:
+        return None
+    value = read.pop()
+    test = rewrite(test, lambda part: s.Variable(SAMPLED_VALUE) if part == value else None)
+    is_closed = free_variables(test) == {SAMPLED_VALUE}
+    return SampleProbe(entity, label, value.key, test) if is_closed else None

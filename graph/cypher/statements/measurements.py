@@ -1,0 +1,183 @@
+"""Measures the planner's probes (``planner/probes.py``) for the parameters of one run.
+
+A range index counts its entries between two keys. Any other predicate is evaluated on a sample of
+its property. A restricted user gets no count of an index, which includes hidden entities.
+
+This happens outside of the statement's limits, so only cheap expressions of small values are
+evaluated. An error makes the size unknown. The run reports it, if a row reaches that expression.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping
+from random import Random
+
+from msgspec import Struct
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.expressions.expressions import compile_expression, true_rows
+from rayft.graph.cypher.planner.probes import SAMPLED_VALUE, IndexProbe, Probe, SampleProbe
+from rayft.graph.cypher.planner.samples import Sample
+from rayft.graph.cypher.runtime.evaluation import Context, Moment, Scope
+from rayft.graph.cypher.syntax.trees import walk
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.schema import RANGE
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.vector import Chunk, Kind, Vector
+
+__all__ = ["Measurement", "RunValues", "measurement_of"]
+
+_CHEAP_PARTS = (
+    s.Arithmetic,
+    s.Comparison,
+    s.IsNull,
+    s.MapLiteral,
+    s.Parameter,
+    s.Property,
+    s.Unary,
+)
+_CHEAP_FUNCTIONS = frozenset(
+    (
+        *("date", "datetime", "duration", "localdatetime", "localtime", "time", "timestamp"),
+        *("abs", "coalesce", "size", "tofloat", "tointeger", "tolower", "tostring", "toupper"),
+    )
+)
+_PARTS_MAX = 24
+# The characters of a small string, and the members of a small list or map.
+_CHARS_MAX, _MEMBERS_MAX = 256, 16
+# A sample serves this many runs. Then a new one shows what has been written since.
+_SAMPLE_USES = 32
+_UNUSED_RANDOM = Random(0)  # noqa: S311  # no cheap function is random
+
+
+class RunValues(Struct, frozen=True):
+    """The parameters of a run, with its lifted literals, and its time."""
+
+    parameters: Mapping[str, object]
+    now: Moment
+
+
+class Measurement(ABC):
+    """A probe, compiled. Threads share it, and at worst take a sample twice."""
+
+    def size(self, root: GraphReads, values: RunValues | None) -> float | None:
+        """The size for some values; None if it is not known."""
+        if values is None:
+            return None
+        try:
+            return self._size(Context(root, values.parameters, values.now, _UNUSED_RANDOM))
+        except CorruptionError:
+            raise
+        except (GraphError, OverflowError):
+            return None
+
+    @abstractmethod
+    def _size(self, context: Context) -> float | None: ...
+
+
+def measurement_of(probe: Probe) -> Measurement | None:
+    """The measurement for a probe; None if that depends on rows, or might take long."""
+    if isinstance(probe, IndexProbe):
+        return _IndexCount(probe) if all(map(_is_cheap, probe.bounds.given)) else None
+    if isinstance(probe, SampleProbe):
+        return _SampleCount(probe) if _is_cheap(probe.test) else None
+    is_given = all(isinstance(part, (s.Parameter, s.Property)) for part in walk(probe.members))
+    return _ListLength(probe.members) if is_given else None
+
+
+class _IndexCount(Measurement):
+    def __init__(self, probe: IndexProbe) -> None:
+        self._probe, self._shape = probe, probe.bounds.shape
+        self._given = [compile_expression(value, Scope({})) for value in probe.bounds.given]
+
+    def _size(self, context: Context) -> float | None:
+        probe, root = self._probe, context.root
+        index = root.find_index(probe.label, probe.keys, RANGE, probe.entity)
+        if index is None or root.restrictions is not None:
+            return None
+        if not all(_are_usable(value.parameters, context) for value in self._given):
+            return None
+        low, high = self._shape.bounds([value.value(context) for value in self._given])
+        entries = counts_of(root).range_entries(index)
+        return float(min(entries.count(low, high), entries.size))
+
+
+class _SampleCount(Measurement):
+    def __init__(self, probe: SampleProbe) -> None:
+        self._probe = probe
+        self._test = compile_expression(probe.test, Scope({SAMPLED_VALUE: None}))
+        self._sample: tuple[str, Vector, int] | None = None  # with its database and its total
+        self._uses = 0
+
+    def _size(self, context: Context) -> float | None:
+        values, total = self._sampled(context.root)
+        if not len(values) or not _are_usable(self._test.parameters, context):
+            return None
+        rows = Chunk({SAMPLED_VALUE: values}, len(values))
+        passed = int(true_rows(self._test.evaluate(rows, context)).sum())
+        return max(passed, 0.5) * total / len(values)  # the sample may have missed some
+
+    def _sampled(self, root: GraphReads) -> tuple[Vector, int]:
+        probe, sample = self._probe, self._sample
+        self._uses += 1
+        if sample is None or sample[0] != root.database or self._uses > _SAMPLE_USES:
+            values, total = Sample(root).some_values(probe.entity, probe.label, probe.key)
+            self._sample = sample = root.database, _detached(values), total
+            self._uses = 0
+        return sample[1:]
+
+
+class _ListLength(Measurement):
+    def __init__(self, members: s.Expression) -> None:
+        self._members = compile_expression(members, Scope({}))
+
+    def _size(self, context: Context) -> float | None:
+        members = self._members.value(context)
+        return float(len(members)) if isinstance(members, (list, tuple)) else None
+
+
+def _detached(values: Vector) -> Vector:
+    """Stored values in a form that keeps nothing of the store alive; none if some are large."""
+    if values.kind in (Kind.BOOL, Kind.INT, Kind.FLOAT):
+        return values
+    if isinstance(values, TemporalVector):
+        return TemporalVector(values.type, values.cells, values.present, values.zones)
+    listed = values.to_list()
+    return Vector.from_values(listed if all(map(_is_small, listed)) else [])
+
+
+def _is_cheap(expression: s.Expression) -> bool:
+    parts = [*walk(expression)]
+    return len(parts) <= _PARTS_MAX and all(map(_is_cheap_part, parts))
+
+
+def _is_cheap_part(part: s.Expression) -> bool:
+    match part:
+        case s.FunctionCall(name):
+            return name.removesuffix(".truncate") in _CHEAP_FUNCTIONS
+        case s.Binary(operator):
+            return operator != "=~"
+        case s.Variable(name):
+            return name == SAMPLED_VALUE
+        case s.Literal(value):
+            return _is_small(value)
+    return isinstance(part, _CHEAP_PARTS)
+
+
+def _are_usable(names: frozenset[str], context: Context) -> bool:
+    """Whether parameters are small and not null. A null turns an optional filter off."""
+    values = map(context.parameters.get, names)
+    return all(value is not None and _is_small(value) for value in values)
+
+
+def _is_small(value: object, levels: int = 1) -> bool:
+    if isinstance(value, (bytes, str)):
+        return len(value) <= _CHARS_MAX
+    if not isinstance(value, (dict, list, tuple)):
+        return True
+    members = value.values() if isinstance(value, dict) else value
+    is_short = levels > 0 and len(members) <= _MEMBERS_MAX
+    return is_short and all(_is_small(member, levels - 1) for member in members)
