@@ -57,11 +57,12 @@ class _Estimated(NamedTuple):
 class CheapestFirst:
     """Yields the paths by a sum of floats, except those that have an infinite term.
 
-    The reader may lower ``ceiling``, above which the search ends. The search raises
+    The reader may change ``ceiling``, above which the search ends. The search raises
     ``MustListError`` once it has taken far more work than the subgraph is large.
     """
 
-    ceiling = inf
+    def __init__(self, ceiling: float) -> None:
+        self.ceiling = ceiling
 
     def search(self, paths: PathSet, costs: Fold) -> Iterator[RankedPath]:
         graph, starts, last, rest = _estimated(paths, costs)

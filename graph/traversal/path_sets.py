@@ -44,7 +44,10 @@ class PathSet:
     """The paths from ``sources`` to ``ends`` that have ``minimum`` to ``maximum`` steps.
 
     ``sources`` are positions; one that is repeated has its paths again. ``ends`` is a mask of the
-    positions. ``unique`` says what a path may not repeat. In an ``undirected`` subgraph, a
+    positions. A walk of at most ``maximum`` steps leads to each end, and over each entry; that to
+    an end has a step unless ``minimum`` is 0.
+
+    ``unique`` says what a path may not repeat. In an ``undirected`` subgraph, a
     relationship may have an entry at each of its nodes.
     """
 

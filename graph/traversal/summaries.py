@@ -17,7 +17,6 @@ from typing import NamedTuple
 import numpy as np
 
 from rayft.graph.traversal.extremes import best_of_walks, detours_never_pay
-from rayft.graph.traversal.limits import SearchBudget
 from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet, least_hops
 from rayft.graph.traversal.propagation import (
     COMBINE,
@@ -29,7 +28,8 @@ from rayft.graph.traversal.propagation import (
 )
 from rayft.graph.traversal.subgraph import NO_IDS
 from rayft.graph.traversal.unfolding import StateGraph, unfolded
-from rayft.graph.values.vector import IntArray
+from rayft.graph.traversal.waves import propagate_in_waves, waves_of
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["Request", "Summary", "counted_steps", "steps_on_paths", "summarise"]
 
@@ -74,6 +74,9 @@ def summarise(paths: PathSet, request: Request) -> list[Summary]:
     may_search = may_search and all(detours_never_pay(*each) for each in request.measures)
     if not may_search:
         return [_propagated(paths, request)]
+    is_directed = not paths.undirected and paths.unique != "nodes"
+    if is_directed and not request.measures and not request.by_source:
+        return [Summary(paths.ends.nonzero()[0], [])]
     parts = best_of_walks(paths, request.measures, by_source=request.by_source)
     return [Summary(positions, values) for positions, values in parts]
 
@@ -99,19 +102,20 @@ def _of_tree(paths: PathSet, request: Request) -> Summary:
 
 def _propagated(paths: PathSet, request: Request) -> Summary:
     graph = unfolded(paths, [fold for fold, wanted in request.measures if wanted == "each"])
-    flow = _Flow(graph, paths.budget, by_source=request.by_source)
+    flow = _Flow(graph, paths, by_source=request.by_source)
     columns = [flow.measured(fold, wanted) for fold, wanted in request.measures]
     # A measure without nulls also tells which states have a path.
     complete = [at for at, (fold, _) in enumerate(request.measures) if not fold.has_nulls]
-    found = columns[complete[0]] if complete and not request.counts else flow.counts(paths)
-    rows = np.flatnonzero([value is not None for value in found])
-    states = flow.outputs.take(rows)
-    counts = [n if n < 1 << 63 else _TOO_MANY for n in found if n] if request.counts else []
+    if complete and not request.counts:
+        counts, has_path = NO_IDS, columns[complete[0]][1]
+    else:
+        counts, has_path = flow.counts()
+    states = flow.outputs[has_path]
     used = graph.used.take(states).tolist() if request.trails else []
     return Summary(
         graph.positions.take(states),
-        [np.array(column, dtype=object).take(rows) for column in columns],
-        np.array(counts, dtype=np.int64),
+        [values[has_path] for values, _ in columns],
+        counts,
         [graph.trails[number] for number in used],
     )
 
@@ -119,18 +123,44 @@ def _propagated(paths: PathSet, request: Request) -> Summary:
 class _Flow:
     """Propagates values from the starts to the accepting states, or back. Those are ``outputs``."""
 
-    def __init__(self, graph: StateGraph, budget: SearchBudget, *, by_source: bool) -> None:
+    def __init__(self, graph: StateGraph, paths: PathSet, *, by_source: bool) -> None:
         finals = graph.accepting.nonzero()[0]
-        self._ends, self._budget, self._by_source = graph.positions.take(finals), budget, by_source
-        self._moves = graph.moves.reversed() if by_source else graph.moves
-        self._inputs, self.outputs = (finals, graph.starts) if by_source else (graph.starts, finals)
+        self._ends, self._paths, self._by_source = graph.positions.take(finals), paths, by_source
+        self._moves, self._waves = graph.moves, waves_of(graph, paths.budget) or []
+        self._inputs, self.outputs = graph.starts, finals
+        if by_source:
+            self._moves, self._inputs, self.outputs = graph.moves.reversed(), finals, graph.starts
+            self._waves = [wave.reversed() for wave in reversed(self._waves)]
 
-    def counts(self, paths: PathSet) -> Values:
-        ones = np.ones(len(paths.subgraph.targets), dtype=np.int64)
-        return self._results(Fold("*", np.ones_like(paths.sources), ones), "sum")
+    def counts(self) -> tuple[IntArray, BoolArray]:
+        """The number of paths for each output that has any, and which outputs those are."""
+        ones = np.ones(len(self._paths.subgraph.targets), dtype=np.int64)
+        fold = self._oriented(Fold("*", np.ones_like(self._paths.sources), ones))
+        counts, has_path = self._in_waves(fold, "sum") or _as_arrays(self._results(fold, "sum"))
+        return _as_counts(counts[has_path]), has_path
 
-    def measured(self, fold: Fold, wanted: str) -> Values:
-        """The value of each output. A total beyond the range of integers is a float."""
+    def measured(self, fold: Fold, wanted: str) -> tuple[Numbers, BoolArray]:
+        """The value of each output, and whether it has one."""
+        fold = self._oriented(fold)
+        return self._in_waves(fold, wanted) or _as_arrays(self._exactly(fold, wanted))
+
+    def _oriented(self, fold: Fold) -> Fold:
+        """The fold with a first value for each input, and perhaps a last one for each output."""
+        first, last = fold.first, None if fold.last is None else fold.last.take(self._ends)
+        if self._by_source:
+            first, last = fold.neutral(len(self._ends)) if last is None else last, first
+        return Fold(fold.operator, first, fold.terms, last)
+
+    def _in_waves(self, fold: Fold, wanted: str) -> tuple[Numbers, BoolArray] | None:
+        if not self._waves or fold.has_nulls:
+            return None
+        if fold.terms.dtype == np.float64 and self._paths.minimum and fold.operator in ("+", "*"):
+            fold = Fold(fold.operator, *[each.astype(np.float64) for each in fold.operands])
+        budget = self._paths.budget
+        return propagate_in_waves(self._waves, self._inputs, self.outputs, fold, wanted, budget)
+
+    def _exactly(self, fold: Fold, wanted: str) -> Values:
+        """The values by plain Python. A total beyond the range of integers is a float."""
         if fold.operator != "*":
             values = self._results(fold, wanted)
         elif wanted == "sum":
@@ -159,12 +189,10 @@ class _Flow:
             raise MustListError
 
     def _results(self, fold: Fold, wanted: str) -> Values:
-        first, last = fold.first, None if fold.last is None else fold.last.take(self._ends)
-        if self._by_source:
-            first, last = fold.neutral(len(self._ends)) if last is None else last, first
+        first, last = fold.first, fold.last
         pairs = zip(self._inputs.tolist(), first.tolist(), strict=True)
         seeds = [(state, value) for state, value in pairs if value is not None]
-        moves, budget, outputs = self._moves, self._budget, self.outputs.tolist()
+        moves, budget, outputs = self._moves, self._paths.budget, self.outputs.tolist()
         if wanted == "sum" and fold.operator == "+":
             counts, totals = propagate_sums(moves, seeds, fold.terms, budget)
             added = [0] * len(outputs) if last is None else last.tolist()
@@ -186,8 +214,16 @@ class _Flow:
         return [None if a is None or b is None else combine(a, b) for a, b in operands]
 
 
+def _as_arrays(values: Values) -> tuple[Numbers, BoolArray]:
+    return Vector.objects(values).data, np.array([v is not None for v in values], dtype=np.bool_)
+
+
+def _as_counts(counts: Numbers) -> IntArray:
+    return np.where(counts <= np.iinfo(np.int64).max, counts, _TOO_MANY).astype(np.int64)
+
+
 def steps_on_paths(paths: PathSet) -> IntArray:
-    """The entries that lie on some path, the nearest to a source first.
+    """The entries that lie on some path. In a chain or a hierarchy, the nearest come first.
 
     Raises ``MustListError`` if that depends on the trails within a large component.
     """
@@ -198,6 +234,8 @@ def steps_on_paths(paths: PathSet) -> IntArray:
         is_used[:] = False
         is_used[counted_steps(paths)[1]] = True
     entries = is_used.nonzero()[0]
+    if len(entries) > 2 * len(subgraph.nodes):
+        return entries
     hops = least_hops(subgraph, paths.sources, budget).take(subgraph.sources().take(entries))
     return entries.take(hops.argsort(kind="stable"))
 
@@ -216,6 +254,5 @@ def counted_steps(paths: PathSet) -> tuple[IntArray, IntArray, IntArray]:
     before = counts_from(graph.moves, graph.starts)
     after = counts_from(graph.moves.reversed(), graph.accepting.nonzero()[0])
     of_sources, of_moves = after[graph.starts], before[graph.moves.tails] * after[graph.moves.heads]
-    counts = np.concatenate((of_sources, of_moves))
-    counts = np.where(counts < 1 << 63, counts, _TOO_MANY).astype(np.int64)
+    counts = _as_counts(np.concatenate((of_sources, of_moves)))
     return paths.sources[of_sources > 0], graph.moves.entries[of_moves > 0], counts[counts != 0]

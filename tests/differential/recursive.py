@@ -23,13 +23,15 @@ from rayft.graph.cypher.operators.paths.methods import (
     corridor,
     cycles,
     meetings,
+    nearby,
     summary,
 )
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.cypher.rules.paths import methods
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
-from rayft.graph.traversal import components, summaries
+from rayft.graph.traversal import components, summaries, waves
+from tests.differential.compare import always_counting, always_memoizing
 from tests.unit.graph.engine.engine_support import Graph, plain
 
 WEIGHTS = {
@@ -120,6 +122,8 @@ ENDINGS = [
     "WITH b AS a, a AS b, p, relationships(p) AS r WHERE a.w < 5 RETURN KEYS AGGREGATE AS x",
     "MATCH q = (b)-[:R*]->(c) RETURN KEYS AGGREGATE AS x, max(length(q)) AS y",
     "MATCH (b)-[:S]->(c) RETURN KEYS AGGREGATE AS x",
+    "WITH b, min(FOLD) AS v WHERE v <= 2 RETURN b.id, v",
+    "MATCH (b)--() RETURN sum(b.w) AS x, avg(FOLD) AS y",
     "RETURN DISTINCT a.id",
     "RETURN DISTINCT b.id, FOLD AS v",
     *["RETURN FOLD AS v ORDER BY v DIRECTION LIMIT $k"] * 2,
@@ -142,6 +146,8 @@ ENDINGS = [
     "MATCH q = (b)<-[:R*]-({id: 1}) RETURN FOLD + length(q) AS v ORDER BY v DIRECTION LIMIT $k",
     "RETURN [e IN r | e.id] AS l",
 ]
+ROUTE = "MATCH (a:N {id: $a}), (b:N {id: $b}) MATCH PATTERN"
+COST = "reduce(s = 0, e IN r | s + e.KEY)"
 FORMS = [
     *["BOUND MATCH PATTERN WHERE CONDITION ENDING"] * 12,
     *["BOUND OPTIONAL MATCH PATTERN WHERE CONDITION ENDING"] * 3,
@@ -159,6 +165,11 @@ FORMS = [
     "BOUND MATCH (a)STEP(m)<-[:R*]-(b) RETURN DISTINCT m.id",
     f"{PAIRS} MATCH (a)-[*]->(m)<-[*]-(b) RETURN DISTINCT a.id, b.id, m.id",
     f"{PAIRS} MATCH (a)<-[:R*0..]-(m {{w: 1}})-[:R*0..]->(b) RETURN a.id, b.id, max(m.id) AS x",
+    "BOUND MATCH p = (a)-[:R*]-(b) UNWIND tail(nodes(p)) AS n RETURN DISTINCT a.id, n.id",
+    f"{ROUTE} RETURN min({COST}) AS v",
+    f"{ROUTE} RETURN {COST} AS v ORDER BY v LIMIT $k",
+    f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE CONDITION RETURN {COST} AS v ORDER BY v LIMIT $k",
+    f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE {COST} < 3 ENDING",
     "MATCH (a:N)STEP(b)-[:R*0..]->(a) RETURN a.id, b.id, count(*) AS x",
     "BOUND MATCH p = (a)-->()STEP()-[:R]->(b) RETURN KEYS AGGREGATE AS x",
     "BOUND MATCH (a)(()-[:R]->(m)-[:S]->(n) WHERE m.w <> n.w)+(b) RETURN DISTINCT a.id, b.id",
@@ -168,6 +179,9 @@ METHODS = [
     (best.BestPathsOperator, "_best"),
     (corridor.Corridor, "allows"),
     (cycles.OnCycleOperator, "_on_cycles"),
+    (nearby.Surroundings, "route"),
+    (nearby.Surroundings, "within"),
+    (summaries, "propagate_in_waves"),
     (summaries, "_of_tree"),
     (summaries, "_propagated"),
     (summaries, "best_of_walks"),
@@ -244,12 +258,16 @@ def eager_methods(seed, answered):
         return counted
 
     with ExitStack() as stack:
+        stack.enter_context(always_counting() if seed % 2 else always_memoizing())
         for module, name, value in [
             (base, "MANY_PATHS", 0 if seed % 4 else 2_000),
             (blocks, "_MANY_TRAILS", 0),
             (components, "_SCIPY_SIZE_MIN", seed % 2 * 400),
             (corridor, "_SEARCHES_MAX", 3),
             (cycles, "_ROWS_MIN", 2),
+            (best, "_RADII", (1, 2)),
+            (nearby, "_NODE_WORK", seed % 5 // 3 << 40),
+            (waves, "_WAVE_MOVES_MIN", seed % 3 // 2 * 128),
             (methods, "_MANY_ROWS", 0),
             (summary, "_NODES_PER_END", 2),
             (summary, "_SHARING_ROWS_MIN", 1),

@@ -27,7 +27,8 @@ def heeds_duplicates(item: AggregateItem) -> bool:
 
 def takes_weights(item: AggregateItem) -> bool:
     """Whether an aggregate does without a row for each duplicate."""
-    return item.distinct or bool(definition_of(item.function).partials)
+    has_weight = len(item.arguments) > 1
+    return item.distinct or (bool(definition_of(item.function).partials) and not has_weight)
 
 
 def weighted(item: AggregateItem, weight: Expression) -> AggregateItem:

@@ -31,6 +31,7 @@ from rayft.graph.cypher.functions.aggregates import (
     make_aggregate,
 )
 from rayft.graph.cypher.functions.aggregates_lists import CollectAggregate
+from rayft.graph.cypher.syntax import FunctionCall
 from rayft.graph.values.semantics import group_key
 from rayft.graph.values.vector import Kind
 
@@ -42,9 +43,20 @@ _NESTED = frozenset((list, tuple, dict))
 def _aggregation(
     g: Generator, plan: p.Aggregation, enclosing: Enclosing
 ) -> AbstractContextManager[Row]:
+    plan = replace(plan, aggregates=tuple(map(_without_path_count, plan.aggregates)))
     if any(len(item.arguments) > 1 for item in plan.aggregates):
         return embedded(g, plan, enclosing)
     return (_grouped if plan.keys else _total)(g, plan, enclosing)
+
+
+def _without_path_count(item: p.AggregateItem) -> p.AggregateItem:
+    """Generated code lists its paths, so each row has the weight 1."""
+    match item.function, item.arguments:
+        case "path_count", (FunctionCall("@path_count"),):
+            return replace(item, function="count", arguments=())
+        case function, (value, FunctionCall("@path_count")):
+            return replace(item, function=function.removesuffix("_of_sums"), arguments=(value,))
+    return item
 
 
 @contextmanager

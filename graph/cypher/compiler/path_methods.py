@@ -15,7 +15,7 @@ from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.paths.methods.base import CompiledFold, MethodParts, RowTest
 from rayft.graph.cypher.operators.paths.methods.best import BestPathsOperator
 from rayft.graph.cypher.operators.paths.methods.cycles import OnCycleOperator
-from rayft.graph.cypher.operators.paths.methods.meetings import CommonEndsOperator
+from rayft.graph.cypher.operators.paths.methods.meetings import ROW, CommonEndsOperator
 from rayft.graph.cypher.operators.paths.methods.summary import PathSummaryOperator
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.steps import Steps
@@ -50,7 +50,7 @@ def _common_ends(
     compiler: Compiler, plan: p.CommonEnds, outer: Columns
 ) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    listing, _ = compiler.compile(plan.listing, columns)
+    listing, _ = compiler.inner(plan.listing, columns, ROW)
     return CommonEndsOperator(source, plan, listing), columns | {plan.target: Kind.NODE}
 
 
@@ -90,7 +90,9 @@ def _fold(
     values = at_node(fold.at_source, step.source), fold.term, at_node(fold.at_target, step.target)
     first, term, last = (step_value(compiler, value, columns) for value in values)
     assert first is not None and term is not None
-    return CompiledFold(fold.operator, first, term, last)
+    from_zero = fold.at_source in ((s.Literal(0),), (s.Literal(0.0),)) and last is None
+    is_plain_sum = fold.operator == "+" and from_zero and term.uses == {p.EDGE}
+    return CompiledFold(fold.operator, first, term, last, is_plain_sum)
 
 
 def _combined(operator: str, left: s.Expression, right: s.Expression) -> s.Expression:

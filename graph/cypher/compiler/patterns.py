@@ -13,6 +13,7 @@ from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.paths import variable
 from rayft.graph.cypher.operators.paths.ends import EndsOperator
 from rayft.graph.cypher.operators.paths.methods.corridor import Goal
+from rayft.graph.cypher.operators.paths.methods.nearby import CostLimit
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
 from rayft.graph.cypher.operators.paths.step_traits import step_traits
@@ -155,7 +156,7 @@ def _goal(compiler: Compiler, plan: p.VariableExpand) -> Goal | None:
     limit = None
     if plan.cost_limit is not None and (term := step_value(compiler, plan.cost_limit[0], {})):
         initial, bound = (compiler.expression(value, {}) for value in plan.cost_limit[1:])
-        limit = term, initial, bound
+        limit = CostLimit(term, initial, bound)
     target = plan.target if plan.into else None
     return Goal(plan.source, target, plan.reverse, step_value(compiler, passes, {}), limit)
 

@@ -366,7 +366,7 @@ _DEFINITIONS = {
         partial(ExtremeAggregate, greatest=False), ("min",), "min", ignores_duplicates=True
     ),
     "partial_sum": Definition(PartialSumAggregate, ignores_order=False),
-    "path_count": Definition(PathCountAggregate),
+    "path_count": Definition(PathCountAggregate, ("path_count",), "path_count"),
     "percentilecont": Definition(partial(PercentileAggregate, continuous=True)),
     "percentiledisc": Definition(partial(PercentileAggregate, continuous=False)),
     "stdev": Definition(partial(DeviationAggregate, population=False), ignores_order=False),

@@ -35,10 +35,22 @@ def with_goal(
     ]
     if (test := all_of(tests)) is not None and not step.into:
         step = replace(step, end_test=substitute(test, {s.Variable(step.target): _STEP}))
+    match readers[len(own) :]:
+        case [
+            p.Aggregation(below, keys, (p.AggregateItem(name, "min", (value,)),)) as least,
+            *rest,
+        ]:
+            # If the least value of a group must pass a bound, no path beyond it matters.
+            if not is_random_step(least):
+                own += [p.Project(below, (*keys, (name, value))), *takewhile(_is_filter, rest)]
+    if not any(_upper_bounds(_conditions(own, set()))):
+        return step
     uses = PathUses(step, own, fresh)
-    for value, _, bound in _upper_bounds(_conditions(uses.bare, set())):
+    for value, is_closed, bound in _upper_bounds(_conditions(uses.bare, set())):
         column = uses.values.get(value, value) if _is_assigned_once(value, own) else None
         match uses.folds.get(column.name) if isinstance(column, s.Variable) else None:
+            case p.PATH_LENGTH if step.longest is None:
+                step = replace(step, longest=(bound, is_closed))
             case p.PathFold("+", term, (initial,), ()) if is_constant(initial):
                 if free_variables(term) == {p.EDGE}:
                     return replace(step, cost_limit=(term, initial, bound))
@@ -61,6 +73,10 @@ def with_bounds(step: p.ShortestPath, readers: Sequence[p.Plan]) -> p.ShortestPa
 def _is_plain(step: p.Plan) -> bool:
     """Whether nobody can tell that a step has not seen a row which is dropped later."""
     return is_row_wise(step) and not is_random_step(step) and not asserts(own_parts(step))
+
+
+def _is_filter(step: p.Plan) -> bool:
+    return isinstance(step, p.Filter)
 
 
 def _is_assigned_once(value: s.Expression, readers: Sequence[p.Plan]) -> bool:

@@ -89,6 +89,7 @@ def needs_of(uses: PathUses) -> PathNeeds | None:
         summed = {by for name in wanted if wanted[name] in _SUMS for _, by in requests[name]}
         items = tuple(_weighted(item, uses.count, item.name in summed) for item in last.aggregates)
         readers[-1] = replace(last, aggregates=items)
+        counts = uses.count in free_variables(items)
     return PathNeeds(
         kept=frozenset(requests.keys() - kinds.keys()),
         measures=tuple(p.PathMeasure(name, *key) for key, name in columns.items()),

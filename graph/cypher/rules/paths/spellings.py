@@ -128,7 +128,7 @@ class PathScope:
         if name == "apoc.coll.sum":
             # The function itself refuses the elements that it cannot add.
             number = s.FunctionCall(name, (s.ListLiteral((listed.value,)),))
-            return self._fold(listed, s.Literal(0.0), _Update("+", number))
+            return self._fold(listed, s.Literal(0.0), _Update("+", number, in_order=False))
         if operator := _EXTREMES.get(name):
             return self._fold(listed, _NEUTRAL[operator], _Update(operator, listed.value))
         return None

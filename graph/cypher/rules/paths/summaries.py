@@ -72,7 +72,8 @@ def _can_summarise(step: p.VariableExpand, needs: PathNeeds) -> bool:
     if is_each and step.cost_limit is not None:
         return False  # the listing stops at the limit, and a summary would go on
     if step.direction is s.Direction.BOTH and step.mode is not s.PathMode.WALK:
-        return step.minimum <= 1 and not (needs.count or needs.continued or is_each)
+        counts = needs.count or any(measure.is_total for measure in needs.measures)
+        return step.minimum <= 1 and not (counts or needs.continued or is_each)
     return True
 
 

@@ -163,9 +163,12 @@ class PathUses:
         forms: dict[PathList | None, s.Expression] = {
             PathList(p.EDGE): relationships,
             PathList(p.STEP, has_first=True): nodes,
-            PathList(p.STEP): call("tail", nodes),
-            PathList(p.FROM): s.Slice(nodes, None, s.Literal(-1)),
         }
+        if (
+            self.expansion.direction is not s.Direction.BOTH
+        ):  # or a step may come in both directions
+            forms[PathList(p.STEP)] = call("tail", nodes)
+            forms[PathList(p.FROM)] = s.Slice(nodes, None, s.Literal(-1))
         if (form := forms.get(self._scope.list_of(source))) is not None:
             self._guards[form] = call("coalesce", form, source)
         return form

@@ -8,7 +8,7 @@ not apply, or if it meets an error. So an error comes from the listing, and only
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass, replace
 
 import numpy as np
@@ -18,10 +18,12 @@ from rayft.graph.cypher.operators.apply import exists
 from rayft.graph.cypher.operators.base import Execution, Operator, pick, slices
 from rayft.graph.cypher.operators.deferred_errors import has_deferred_error
 from rayft.graph.cypher.operators.paths.methods.inputs import gathered, rows_with_nodes
+from rayft.graph.cypher.operators.paths.methods.nearby import Surroundings, surroundings
 from rayft.graph.cypher.operators.paths.methods.values import (
     ENTRY_BYTES,
     Attempt,
     RowContext,
+    TooManyPathsError,
 )
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.steps import StepValue
@@ -37,6 +39,7 @@ from rayft.graph.traversal.path_sets import (
     PathSet,
     Unique,
 )
+from rayft.graph.traversal.subgraph import Subgraph
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["MANY_PATHS", "CompiledFold", "MethodParts", "PathMethodOperator", "RowTest"]
@@ -75,6 +78,7 @@ class CompiledFold:
     first: StepValue
     term: StepValue
     last: StepValue | None
+    is_plain_sum: bool  # it adds a value of each relationship to 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +108,11 @@ class PathMethodOperator(Operator):
     def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
         """The output for input rows that have their nodes."""
 
+    @property
+    def row_cost(self) -> int:
+        """The cost of a listed path for the later steps, if that of listing it is 1."""
+        return 1
+
     def completed(self, listed: Chunk) -> Chunk:
         """Listed paths with the further columns of this operator."""
         return listed
@@ -132,6 +141,7 @@ class PathMethodOperator(Operator):
         while start < count:
             stop = min(start + batch, count)
             paths_max = MANY_PATHS if is_shallow else _FEW_PATHS * (stop - start) * (count > 1)
+            paths_max //= self.row_cost
             if (few := self.listed_if_few(execution, rows_of(start, stop), paths_max)) is not None:
                 listed = 0
                 for found in few:
@@ -174,6 +184,18 @@ class PathMethodOperator(Operator):
             return self._matches(execution, found)
         return None
 
+    def first_paths(self, execution: Execution, chunk: Chunk) -> Generator[Chunk, None, bool]:
+        """List a few paths, which may satisfy a LIMIT. Returns whether they were all."""
+        listing = self.parts.listing
+        if not isinstance(listing, VariableExpandOperator):
+            return False
+        paths_max = min(_FEW_PATHS // self.row_cost, MANY_PATHS)
+        try:
+            yield from self._matches(execution, listing.rows_for(execution, chunk, paths_max))
+        except TooManyPathsError:
+            return False
+        return True
+
     def _matches(self, execution: Execution, chunks: Iterable[Chunk]) -> Iterator[Chunk]:
         for chunk in chunks:
             if self.parts.ends is not None:
@@ -182,13 +204,26 @@ class PathMethodOperator(Operator):
                 yield self.completed(chunk)
 
     def path_set(
-        self, execution: Execution, group: Chunk, sources: IntArray, hops_max: int | None = None
+        self,
+        execution: Execution,
+        group: Chunk,
+        sources: IntArray,
+        within: Subgraph | int | None = None,
     ) -> PathSet:
-        """The paths from some nodes, for a group whose rows agree in their context."""
-        step, steps = self.parts.expansion, self.parts.listing.steps.bounded(execution)
-        maximum = min((n for n in (steps.maximum, hops_max) if n is not None), default=None)
-        network = steps.network(execution, group, 0, step.reverse)
-        subgraph = reached_subgraph(network, distinct(sources), maximum)
+        """The paths from some nodes, for a group whose rows agree in their context.
+
+        They may be restricted to those ``within`` a subgraph, or within a number of steps.
+        """
+        step, listing = self.parts.expansion, self.parts.listing
+        steps, starts = listing.steps.bounded(execution), distinct(sources)
+        goal = listing.goal if isinstance(listing, VariableExpandOperator) else None
+        if within is None and goal is not None and goal.cost_limit is not None:
+            row = RowContext(execution, group)
+            within = goal.cost_limit.subgraph(row, steps, starts, reverse=step.reverse)
+        maximum = min((n for n in (steps.maximum, within) if isinstance(n, int)), default=None)
+        if not isinstance(subgraph := within, Subgraph):
+            network = steps.network(execution, group, 0, step.reverse)
+            subgraph = reached_subgraph(network, starts, maximum)
         execution.budget.expect(ENTRY_BYTES * subgraph.size)
         starts, ends = subgraph.positions(sources), np.zeros(len(subgraph.nodes), dtype=np.bool_)
         ends[subgraph.targets] = True
@@ -206,6 +241,26 @@ class PathMethodOperator(Operator):
         return PathSet(
             subgraph, starts, ends, steps.minimum, maximum, unique, undirected, execution.budget
         )
+
+    def surroundings(self, execution: Execution, group: Chunk) -> Surroundings | None:
+        """The surroundings of a single row's source, if the only fold is a plain sum of weights."""
+        step, (fold, *others) = self.parts.expansion, self.parts.folds
+        if others or not fold.is_plain_sum or step.reverse:
+            return None
+        steps, sources = (
+            self.parts.listing.steps.bounded(execution),
+            group.columns[step.source].data,
+        )
+        return surroundings(RowContext(execution, group), steps, fold.term, sources, reverse=False)
+
+    def cheapest_route(self, execution: Execution, group: Chunk) -> Subgraph | None:
+        """One cheapest path between the two nodes of a single row, if a local search finds it."""
+        step = self.parts.expansion
+        if not step.into or step.minimum > 1:
+            return None
+        source, target = (group.columns[name].data.item(0) for name in (step.source, step.target))
+        around = None if source == target else self.surroundings(execution, group)
+        return None if around is None else around.route(target)
 
     def fold_of(self, execution: Execution, group: Chunk, paths: PathSet, at: int) -> Fold:
         """Evaluate one of the folds. Raises ``MustListError`` unless its values are ordinary."""

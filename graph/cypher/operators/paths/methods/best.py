@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
+from math import inf
 
 import numpy as np
 
@@ -18,6 +19,7 @@ from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.traversal.best_first import CheapestFirst, RankedPath
 from rayft.graph.traversal.path_sets import Fold, MustListError, PathSet
+from rayft.graph.traversal.subgraph import Subgraph
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
@@ -27,6 +29,8 @@ __all__ = ["BestPathsOperator"]
 _ROUNDING, _NEAR_TIES_MAX = 1e-12, 64
 # The shortest paths are looked for within these lengths before the whole reach is read.
 _LENGTHS = (2, 8, 64)
+# The same for the cheapest paths, in multiples of the mean of a sample of the weights.
+_RADII, _SAMPLED_WEIGHTS = (8, 32), 64
 _BATCH_PATHS_MAX = 1_024
 
 
@@ -51,23 +55,48 @@ class BestPathsOperator(PathMethodOperator):
         if type(count) is not int:
             raise MustListError
         sources = group.columns[self.parts.expansion.source].data
-        is_shortest = self.plan.fold == p.PATH_LENGTH and not self.plan.descending
-        for hops_max in (*(_LENGTHS if is_shortest else ()), None):
-            paths = self.path_set(execution, group, sources, hops_max)
+        count = max(count, 1)
+        stages = [(None, inf)] if self.plan.descending else self._stages(execution, group, count)
+        for within, cost_max in stages:
+            paths = self.path_set(execution, group, sources, within)
             paths = paths.trimmed() if self.plan.descending and not paths.ends.all() else paths
             fold = self.fold_of(execution, group, paths, 0)
-            best = self._first(execution, group, paths, fold, max(count, 1))
-            if len(best) >= count or paths.maximum != hops_max:
+            best = self._first(execution, group, paths, fold, count, cost_max)
+            if len(best) >= count:
                 break
         if len(best) < count and fold.has_nulls:  # the paths that cost null come next
             raise MustListError
         return slices(self._rows(group, paths, best), execution.chunk_rows)
 
+    def _stages(
+        self, execution: Execution, group: Chunk, count: int
+    ) -> Iterator[tuple[Subgraph | int | None, float]]:
+        """Growing parts of the graph, each with the cost up to which it has the best paths."""
+        plan, is_single = self.plan, count == 1 and not self.plan.ties and self.accepts is None
+        if plan.fold == p.PATH_LENGTH:
+            maximum = self.parts.listing.steps.bounded(execution).maximum
+            yield from ((hops, inf) for hops in _LENGTHS if maximum is None or hops < maximum)
+        elif is_single and (route := self.cheapest_route(execution, group)):
+            yield route, inf
+            return
+        elif not self.parts.expansion.into and (around := self.surroundings(execution, group)):
+            weights = around.network.subgraph.weights
+            assert weights is not None
+            usual = float(weights[:: 1 + len(weights) // _SAMPLED_WEIGHTS].mean())
+            yield from ((around.within(1.001 * n * usual), n * usual) for n in _RADII)
+        yield None, inf
+
     def _first(
-        self, execution: Execution, group: Chunk, paths: PathSet, fold: Fold, count: int
+        self,
+        execution: Execution,
+        group: Chunk,
+        paths: PathSet,
+        fold: Fold,
+        count: int,
+        cost_max: float,
     ) -> list[RankedPath]:
         """At least the first ``count`` accepted paths, if there are that many."""
-        order = CheapestFirst()
+        order = CheapestFirst(cost_max)
         ranked = order.search(paths, _as_costs(fold, descending=self.plan.descending))
         best: list[RankedPath] = []
         refused = 0

@@ -12,9 +12,9 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, entity_ids
 from rayft.graph.cypher.operators.paths.histories import Histories
+from rayft.graph.cypher.operators.paths.methods.nearby import CostLimit
 from rayft.graph.cypher.operators.paths.methods.values import ENTRY_BYTES, RowContext
 from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
-from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.storage.base.distinct import distinct, numbered
 from rayft.graph.traversal.breadth import reached_subgraph
 from rayft.graph.traversal.components import strong_components
@@ -27,8 +27,6 @@ __all__ = ["Corridor", "Goal"]
 
 # Rows with more distinct targets, or more distances in all, share some of their searches.
 _SEARCHES_MAX, _DISTANCES_MAX = 256, 1 << 22
-# A cost that is added up in another order may differ by this fraction.
-_ROUNDING = 1e-9
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,14 +34,13 @@ class Goal:
     """Where the paths from the column ``source`` must end.
 
     That is at the column ``target``, or at a node for which ``end_test`` is 1, or anywhere.
-    ``cost_limit`` is that of ``plan.VariableExpand``.
     """
 
     source: str
     target: str | None
     reverse: bool
     end_test: StepValue | None
-    cost_limit: tuple[StepValue, Compiled, Compiled] | None
+    cost_limit: CostLimit | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,9 +65,10 @@ class Corridor:
         sources, valid = entity_ids(chunk.columns[goal.source], Kind.NODE)
         starts = distinct(sources if valid is None else sources[valid])
         network = steps.network(execution, chunk, 0, goal.reverse)
-        self._subgraph = subgraph = reached_subgraph(network, starts, steps.maximum)
+        row, limit = RowContext(execution, chunk), goal.cost_limit
+        near = limit and limit.subgraph(row, steps, starts, reverse=goal.reverse)
+        self._subgraph = subgraph = near or reached_subgraph(network, starts, steps.maximum)
         budget.expect(ENTRY_BYTES * subgraph.size)
-        row = RowContext(execution, chunk)
         ends, self._searches = _ends(row, subgraph, goal)
         if goal.cost_limit is None and len(ends[0]) == len(subgraph.nodes) and not goal.target:
             raise MustListError
@@ -97,7 +95,7 @@ class Corridor:
             places = costs.relationships.searchsorted(trails.matrix(np.arange(len(rows))))
             spent = costs.weights.take(places, mode="clip").sum(axis=1)
             allowed &= spent + costs.rest.take(positions) <= costs.limit
-        return allowed
+        return allowed & (positions >= 0)
 
 
 def _ends(row: RowContext, subgraph: Subgraph, goal: Goal) -> tuple[list[IntArray], IntArray]:
@@ -118,18 +116,16 @@ def _costs(row: RowContext, subgraph: Subgraph, goal: Goal, ends: IntArray) -> _
     """None unless there is a limit on a sum of numbers that are not negative."""
     if goal.cost_limit is None or not len(subgraph.targets):
         return None
-    term, *constants = goal.cost_limit
-    initial, bound = (each.value(row.execution.context) for each in constants)
-    if not {type(initial), type(bound)} <= {int, float}:
+    term, limit = goal.cost_limit.term, goal.cost_limit.radius(row)
+    if limit is None:
         return None
     weights = row.of_steps(term, subgraph, reverse=goal.reverse).astype(np.float64)
-    if (weights < 0).any() or not np.nansum(weights) + abs(initial) < EXACT_FLOAT_MAX:
+    if (weights < 0).any() or not np.nansum(weights) < EXACT_FLOAT_MAX:
         return None
     weights = np.fmin(weights, np.inf)  # a path that costs null passes no limit
     back = replace(subgraph, weights=weights).where(weights < np.inf).transposed()
     rest = least_costs(back, ends, np.zeros(len(ends)), row.execution.budget)
     order = subgraph.relationships.argsort()
-    limit = bound - initial + _ROUNDING * (abs(bound) + abs(initial))
     return _Costs(
         subgraph.relationships.take(order).astype(np.int64), weights.take(order), rest, limit
     )

@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 import numpy as np
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.operators.base import Execution, Operator, page_sizes, pages, pick
+from rayft.graph.cypher.operators.base import Execution, Operator, page_sizes, pages, pick, slices
 from rayft.graph.cypher.operators.paths.methods.inputs import rows_with_nodes
 from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.traversal.breadth import reached_subgraph
 from rayft.graph.traversal.meetings import meeting_nodes
 from rayft.graph.traversal.path_sets import least_hops
+from rayft.graph.traversal.subgraph import Subgraph
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
-__all__ = ["CommonEndsOperator"]
+__all__ = ["ROW", "CommonEndsOperator"]
 
+# The column that numbers the argument of the listing.
+ROW = f"{p.HIDDEN}row of common ends"
 _ELEMENT_BYTES = 200
 
 
@@ -33,29 +35,41 @@ class CommonEndsOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in self.input.stream(execution):
             chunk = rows_with_nodes(execution, chunk, self.plan.sources)
-            for at in range(chunk.length):
+            if chunk.length > 1 and self._has_single_paths(execution, chunk):
+                yield from self._listed(execution, chunk)
+                continue
+            for row in slices(chunk, 1):
                 execution.budget.check()
-                yield from self._rows_for(execution, chunk.slice(at, at + 1))
+                if (ends := self._ends(execution, row)) is None:
+                    yield from self._listed(execution, row)
+                    continue
+                for page in pages(len(ends), page_sizes(execution)):
+                    nodes = Vector(Kind.NODE, ends[page])
+                    yield pick(row, np.zeros_like(nodes.data), {self.plan.target: nodes})
 
-    def _rows_for(self, execution: Execution, row: Chunk) -> Iterator[Chunk]:
-        ends, target = self._ends(execution, row), self.plan.target
-        if ends is None:
-            listed = self.listing.stream(replace(execution, argument=row))
-            columns = (chunk.columns[target] for chunk in listed)
-        else:
-            columns = (
-                Vector(Kind.NODE, ends[page]) for page in pages(len(ends), page_sizes(execution))
-            )
-        for nodes in columns:
-            yield pick(row, np.zeros(len(nodes), dtype=np.int64), {target: nodes})
+    def _listed(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        numbered = chunk.with_columns({ROW: Vector(Kind.INT, np.arange(chunk.length))})
+        target = self.plan.target
+        for found in self.listing.stream(execution.inner(numbered, ROW)):
+            yield pick(chunk, found.columns[ROW].data, {target: found.columns[target]})
+
+    def _reached(self, execution: Execution, chunk: Chunk, sources: IntArray) -> Subgraph:
+        steps = Steps(self.plan.types or None, self.plan.direction, 0, None, None)
+        return reached_subgraph(steps.network(execution, chunk, 0), sources)
+
+    def _has_single_paths(self, execution: Execution, chunk: Chunk) -> bool:
+        """Whether the first paths never branch, as on the way up a tree. Listing is then faster."""
+        with Attempt(execution.budget):
+            subgraph = self._reached(execution, chunk, chunk.columns[self.plan.sources[0]].data)
+            return bool(np.diff(subgraph.offsets).max() <= 1)
+        return False
 
     def _ends(self, execution: Execution, row: Chunk) -> IntArray | None:
         """The nodes, the nearest first; None if their subgraph does not fit in memory."""
         plan, budget = self.plan, execution.budget
         sources = np.concatenate([row.columns[name].data for name in plan.sources])
-        steps = Steps(plan.types or None, plan.direction, plan.minimum, None, None)
         with Attempt(budget):
-            subgraph = reached_subgraph(steps.network(execution, row, 0), sources)
+            subgraph = self._reached(execution, row, sources)
             budget.expect(_ELEMENT_BYTES * subgraph.size)
             first, second = subgraph.positions(sources).tolist()
             found = meeting_nodes(subgraph, (first, second), plan.minimum, budget).nonzero()[0]

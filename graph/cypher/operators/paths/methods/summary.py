@@ -47,6 +47,8 @@ _SHARING_ROWS_MIN = 16
 _NEAR_HOPS, _NEAR_ROWS_MAX = 2, 4_096
 # A subgraph is trimmed if it has this many nodes for each end.
 _NODES_PER_END = 16
+# A later expansion cannot share its work between paths whose relationships it must avoid.
+_CONTINUED_ROW_COST = 64
 # A larger total might overflow in a later product, where the value of each path would not.
 _LARGE_TOTAL = 1 << 40
 
@@ -67,6 +69,12 @@ class PathSummaryOperator(PathMethodOperator):
         self.plan = plan
 
     def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        if (
+            execution.soon
+            and not self._counts_paths
+            and (yield from self.first_paths(execution, chunk))
+        ):
+            return
         ways = self._ways_to_share(execution)
         groups = {way: groups_of(chunk, (*self.parts.context, *ways[way])) for way in ways}
         way = min(groups, key=lambda each: groups[each].max())
@@ -94,6 +102,14 @@ class PathSummaryOperator(PathMethodOperator):
             ways[_Sharing.BACKWARDS] = given
         return ways
 
+    @property
+    def _counts_paths(self) -> bool:
+        return bool(self.plan.count) or any(each.is_total for each in self.plan.measures)
+
+    @property
+    def row_cost(self) -> int:
+        return _CONTINUED_ROW_COST if self.plan.continued else 1
+
     def completed(self, listed: Chunk) -> Chunk:
         added = dict.fromkeys(self.plan.added, Vector.nulls(Kind.OBJECT, listed.length))
         for measure in self.plan.measures:
@@ -105,7 +121,7 @@ class PathSummaryOperator(PathMethodOperator):
 
     def _sources(self, group: Chunk, way: _Sharing) -> IntArray:
         sources = group.columns[self.parts.expansion.source].data
-        return sources if way is _Sharing.POOLED and self.plan.count else distinct(sources)
+        return sources if way is _Sharing.POOLED and self._counts_paths else distinct(sources)
 
     def _summarised(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
         plan, near = self.plan, list[Chunk]()
@@ -113,8 +129,10 @@ class PathSummaryOperator(PathMethodOperator):
             near, group = self._decided_nearby(execution, group)
             if not group.length:
                 return near
-        paths = self.path_set(execution, group, self._sources(group, way))
-        if plan.added and _NODES_PER_END * paths.ends.sum() < len(paths.ends):
+        is_least = [each.wanted for each in plan.measures] == [p.Wanted.LEAST] and not plan.count
+        route = self.cheapest_route(execution, group) if is_least else None
+        paths = self.path_set(execution, group, self._sources(group, way), route)
+        if plan.added and not route and _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
         folds = [self.fold_of(execution, group, paths, at) for at in range(len(plan.measures))]
         if any(map(partial(_may_round_otherwise, way=way), plan.measures, folds)):
@@ -160,7 +178,11 @@ class PathSummaryOperator(PathMethodOperator):
         if key is None:
             columns[step.target] = Vector(Kind.NODE, nodes)
         group = group.slice(0, 1) if way is _Sharing.POOLED else group
-        on = None if key is None else (group.columns[key].data, nodes)
+        on = (
+            None
+            if key is None
+            else (paths.subgraph.positions(group.columns[key].data), summary.positions)
+        )
         return self._joined(execution, group, paths, Chunk(columns, len(nodes)), on)
 
     def _steps(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
@@ -200,12 +222,12 @@ class PathSummaryOperator(PathMethodOperator):
         found: Chunk,
         on: tuple[IntArray, IntArray] | None,
     ) -> Iterator[Chunk]:
-        """Each row of a group with each found row, or with those that have the same node ``on``."""
+        """Each row of a group with each found row, or with those that have its position ``on``."""
         step, size = self.parts.expansion, execution.chunk_rows
         left, right = on or (np.zeros(group.length, np.int64), np.zeros(found.length, np.int64))
         order = right.argsort(kind="stable")
-        starts = right.take(order).searchsorted(left)
-        counts = right.take(order).searchsorted(left, "right") - starts
+        sizes = np.bincount(right, minlength=len(paths.ends) + 1)  # the position -1 has no rows
+        starts, counts = (sizes.cumsum() - sizes).take(left), sizes.take(left)
         if not step.into and step.target not in found.columns:
             # Only a recheck may read the target, and any end passes that.
             end = paths.subgraph.nodes[paths.ends.argmax()]
@@ -223,7 +245,7 @@ class PathSummaryOperator(PathMethodOperator):
 
 def _wanted(measure: p.PathMeasure, fold: Fold) -> str:
     if measure.wanted is not p.Wanted.MEAN:
-        return measure.wanted.value
+        return str(measure.wanted.value)
     if fold.has_nulls:
         raise MustListError
     return "sum"
@@ -231,7 +253,7 @@ def _wanted(measure: p.PathMeasure, fold: Fold) -> str:
 
 def _may_round_otherwise(measure: p.PathMeasure, fold: Fold, way: _Sharing) -> bool:
     """Whether a path's value may differ in its last digits from the value as it is written."""
-    if measure.wanted in (p.Wanted.TOTAL, p.Wanted.MEAN) or fold.operator in ("max", "min"):
+    if measure.is_total or fold.operator in ("max", "min"):
         return False  # the order of a sum over rows is not defined, and comparisons are exact
     return (way is _Sharing.BACKWARDS or not measure.fold.in_order) and fold.has_fractions
 

@@ -1,0 +1,95 @@
+"""Finds the part of the graph that lies within some cost of a node.
+
+A path beyond that cost could come back below it over a negative weight, anywhere in the graph. But
+the traversal core builds a weighted subgraph of all steps only if no weight is negative or null,
+and keeps it between statements. With that subgraph as proof, a search by cost stays local.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+import numpy as np
+
+from rayft.graph.cypher.operators.paths.methods.values import RowContext
+from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.traversal.breadth import reachable
+from rayft.graph.traversal.cheapest import CheapestPaths
+from rayft.graph.traversal.network import SubgraphNetwork
+from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX
+from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["CostLimit", "Surroundings", "surroundings"]
+
+# The work of a method for each node that it reaches, in the units of ``traversal/limits.py``.
+_NODE_WORK = 1_000
+# A cost that is added up in another order may differ by this fraction.
+_ROUNDING = 1e-9
+
+
+@dataclass(frozen=True, slots=True)
+class CostLimit:
+    """The ``cost_limit`` of a ``plan.VariableExpand``."""
+
+    term: StepValue
+    initial: Compiled
+    bound: Compiled
+
+    def radius(self, row: RowContext) -> float | None:
+        """An upper bound on the sum of the terms; None unless the constants are plain numbers."""
+        initial, bound = (each.value(row.execution.context) for each in (self.initial, self.bound))
+        if not all(type(n) in (int, float) and abs(n) < EXACT_FLOAT_MAX for n in (initial, bound)):
+            return None
+        return float(bound - initial + _ROUNDING * (abs(bound) + abs(initial)))
+
+    def subgraph(
+        self, row: RowContext, steps: Steps, sources: IntArray, *, reverse: bool
+    ) -> Subgraph | None:
+        """A subgraph with all paths within the limit, if a local search can find one."""
+        if (radius := self.radius(row)) is None:
+            return None
+        around = surroundings(row, steps, self.term, sources, reverse=reverse)
+        return None if around is None else around.within(radius)
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """All steps with their weights, and the position of the source among them."""
+
+    network: SubgraphNetwork
+    source: int
+
+    def within(self, radius: float) -> Subgraph:
+        """The steps from all nodes that cost at most ``radius``."""
+        tree = CheapestPaths(self.network, radius).tree(self.source)
+        return replace(self.network.subgraph.leaving(tree.nodes), weights=None)
+
+    def route(self, target: int) -> Subgraph:
+        """The steps of one cheapest path to the node with an id, if there is one."""
+        whole = self.network.subgraph
+        nodes, ids = whole.nodes[[self.source]], NO_IDS
+        if (end := whole.position(target)) >= 0:
+            tree = CheapestPaths(self.network).tree(self.source, np.array([end])).in_ids(whole)
+            if len(place := tree.place(target)):
+                _, nodes, ids = tree.paths(place)
+        return Subgraph.of_steps(nodes[:-1], ids, nodes[1:], nodes)
+
+
+def surroundings(
+    row: RowContext, steps: Steps, term: StepValue, sources: IntArray, *, reverse: bool
+) -> Surroundings | None:
+    """The surroundings of a single source, if the weighted subgraph exists or is worth building."""
+    execution, chunk = row.execution, row.chunk
+    if len(sources) != 1 or steps.maximum is not None:
+        return None
+    weighted = replace(steps, weight=term).network(execution, chunk, 0, reverse)
+    if weighted.rules is None or weighted.rules.key is None:
+        return None
+    if (network := weighted.compact()) is None:
+        reached, _ = reachable(steps.network(execution, chunk, 0, reverse), sources)
+        network = weighted.compact(_NODE_WORK * len(reached))
+    if network is None or (source := network.subgraph.position(sources.item())) < 0:
+        return None
+    return Surroundings(network, source)

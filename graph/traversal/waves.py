@@ -1,0 +1,74 @@
+"""The passes of ``propagation.py`` with arrays, for a wide graph and plain numbers.
+
+A *wave* has the moves from all states whose own values are complete (Kahn 1962). Values are floats
+here, with NaN for none. So integers are accepted only while floats hold them exactly.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import distinct, spans
+from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX, UFUNCS, Fold, Numbers
+from rayft.graph.traversal.propagation import Moves
+from rayft.graph.traversal.unfolding import StateGraph
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["propagate_in_waves", "waves_of"]
+
+# Plain Python takes this many moves in the time of one wave. The first waves may be smaller.
+_WAVE_MOVES_MIN, _SMALL_WAVES = 128, 8
+
+
+def waves_of(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
+    """The moves in waves; None if the graph is so narrow that plain Python is faster."""
+    moves = graph.moves
+    if len(moves.heads) < _SMALL_WAVES * _WAVE_MOVES_MIN:
+        return None
+    offsets, waiting = graph.offsets(), np.bincount(moves.heads, minlength=moves.states)
+    ready, degrees = (waiting == 0).nonzero()[0], np.diff(offsets)
+    waves, credit = list[Moves](), _SMALL_WAVES * _WAVE_MOVES_MIN
+    while len(ready) and credit >= 0:
+        budget.check()
+        waves.append(wave := moves.take(spans(offsets.take(ready), degrees.take(ready))))
+        np.subtract.at(waiting, wave.heads, 1)
+        ready = distinct(wave.heads[waiting.take(wave.heads) == 0])
+        credit += len(wave.heads) - _WAVE_MOVES_MIN
+    return None if len(ready) else waves
+
+
+def propagate_in_waves(
+    waves: list[Moves],
+    inputs: IntArray,
+    outputs: IntArray,
+    fold: Fold,
+    wanted: str,
+    budget: SearchBudget,
+) -> tuple[Numbers, BoolArray] | None:
+    """The value of each output, and whether it has one. None if floats would not be exact.
+
+    ``fold.first`` belongs to the states ``inputs``, and ``fold.last`` to the ``outputs``.
+    """
+    is_total, combine = wanted == "sum", UFUNCS[fold.operator]
+    kind = fold.terms.dtype
+    if kind.hasobject or any(each.dtype != kind for each in fold.operands):
+        return None
+    if fold.operator == "*":
+        # With positive factors, these two show whether any product of integers overflows.
+        if wanted not in ("max", "sum") or not all((each > 0).all() for each in fold.operands):
+            return None
+    elif is_total:
+        return None
+    merge = np.add if is_total else np.fmax if wanted == "max" else np.fmin
+    values, terms = np.full(waves[0].states, 0.0 if is_total else np.nan), fold.terms.astype(float)
+    merge.at(values, inputs, fold.first.astype(float))
+    is_known = np.zeros(len(values), dtype=np.bool_)
+    is_known[inputs] = True
+    for _, tails, heads, entries in waves:
+        budget.check()
+        merge.at(values, heads, combine(values.take(tails), terms.take(entries)))
+        is_known[heads[is_known.take(tails)]] = True
+    found, is_known = values.take(outputs), is_known.take(outputs)
+    found = np.where(is_known, found if fold.last is None else combine(found, fold.last), 0)
+    return (found.astype(kind), is_known) if (np.abs(found) < EXACT_FLOAT_MAX).all() else None

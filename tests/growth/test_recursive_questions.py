@@ -1,0 +1,116 @@
+"""Recursive questions on graphs with far too many paths to list, in their usual spellings."""
+
+from __future__ import annotations
+
+from functools import cache
+from itertools import count
+
+import pytest
+
+from rayft.graph.engine import QueryLimits
+from rayft.graph.errors import CypherArgumentError, LimitError
+from tests.unit.graph.engine.engine_support import Graph
+
+# A run may look at its deadline this often. A listing does so for every few thousand paths.
+CHECKS_MAX = 1_500
+WORDS = {
+    "(A)": "(a:N {id: 0})",
+    "(Z)": "(z:N {id: 40})",
+    "COST": "reduce(s = 0, r IN relationships(p) | s + r.w)",
+    "AMOUNT": "reduce(s = 1, r IN relationships(p) | r.w * s)",
+}
+
+
+@cache
+def ladder():
+    """The nodes 0 to 40, each with relationships of the weights 1 and 2 to the next one.
+
+    R has no more. C has a loop at 20, too, and a branch from 1 to node 41. S and T alternate.
+    """
+    return Graph(
+        "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE",
+        "UNWIND range(0, 41) AS i CREATE (:N {id: i, name: toString(i)})",
+        "UNWIND range(0, 39) AS i MATCH (a:N {id: i}), (b:N {id: i + 1}) UNWIND [1, 2] AS w"
+        " UNWIND ['R', 'C', ['S', 'T'][i % 2]] AS type CREATE (a)-[:$(type) {w: w}]->(b)",
+        "MATCH (a:N {id: 20}) CREATE (a)-[:C {w: -5}]->(a)",
+        "MATCH (a:N {id: 1}), (b:N {id: 41}) CREATE (a)-[:C]->(b)",
+    )
+
+
+def answer(text, checks_max=CHECKS_MAX, **limits):
+    for word, meaning in WORDS.items():
+        text = text.replace(word, meaning)
+    graph, limits = ladder().fork(), QueryLimits(count().__next__, checks_max, **limits)
+    rows = graph.transaction(limits=limits).run(graph.engine.prepare(text)).rows()
+    return [value for row in rows for value in row]
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("MATCH p = (A)-[:R*]->(Z) RETURN count(p), min(COST), avg(COST)", [2**40, 40, 60.0]),
+        ("MATCH p = (A)-[:C*]->(Z) RETURN count(*), min(COST), max(length(p))", [2**41, 35, 41]),
+        ("MATCH p = (A)-[:R]->{1,30}(x {name: '30'}) RETURN sum(AMOUNT)", [3**30]),
+        ("MATCH p = (A)-[:R]->()-[:R*]->(x {name: '35'}) RETURN sum(AMOUNT)", [3**35]),
+        ("MATCH p = (A)-[:R*]->(Z) RETURN sum(AMOUNT)", [float(3**40)]),
+        (
+            "MATCH p = (A)-[:C*]->(Z) RETURN length(p) AS n, count(*) ORDER BY n",
+            [40, 2**40, 41, 2**40],
+        ),
+        ("MATCH (A) RETURN COUNT { (a)-[:R*]->(x) WHERE NOT (x)-->() }", [2**40]),
+        (
+            "MATCH (a:N) OPTIONAL MATCH p = (a)-[:R*]->() WITH a, max(COST) AS c RETURN sum(c)",
+            [1640],
+        ),
+        ("MATCH (A) CALL (a) { MATCH p = (a)-[:R*]->() RETURN p } RETURN max(length(p))", [40]),
+        ("MATCH (A)((u)-[:R]->())+() RETURN max(reduce(s = 0, n IN u | s + n.id))", [780]),
+        ("MATCH (A)-[q:R*]->() RETURN max(apoc.coll.sum([r IN q | r.w]))", [80.0]),
+        ("MATCH p = (A)-[:R*]-(Z) RETURN COST AS c ORDER BY c LIMIT 3", [40, 41, 41]),
+        ("MATCH p = (A)-[:C*]->(Z) WITH p ORDER BY COST DESC LIMIT 1 RETURN length(p)", [40]),
+        ("MATCH p = (A)-[:R*]-(Z) RETURN size(nodes(p)) ORDER BY length(p) LIMIT 1", [41]),
+        (
+            "MATCH p = (A)-[:R*]-(Z) UNWIND relationships(p) AS r"
+            " WITH p, sum(r.w) AS c RETURN min(c)",
+            [40],
+        ),
+        ("MATCH p = (A)-[:R*]-(x) WHERE COST <= 35 RETURN count(DISTINCT x)", [36]),
+        ("MATCH p = (A)-[:R*]-(Z) WHERE COST <= 41 RETURN count(*)", [41]),
+        ("MATCH (A)-[:R*]->(x) RETURN x.id ORDER BY x.id LIMIT 3", [1, 1, 2]),
+        ("MATCH p = (A)-[:R*]-() UNWIND relationships(p) AS r RETURN count(DISTINCT r)", [80]),
+        ("MATCH p = (A)-[:C*]->(Z) UNWIND nodes(p) AS n RETURN count(DISTINCT n)", [41]),
+        ("MATCH p = (A)-[:R*]->(Z) UNWIND nodes(p) AS n RETURN count(n)", [41 * 2**40]),
+        ("MATCH (A)-[q:C*]->() RETURN count(DISTINCT last(q))", [82]),
+        ("MATCH p = (A)-[:C*]->(Z) RETURN DISTINCT nodes(p)[1].id", [1]),
+        ("MATCH (A)-[:C*]->(x)-[:C*]->(Z) RETURN count(DISTINCT x)", [39]),
+        ("MATCH (A)-[:C*]->(x)<-[:C*]-(:N {id: 20}) RETURN count(DISTINCT x)", [21]),
+        ("MATCH (A)(()-[:S]->()-[:T]->())+(x) RETURN count(DISTINCT x)", [20]),
+        ("MATCH (a:N) WHERE (a)-[:C*]->({name: '41'}) RETURN count(*)", [2]),
+        ("MATCH p = (a:N)-[:C*]->(a) RETURN [n IN nodes(p) | n.id]", [[20, 20]]),
+        ("MATCH p = (A)-[:C*]->({name: '41'}) RETURN length(p)", [2, 2]),
+        ("MATCH p = (A)-[:C*]->(:N {id: 41}) RETURN length(p)", [2, 2]),
+        ("MATCH (A)-[:R*]->(x) WITH DISTINCT x SET x.seen = true RETURN count(*)", [40]),
+    ],
+)
+def test_a_question_is_answered_without_listing_its_paths(text, expected):
+    assert repr(answer(text)) == repr(expected)
+
+
+def test_a_count_that_overflows_is_an_error_only_for_rows_that_are_counted():
+    text = "MATCH (A)-[:R|C*]->(x) WITH x, 1 / 1 AS k WHERE x.id * k <= {} RETURN count(*)"
+    assert answer(text.format(2)) == [4 + 16]
+    with pytest.raises(CypherArgumentError, match="more paths than an Integer can count"):
+        answer(text.format(40))
+
+
+@pytest.mark.parametrize("limits", [{"checks_max": 200}, {"memory_bytes_max": 8 << 20}])
+@pytest.mark.parametrize("ending", ["SET x.seen = true", "RETURN collect(x.id)"])
+def test_a_listing_that_reaches_a_limit_names_a_cheaper_form(ending, limits):
+    with pytest.raises(LimitError, match=r"listing every path .* WITH DISTINCT"):
+        answer(f"MATCH (A)-[:R*]->(x) {ending}", **limits)
+
+
+def test_a_listing_that_has_ended_is_not_blamed():
+    text = "MATCH (A)-[:R*..14]->(x) WITH collect(x) AS l"
+    text += " UNWIND l AS x UNWIND l AS y RETURN max(x = y)"
+    with pytest.raises(LimitError, match="Raise the timeout"):
+        answer(text, 200)
