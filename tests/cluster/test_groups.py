@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import sys
 from typing import Any
 
@@ -10,6 +11,7 @@ import pytest
 from grouped import GroupedCluster, grouped_cluster
 from running import RAY_WORKER_PORTS, Command, connect, eventually, free_ports, new_place, values
 
+from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.catalog_file import stored_catalog
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
@@ -107,3 +109,51 @@ def test_users_functions_and_the_past_of_a_further_group_survive_restarts() -> N
         cluster.run("ENABLE TTL EVERY '1s'", "sales")
         eventually(lambda: cluster.run(COUNT, "sales") == [[1]], "the node has expired")
         cluster.stop()
+
+
+@pytest.mark.slow
+def test_a_host_with_a_lower_id_replaces_a_member_of_the_first_group() -> None:
+    with new_place() as place:
+        entries = [[n, "127.0.0.1", 7000 + n, *["join"] * (n > 1)] for n in (1, 2, 3)]
+        (hosts := place.path / "coordination.json").write_text(json.dumps(entries))
+        cluster = GroupedCluster(place, f"--coordination_config_file={hosts}")
+        voters = "SHOW SERVERS YIELD id, role WHERE role IN ['leader', 'follower'] RETURN id"
+        cluster.start()
+        cluster.run("CREATE GROUP ON SERVERS 1")
+        cluster.run("ADD SERVER 3 AT '127.0.0.1:7003'")
+        eventually(lambda: cluster.run(voters) == [[1], [3]], "3 has joined")
+        cluster.run("CREATE ()", "neo4j")
+        cluster.stop()
+        cluster.start()  # the members turn server 2 away
+        cluster.run("REPLACE SERVER 3 BY 2 AT '127.0.0.1:7002'")
+        cluster.command.wait_for("server 3 has ended")
+        cluster.stop()
+        cluster.start()  # server 2 applies the old memberships again
+        cluster.run("CREATE ()", "neo4j")
+        assert cluster.run(voters) == [[1], [2]]
+        assert cluster.read(2, COUNT) == [[2]]
+        cluster.stop()
+
+
+@pytest.mark.slow
+def test_a_group_that_starts_with_empty_directories_is_given_up() -> None:
+    with grouped_cluster() as cluster:
+        address, data = f"127.0.0.1:{cluster.first_port}", cluster.place.data
+        folder = f"{cluster.place.path}/backups/"
+        cluster.run("CREATE DATABASE sales")
+        schedule = cluster.place.run_program(
+            [sys.executable, "-m", "rayft", "backup", folder, "--every=1d", "-a", address]
+        )
+        schedule.wait_for("all 2 databases")
+        cluster.run("UNWIND range(1, 50) AS i CREATE ()", "sales")
+        assert schedule.stop() == 0
+        cluster.stop()
+        shutil.rmtree(data / "group_1" / "server_1")
+        cluster.start()
+        assert cluster.run("SHOW GROUPS YIELD status")[1] != ["online"]
+        assert cluster.run("SHOW BRANCHES") == []
+        assert backup([folder, "-a", address]) == 3
+        (link := data / "group_1" / "server_1" / "elsewhere").symlink_to(folder)
+        assert restore([folder, "--lost_group=1", "-a", address]) == 0
+        assert cluster.run(COUNT, "sales") == [[50]]
+        assert str(link.parent) in str(cluster.run("ERASE DELETED DATA"))

@@ -98,6 +98,8 @@ class ServerProcess:
         self._incarnation = 0
         self._has_ticked = False  # by a call of the actor
         self._verdict: dict[str, str] | None = None
+        self._removal = ""  # the text of a removal that the catalog has not confirmed
+        self._turned_away: dict[int, Introduction] = {}  # refused as removed, but may yet be added
         self._refused_by: dict[int, str] = {}
         self._restart_wanted = threading.Event()
         self._beside: dict[int, Introduction] = {}  # this host's servers of other groups, by group
@@ -302,7 +304,8 @@ class ServerProcess:
             return
         if server_id == self._settings.server_id:
             return
-        if self._retires_ids and self._assembly.server.was_removed(server_id):
+        if self._assembly.server.was_removed(server_id) and self._is_retired(server_id):
+            self._turned_away[server_id] = newcomer
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
             return
         if max(newcomer.format, sender.format_in_force) < OLDEST_PEER:
@@ -337,6 +340,9 @@ class ServerProcess:
             return
         is_outside = self._catalog_file.catalog.version and not self._assembly.sender.cluster_id
         if kind == REMOVED and is_outside:  # it never was a member: a higher id has been added
+            return
+        if kind == REMOVED and not self._is_retired(self._settings.server_id):
+            self._removal = reason
             return
         log.error("refused", by=by, kind=kind, reason=reason)
         self._refused_by[by] = reason
@@ -395,9 +401,7 @@ class ServerProcess:
             self._assembly.sweep()
             self._channels.sweep()
             if not self._settings.group:
-                with suppress(DiskFailure, OSError):  # a full disk may have room next time
-                    self._catalog_file.keep(self._assembly.replica.databases.directory.catalog)
-                self._catalog_file.remove_dropped()
+                self._follow_catalog()
             if not psutil.pid_exists(self._settings.supervisor_pid):
                 log.warning("the supervisor is gone: stopping")
                 os._exit(0)
@@ -417,22 +421,35 @@ class ServerProcess:
 
     # ----------------------------------------------------------------- callbacks
 
-    @property
-    def _retires_ids(self) -> bool:
-        """Whether a low id that is no member's means a removed server, as in the first group.
+    def _is_retired(self, server_id: int) -> bool:
+        """Whether a server that the log calls removed really is.
 
-        A further group may add any host. Its removed servers are ended by the catalog instead.
+        The log says that of every low id that is no member's, but with groups any host may join.
+        So the catalog must agree. A further group's server is ended by its supervisor instead.
         """
-        return not self._settings.group
+        listed = self._catalog_file.catalog.groups[0].servers
+        return not self._settings.group and server_id not in listed
 
     def _dismiss(self, peer: int) -> None:
-        if self._retires_ids:
+        if self._is_retired(peer):
             self._transport.dismiss(peer, _left_text(peer))
 
     def _removed(self) -> None:
-        """Stop for good, because this server has applied its own removal."""
-        if self._retires_ids:
-            self._end(REMOVED, removed_text(self._settings.server_id, self._settings.directory))
+        """Handle the news that this server has applied its own removal."""
+        self._removal = removed_text(self._settings.server_id, self._settings.directory)
+        self._end_if_removed()
+
+    def _end_if_removed(self) -> None:
+        if self._removal and self._is_retired(self._settings.server_id):
+            self._end(REMOVED, self._removal)
+
+    def _follow_catalog(self) -> None:
+        with suppress(DiskFailure, OSError):  # a full disk may have room next time
+            self._catalog_file.keep(self._assembly.replica.databases.directory.catalog)
+        self._catalog_file.remove_dropped()
+        self._end_if_removed()
+        for server_id in [one for one in list(self._turned_away) if not self._is_retired(one)]:
+            self._meet_server(self._turned_away.pop(server_id))
 
     def _inform(self, request: Request) -> Reply:
         if isinstance(request, requests.RaftInfo):

@@ -128,15 +128,10 @@ def restore_lost_group(
 
 def _databases(run: Run) -> Iterator[DatabaseRecord]:
     """The cluster's databases. The time of its creation identifies each one in the archive."""
-    rows = run(SYSTEM_DATABASE, "SHOW DATABASES YIELD name, creationTime, options", {})
-    details = {name: (created, options) for name, created, options in rows}
-    for record in read_directory(run):
-        created, options = details.get(record.name, (None, {}))
-        if created is not None:
-            created_ms = round(created.to_native().timestamp() * 1000)
-            yield structs.replace(
-                record, created_ms=created_ms, lost_group=options.get("lostGroup", 0)
-            )
+    rows = run(SYSTEM_DATABASE, "SHOW DATABASES YIELD name, creationTime", {})
+    times = {name: created.to_native() for name, created in rows if created is not None}
+    for record in (one for one in read_directory(run) if one.name in times):
+        yield structs.replace(record, created_ms=round(times[record.name].timestamp() * 1000))
 
 
 def _restore(

@@ -75,6 +75,7 @@ def read_directory(run: Run) -> Directory:
             nested_properties=bool(options.get("nestedProperties")),
             dialect=options.get("dialect", NEO4J),
             group=row.get("group") or 0,
+            lost_group=options.get("lostGroup", 0),
         )
         records.append(record)
     return Directory(records, len(records), inherited)

@@ -65,10 +65,10 @@ async def database_sizes(group: Caller, databases: Iterable[int]) -> dict[int, i
     return sizes
 
 
-async def await_leader(group: Caller) -> bool:
-    """Wait for as long as elections may take, and return whether a group serves then."""
+async def await_leader(group: Caller, seconds: float = 0.0) -> bool:
+    """Wait for a leader as ``patience_with`` says, and return whether a group serves then."""
     view = group.view
-    deadline = view.clock() + patience_with(group)
+    deadline = view.clock() + patience_with(group, seconds)
     while not view.serving_leader and view.clock() < deadline:
         await asyncio.sleep(_POLL_SECONDS)
     return view.is_serving

@@ -37,6 +37,7 @@ from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.groups.changes import ChangeHosts, CreateGroup
 from rayft.actors.database.groups.status import GroupStatus
 from rayft.actors.database.rpc import requests
+from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import GraphError
 
@@ -140,7 +141,7 @@ async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
 
 @asynccontextmanager
 async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncIterator[bool]:
-    """Have a host start the server that a further group is to get, and keep a host that is needed.
+    """Have a host start the server that a group is to get, and keep a host that is needed.
 
     Yields whether the server's id is below one that the group has had. The catalog hears of a
     server that has left from ``keep_publishing``.
@@ -148,20 +149,27 @@ async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncItera
     number = caller.group
     if number == FIRST_GROUP and isinstance(action, c.RemoveServer | c.ReplaceServer):
         await _check_unused(caller, getattr(action, "old_id", action.server_id))
-    if number == FIRST_GROUP or not isinstance(action, c.AddServer | c.ReplaceServer):
+    if not (caller.router.locator.has_groups and isinstance(action, c.AddServer | c.ReplaceServer)):
         yield False
         return
     host, status = action.server_id, await read_status(caller.as_cluster(number))
-    if host in status.members.addresses:
-        yield False  # the leader says that it is a member
+    is_low = host <= status.members.last_used_id
+    # Every running host has a server for the first group, whose witnesses the catalog leaves out.
+    needs_catalog = number != FIRST_GROUP or (
+        is_low and host in caller.view.servers and not action.witness
+    )
+    if host in status.members.addresses or not needs_catalog:
+        yield False  # the leader says what is wrong with the id, if anything
         return
-    if is_low := host <= status.members.last_used_id:
+    if is_low:
         first = await read_status(caller.as_cluster(FIRST_GROUP))
         formats.require(formats.LOST_GROUPS, min(status.format, first.format), "A lower server id")
     is_new = await change_groups(
         caller, ChangeHosts(number, {host: action.address}, joining=is_low)
     )
     try:
+        if number == FIRST_GROUP and not await tell_host(caller, host, await read_catalog(caller)):
+            raise refused(f"Server {host} does not answer. Try again", codes.DATABASE_UNAVAILABLE)
         yield is_low
     except (GraphError, NotDone):
         if is_new:

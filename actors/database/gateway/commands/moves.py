@@ -7,6 +7,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, Final
 
+from rayft.actors.base import limits
 from rayft.actors.database.databases.catalog import FIRST_GROUP, Catalog, Move
 from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.directory import (
@@ -85,7 +86,8 @@ async def _reallocate(context: Context, action: c.ReallocateDatabases) -> Table:
         earlier = (await read_catalog(cluster)).moves
         await _await_moves(cluster, {move.database for move in earlier})
     catalog, records = await read_catalog(cluster), await _records(cluster)
-    await asyncio.gather(*(await_leader(cluster.in_group(one.number)) for one in catalog.groups))
+    groups = [cluster.in_group(one.number) for one in catalog.groups]
+    await asyncio.gather(*(await_leader(one, limits.ELECTION_WAIT_SECONDS) for one in groups))
     room = {group: status.room_bytes for group, status in (await serving_groups(cluster)).items()}
     sizes: dict[int, int] = {}
     for group in (one for one in room if action.emptied in (None, one)):

@@ -287,6 +287,8 @@ class StandbyCluster:
         self._leaderless = {
             **_without_leader(self._source, theirs, "source"),
             **_without_leader(self._target, ours, "standby"),
+            # Such a database is empty, and the standby may have its only copy.
+            **{one.name: "it was lost with its group" for one in theirs if one.lost_group},
         }
         unguarded = self._lags.get(SYSTEM_DATABASE)
         self._lags = {one.name: lag for one in records if (lag := self._lag_of(one, ours))}

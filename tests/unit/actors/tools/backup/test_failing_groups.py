@@ -23,6 +23,7 @@ from rayft.actors.tools.backup import log_archive, lost_group
 from rayft.actors.tools.backup.group_logs import with_log_of
 from rayft.actors.tools.backup.listing import log_heads
 from rayft.actors.tools.backup.locations import location_of
+from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.graph.cypher.syntax.commands import TransferTo
 from tests.cluster.running import eventually
 
@@ -119,6 +120,15 @@ def test_a_host_is_not_caught_up_while_only_its_own_server_of_a_group_hangs():
         site.routers[1].locator.first_new_group = 2
         site.pause(1, 1)
         assert site.page("/health/caught-up").text == "Group 1: Server 1 does not answer.\n"
+        site.routers[1].locator.first_new_group = 1  # as during CREATE GROUP
+        assert site.page("/health/caught-up").status == 200
+
+
+def test_an_erasure_names_the_group_that_hangs(site, monkeypatch):
+    monkeypatch.setattr(publishing, "OTHER_SECONDS", 0.1)
+    lose(site, 1)
+    with site.hurrying():
+        assert [row[:2] for row in site.run("ERASE DELETED DATA")] == [["group", "1"]]
 
 
 def test_the_other_groups_serve_while_the_first_one_hangs(site, monkeypatch):
@@ -252,6 +262,21 @@ def test_a_group_is_lost_in_the_middle_of_a_move(site, tmp_path, monkeypatch, st
     eventually(lambda: not site.routers[1].locator.catalog.moves, "the move has ended")
     site.write("one", "new")
     assert site.texts() == {**FIRST_TEXTS, "one": ["of one", "last", "new"]}
+
+
+def test_a_standby_keeps_its_copy_of_a_lost_database(site, other, tmp_path):
+    command = StandbyCluster(site.driver_of(), site.address(), other.driver_of())
+    rounds = command.run(replace=False, report=print)
+    next(rounds)
+    lose(site, 1)
+    site.run("DROP GROUP 1 FORCE")
+    command._directory_due = 0.0
+    assert "one" in [lag.name for lag in next(rounds).lags]
+    assert backup([f"{tmp_path}/one", "--database=one", other.flag]) == 0
+    assert restore([f"{tmp_path}/one", "--replace", site.flag]) == 0
+    site.run("START DATABASE one")
+    site.write("one", "new")
+    assert site.read("one") == ["of one", "new"]
 
 
 def test_a_group_is_dropped_only_when_its_log_is_archived(site, tmp_path, monkeypatch):
