@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
+from rayft.actors.base.limits import READ_STALENESS_SECONDS_MAX
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.storage.backup_file import BackupHead, read_outline
 from rayft.actors.tools.backup.file_names import made_at
@@ -134,7 +135,8 @@ def last_state_of_group(
     choice = Choice(branches=bool(manifest and manifest.holds.branches))
     end = moment or latest_moment(folder, names, choice, group)
     plans = _plans(folder, names, end) if end else [_plan_without_log(folder, names[-1], group)]
-    end = end or plans[0].made
+    # The server that has made a backup may have been behind.
+    end = end or plans[0].made - timedelta(seconds=READ_STALENESS_SECONDS_MAX)
     with temporary_file() as file:
         _write_by_any(folder, plans, end, choice, file)
         yield SavedBackup(file, f"group {group} as of {moment_text(end)}"), end

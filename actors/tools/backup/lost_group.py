@@ -109,7 +109,7 @@ def restore_lost_group(
     age = timedelta(seconds=max(round((datetime.now(UTC) - archive.end).total_seconds()), 0))
     report(
         f"group {group} is given up. Its writes up to {moment_text(archive.end)} ({age} ago) are "
-        "restored; any later ones are lost"
+        "restored; later ones may be lost"
     )
     problems = []
     try:
