@@ -84,7 +84,7 @@ class BreadthFirst:
         That step ends the search. It is returned as the node left, the relationship and the goal.
         """
         network = self.network
-        if len(self.frontier) > network.narrow_nodes_max:
+        if len(self.frontier) > network.narrow_nodes_max or self.depth < network.narrow_depth_min:
             return self._advance_wide(goals)
         incident, entries_max = network.incident, network.narrow_entries_max
         incidents: list[Incident] = []
@@ -150,9 +150,12 @@ class BreadthFirst:
             nodes.append(node := int(self._levels[depth - 1][place]))
         return nodes, relationships
 
-    def tree(self) -> SearchTree:
-        """All nodes reached so far, in the order of their visit."""
-        levels = self._levels.copy()
+    def tree(self, last_level: IntArray | None = None) -> SearchTree:
+        """All nodes reached so far, in the order of their visit.
+
+        A search without paths may leave out the nodes of its frontier that ``last_level`` lacks.
+        """
+        levels = self._levels.copy() if last_level is None else [*self._levels[:-1], last_level]
         depths = np.arange(len(levels)).repeat([*map(len, levels)])
         links = partial(_links, levels, self._steps)
         return SearchTree(self.network.budget, _flattened(levels), links, depths=depths)
@@ -290,13 +293,13 @@ def reachable(
 
 
 def steps_within(network: Network, tree: SearchTree, depth: int) -> Iterator[Edges]:
-    """All steps that leave the levels of a tree above ``depth``: place, relationship and place."""
+    """The steps within a tree from its levels above ``depth``: place, relationship and place."""
     numbers = NodeNumbers(network)
     numbers.add(tree.nodes)
     inner = tree.nodes[: tree.depths.searchsorted(depth)]
     for places, relationships, neighbours in network.expand(inner):
         reached = numbers.find(neighbours).astype(np.int64)
-        known = reached >= 0  # a filter with random numbers may allow other steps this time
+        known = (reached >= 0).nonzero()[0]
         yield places[known], relationships[known], reached[known]
 
 

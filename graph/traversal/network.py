@@ -39,9 +39,10 @@ _IMPORT_WORK = 8_000_000
 class Network:
     """The steps that a search may take. One statement uses it, in one state of the graph."""
 
-    # A frontier is narrow, and is stepped through in plain Python, up to these sizes.
+    # A frontier is narrow, and is stepped through in plain Python, within these limits.
     narrow_nodes_max = 20
     narrow_entries_max = 600
+    narrow_depth_min = 0
     # The work of one call of ``incident``.
     node_work = 2_000
 

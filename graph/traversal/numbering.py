@@ -8,12 +8,12 @@ and the search is so large that clearing the table costs little beside it.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from itertools import count, filterfalse, repeat
+from itertools import count, filterfalse, islice, repeat
 
 import numpy as np
 
 from rayft.graph.traversal.limits import HeldMemory
-from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.network import PIECE_ENTRIES_MAX, Network
 from rayft.graph.traversal.subgraph import Positions
 from rayft.graph.values.vector import IntArray
 
@@ -22,7 +22,7 @@ __all__ = ["NodeNumbers"]
 # This many cells of a table are cleared in the time of one lookup in the dictionary.
 _CELLS_PER_LOOKUP = 1_024
 # The memory of a node in the dictionary. It is charged for this many nodes at a time.
-_NODE_BYTES, _UNCHARGED_NODES_MAX = 120, 1_024
+_NODE_BYTES, _UNCHARGED_NODES_MAX = 120, 2_048
 
 
 class NodeNumbers:
@@ -46,27 +46,33 @@ class NodeNumbers:
 
     def add_few(self, nodes: Iterable[int]) -> list[int]:
         """Add nodes, and return those that are new, in order."""
-        new = [*filterfalse(self.has, dict.fromkeys(nodes))]
+        # The filter is lazy, so it also drops a node that has just been added.
+        numbered = zip(filterfalse(self.has, nodes), count(self.count + 1))
         if self._table is None:
-            self._enter(new)
+            self._known.update(numbered)
+            new = [*islice(reversed(self._known), len(self._known) - self.count)][::-1]
+            self.count += len(new)
+            if self.count - self._charged > _UNCHARGED_NODES_MAX:
+                self._charge()
             return new
-        cells = self._table.data
-        for number, node in enumerate(new, self.count + 1):
+        cells, new = self._table.data, []
+        for node, number in numbered:
             cells[node] = number
+            new.append(node)
         self.count += len(new)
         return new
 
     def add(self, nodes: IntArray) -> IntArray:
         """Add nodes, and return the ascending places at which a new one first stands."""
         table = self._table_for(len(nodes))
-        places: IntArray
+        if table is None and len(nodes) > PIECE_ENTRIES_MAX:  # other threads must get their turn
+            half = len(nodes) // 2
+            return np.concatenate((self.add(nodes[:half]), half + self.add(nodes[half:])))
         if table is None:
-            places = (self._look_up(nodes) < 0).nonzero()[0]
-            firsts = np.unique(nodes.take(places), return_index=True)[1]
-            places = places.take(np.sort(firsts))
-            self._enter(nodes.take(places).tolist())
-            return places
-        places = (table.take(nodes) == 0).nonzero()[0]
+            ids = nodes.tolist()
+            firsts = dict(zip(reversed(ids), reversed(range(len(ids))), strict=True))
+            return np.fromiter(map(firsts.__getitem__, self.add_few(ids)), np.int64)
+        places: IntArray = (table.take(nodes) == 0).nonzero()[0]
         new = nodes.take(places)
         table.put(new[::-1], places[::-1])  # of several writes to a cell, the last one stays
         places = places[table.take(new) == places]
@@ -77,16 +83,13 @@ class NodeNumbers:
     def find(self, nodes: IntArray) -> Positions:
         """The number of each node, or -1."""
         table = self._table_for(len(nodes))
-        return self._look_up(nodes) if table is None else table.take(nodes) - 1
-
-    def _look_up(self, nodes: IntArray) -> IntArray:
+        if table is not None:
+            return table.take(nodes) - 1
         found = map(self._known.get, nodes.tolist(), repeat(0))
         return np.fromiter(found, np.int64, len(nodes)) - 1
 
-    def _enter(self, new: list[int]) -> None:
-        self._known.update(zip(new, count(self.count + 1)))
-        self.count += len(new)
-        if self.count - self._charged > _UNCHARGED_NODES_MAX and self._table_for(0) is None:
+    def _charge(self) -> None:
+        if self._table_for(0) is None:
             self._held = self._held or HeldMemory(self._network.budget)
             self._held.add(_NODE_BYTES * (self.count - self._charged))
             self._charged = self.count

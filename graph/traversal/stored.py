@@ -92,6 +92,7 @@ class StoredNetwork(Network):
         self._is_flat = all(root.flat_adjacency(*way) for way in ways)
         if rules is not None:
             self.narrow_nodes_max = 4 if rules.is_plain else 0
+            self.narrow_depth_min = 3  # reading ahead pays only if the frontier stays narrow
         elif not self._is_flat:
             self.narrow_nodes_max = _SCATTERED_NARROW_NODES
         if root.restrictions is not None:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from rayft.graph.storage.base.distinct import among, numbered
+from rayft.graph.storage.base.distinct import among, numbered, spans
 from rayft.graph.traversal.between import PairSearch
 from rayft.graph.traversal.breadth import (
     BreadthFirst,
@@ -19,7 +19,7 @@ from rayft.graph.traversal.breadth import (
 )
 from rayft.graph.traversal.limits import DEEP_LEVELS, HeldMemory
 from rayft.graph.traversal.network import Network
-from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.traversal.walks import Walks, block_rows
 from rayft.graph.values.arrays import pieces
@@ -45,12 +45,13 @@ class ShortestSteps:
             self._held.add(32 * len(on))
             parts.append((tree.nodes[there[on]], ids[on], tree.nodes[here[on]]))
         there, ids, here = map(np.concatenate, zip(*parts, strict=True))
-        self._back = Subgraph.of_steps(there, ids, here, tree.nodes)
+        order = there.argsort(kind="stable")
+        self._nodes, self._relationships, self._before = there[order], ids[order], here[order]
 
     def back(self, walks: Walks, depth: int) -> Iterator[Walks]:
         """Extend walks that end at nodes of one ``depth`` to the start, in all shortest ways."""
         rows_max = block_rows(self._budget, depth + walks.relationships.shape[1])
-        back, held, stack = self._back, HeldMemory(self._budget), [(depth, walks)]
+        held, stack = HeldMemory(self._budget), [(depth, walks)]
         held.add(walks.nbytes)
         while stack:
             self._budget.check()
@@ -59,11 +60,12 @@ class ShortestSteps:
             if depth == 0:
                 yield walks
                 continue
-            last = back.nodes.searchsorted(walks.nodes[:, -1])
-            for piece in pieces(back.degrees(last), rows_max):
-                rows, entries = back.entries_of(last[piece])
-                nodes = back.nodes.take(back.targets.take(entries))
-                longer = walks.longer(rows + piece.start, back.relationships.take(entries), nodes)
+            starts = self._nodes.searchsorted(walks.nodes[:, -1])
+            counts = self._nodes.searchsorted(walks.nodes[:, -1], "right") - starts
+            for piece in pieces(counts, rows_max):
+                steps = spans(starts[piece], counts[piece])
+                rows = np.arange(piece.start, piece.stop).repeat(counts[piece])
+                longer = walks.longer(rows, self._relationships[steps], self._before[steps])
                 held.add(longer.nbytes)
                 stack.append((depth - 1, longer))
 
@@ -85,7 +87,7 @@ def all_between(
         frontier = np.asarray(near.frontier, dtype=np.int64)
         meeting = frontier[far.numbers.find(frontier) >= 0]
     if ahead.depth + back.depth >= minimum:
-        first, second = (ShortestSteps(side.network, side.tree()) for side in (ahead, back))
+        first, second = (ShortestSteps(side.network, side.tree(meeting)) for side in (ahead, back))
         for walks in first.back(Walks.of_length_zero(np.sort(meeting)), ahead.depth):
             yield from second.back(walks.turned(), back.depth)
 
