@@ -2,8 +2,10 @@
 
 A layout is kept under the version of its types (``GraphReads.topology_version``). So a write of
 those types ends it, also one of the reader's own transaction, and no other write does. A layout
-with a filter or weights also ends when a property of any relationship is written. A restricted view
-has no version: its layouts are read through the view, and are never shared.
+with a filter or weights also ends when a property of any relationship is written.
+
+The layout of a restricted user is read through that user's view. It is kept under the restrictions,
+until any label changes, and only if labels, types and keys alone decide what the view shows.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ from weakref import WeakKeyDictionary
 
 import numpy as np
 
-from rayft.graph.restricted.view import stored_root
+from rayft.graph.restricted.view import rules_by_names, stored_root
 from rayft.graph.storage.adjacency import Edges
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.reading.interface import GraphReads
@@ -38,10 +40,10 @@ class Way(NamedTuple):
 class Layout:
     """Holds a subgraph until the cache drops it. ``debt`` is the work done for lack of it."""
 
-    __slots__ = ("__weakref__", "debt", "properties", "subgraph")
+    __slots__ = ("__weakref__", "debt", "epochs", "subgraph")
 
-    def __init__(self, properties: object = None) -> None:
-        self.properties = properties  # the state of those that its filter and weights have read
+    def __init__(self, epochs: tuple[object, ...] = ()) -> None:
+        self.epochs = epochs  # of the properties and labels that the subgraph depends on
         self.subgraph: Subgraph | None = None
         self.debt = 0
 
@@ -63,18 +65,21 @@ _LAYOUTS: WeakKeyDictionary[object, dict[Hashable, Layout]] = WeakKeyDictionary(
 def layout_of(root: GraphReads, ways: tuple[Way, ...], variant: Hashable = None) -> Layout:
     """The cache's entry for some ways. ``variant`` identifies a filter and weights."""
     names = tuple([name for way in ways for name in way.types or ()])
-    version = root.topology_version(None if any(way.types is None for way in ways) else names)
-    if version is None:
+    stored, restrictions = stored_root(root), root.restrictions
+    if restrictions is not None and rules_by_names(root) is None:
         return Layout()
-    stored = stored_root(root)
-    properties = None if variant is None else stored.relationship_columns.epoch
-    if properties is stored.epoch:  # the root still changes them in place
+    epochs = (
+        None if variant is None else stored.relationship_columns.epoch,
+        None if restrictions is None else stored.labels_members.epoch,
+    )
+    version = stored.topology_version(None if any(way.types is None for way in ways) else names)
+    if version is None or stored.epoch in epochs:  # in its own epoch, a root writes in place
         return Layout()
     # Forks may give one name different numbers, so the key has the numbers.
-    key = ways, tuple(map(root.type_id, names)), variant
+    key = ways, tuple(map(root.type_id, names)), variant, restrictions
     layouts = _LAYOUTS.get(version, {})
-    if (layout := layouts.get(key)) is None or layout.properties is not properties:
-        layout = Layout(properties)
+    if (layout := layouts.get(key)) is None or layout.epochs != epochs:
+        layout = Layout(epochs)
         kept = [item for item in layouts.items() if item[0] != key]
         if len(kept) >= _LAYOUTS_MAX:
             kept.remove(next((item for item in kept if item[1].subgraph is None), kept[0]))

@@ -21,6 +21,7 @@ from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.engine import Engine
+from rayft.graph.traversal.stored import StoredNetwork
 from tests.promises import server
 
 GRAPH = (
@@ -29,6 +30,7 @@ GRAPH = (
     "MATCH (a:N) UNWIND range(1, 10) AS k MATCH (b:N {id: (a.id * 31 + k * 977) % 20000}) "
     "CREATE (a)-[:R]->(b)",
 )
+ROUTE = "MATCH (:N {id: 7})-[*WSHORTEST (r, n | n.id % 9) w]->(:N {id: 8}) RETURN w"
 LOOKUP = "MATCH (n:N {id: 7})-->(m) RETURN sum(m.id)"
 UPDATE = "MATCH (n:N {id: 7}) SET n.v = 1"
 COUNT = "MATCH (:N)-->()-->()-->() RETURN count(*)"
@@ -53,6 +55,8 @@ CASES = {
         *SERVER,
         (CountMatchesOperator, "_batch", CountMatchesOperator._listed),
     ),
+    "route, large search": (ROUTE, 1, 3, *SERVER),
+    "route, operators": (ROUTE, 1, 3, *SERVER, (StoredNetwork, "compact", lambda *_: None)),
     "scan, operators": (SCAN, 1, 1, *SERVER),
     "scan, parts in threads": (
         PARALLEL,

@@ -34,8 +34,10 @@ from rayft.graph.cypher.codegen.policy import Generated
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.parts import PartRun
 from rayft.graph.engine import Engine, Transaction
+from rayft.graph.traversal import cheapest
 from tests.differential.compare import always_counting
 from tests.promises.server import WAIT_SECONDS, Server
+from tests.unit.graph.traversal.search_methods import forced
 
 TIMEOUT_SECONDS = 100
 READ = "MATCH (n:Item) RETURN {} AS value"
@@ -128,6 +130,13 @@ def matrices(client, value):
     client.count(CountMatchesOperator, "_counted")
     with always_counting():
         return client.run(f"MATCH (n:Item)-->()-->()-->() WITH n, count(*) AS c RETURN {value}, c")
+
+
+def large_search(client, value):
+    client.count(cheapest, "scipy_dijkstra")
+    route = "(:Item {i: 8})-[:TO *WSHORTEST (r, m | m.i)]->(n)"
+    with forced("scipy"):
+        return client.run(f"MATCH {route} RETURN {value}")
 
 
 def alone(client, value):
@@ -257,6 +266,7 @@ WAYS: dict[str, Callable[[Client, str], list[Any]]] = {
     "operators": operators,
     "generated code": generated_code,
     "matrices": matrices,
+    "large search": large_search,
     "alone": alone,
     "chained": chained,
     "long write": long_write,

@@ -180,6 +180,16 @@ def test_a_restricted_user_shares_no_subgraph(method, denial, removal):
     assert ask(graph, SEARCHES) == everything
 
 
+def test_a_new_label_hides_a_node_of_a_cached_subgraph():
+    denial = privileges("TRAVERSE", labels=["Stop"], types=[], denied=True)
+    graph, restrictions = chain(12).fork(), restrictions_of(privileges("ALL") | denial)
+    with forced("scipy"):
+        for hidden in 9, 4:
+            graph.run("MATCH (n:N {i: $i}) SET n:Stop", i=hidden)
+            graph = graph.fork()
+            assert ask(graph, SEARCHES[:1], 0, restrictions=restrictions) == [[[hidden - 1]]]
+
+
 @pytest.mark.parametrize("weight", ["'heavy'", "-1"])
 def test_only_a_step_that_a_search_takes_can_make_it_fail(method, weight):
     write = [f"MATCH (:N {{i: 10}})-[r]->() SET r.w = {weight}"]
