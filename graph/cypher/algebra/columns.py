@@ -7,17 +7,18 @@ variables of its expressions. Everything else follows from that.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
-from typing import Any
+from typing import TypeVar, cast, get_args
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.plan.walk import chain_of, inner_plans, own_parts
 from rayft.graph.cypher.syntax import Expression, MapLiteral, MapProjection, Property, Variable
+from rayft.graph.cypher.syntax.dataclass_fields import with_fields
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 __all__ = [
     "PROJECTIONS",
     "SCANS",
+    "Scan",
     "argument_names",
     "assigned_by",
     "bound_by",
@@ -31,16 +32,19 @@ __all__ = [
 ]
 
 # The steps that find nodes or relationships without following one.
-SCANS: tuple[type, ...] = (p.AccessUnion, p.AllNodesScan, p.NodeLabelScan, p.IdSeek)
-SCANS += (p.DynamicLabelScan, p.DynamicTypeScan, p.RelationshipScan)
-SCANS += (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)
+_IndexScan = p.IndexArea | p.IndexIn | p.IndexRange | p.IndexSearch | p.IndexSeek
+_NodeScan = p.AllNodesScan | p.DynamicLabelScan | p.NodeLabelScan
+Scan = _IndexScan | _NodeScan | p.AccessUnion | p.DynamicTypeScan | p.IdSeek | p.RelationshipScan
+SCANS: tuple[type, ...] = get_args(Scan)
 # The steps that hand on no column of their input, unless they bind it again.
 PROJECTIONS = (p.Aggregation, p.Distinct, p.Project, p.Union)
 
 _Use = tuple[Iterable[str | None], Iterable[str | None]]  # bound and read
+_Node = TypeVar("_Node", bound=p.Plan)
+_Between = p.BoundRelationship | p.Expand | p.Repeat | p.ShortestPath | p.VariableExpand
 
 
-def _between(step: Any, known: tuple[bool, bool], *bound: str | None) -> _Use:
+def _between(step: _Between, known: tuple[bool, bool], *bound: str | None) -> _Use:
     """The use of a step between two nodes, of which some are ``known`` before it."""
     ends = [*zip((step.source, step.target), known, strict=True)]
     given = [end for end, is_known in ends if is_known]
@@ -48,8 +52,8 @@ def _between(step: Any, known: tuple[bool, bool], *bound: str | None) -> _Use:
     return (*bound, *[end for end, is_known in ends if not is_known]), given
 
 
-def _created(step: Any) -> _Use:
-    made = [new.variable for new in (*step.nodes, *step.relationships)]
+def _created(step: p.Create | p.Merge) -> _Use:
+    made = [node.variable for node in step.nodes] + [link.variable for link in step.relationships]
     ends = [end for link in step.relationships for end in (link.source, link.target)]
     return [*made, *(getattr(step, "path", None) or ())[:1]], ends
 
@@ -60,41 +64,60 @@ def _counted(step: p.CountMatches) -> _Use:
     return (*found, step.weight, *[measure.name for measure in step.measures]), anchor
 
 
-_COLUMNS: dict[type, Callable[[Any], _Use]] = {
-    **dict.fromkeys(SCANS, lambda s: ((s.variable,), ())),
-    **dict.fromkeys((p.Create, p.Merge), _created),
-    **dict.fromkeys((p.Extend, p.Project), lambda s: (dict(s.items), ())),
-    **dict.fromkeys((p.Sort, p.Top), lambda s: ((), dict(s.items))),
-    **dict.fromkeys((p.CountStore, p.RollUp), lambda s: ((s.name,), ())),
-    **dict.fromkeys((p.Recall, p.Union), lambda s: (s.names, ())),
-    **dict.fromkeys((p.Cartesian, p.HashJoin), lambda s: (columns_of(s.right), ())),
-    **dict.fromkeys((p.ProcedureCall, p.WritingCall), lambda s: ([v for _, v in s.yields], ())),
-    p.Aggregation: lambda s: ((*dict(s.keys), *[item.name for item in s.aggregates]), ()),
-    p.Apply: lambda s: (dict(s.names), s.imports),
-    p.AsEntity: lambda s: ((s.variable,), (s.variable,)),
-    p.BestPaths: lambda s: (bound_by(s.listing), ()),
-    p.BoundRelationship: lambda s: _between(s, (s.source_bound, s.target_bound)),
-    p.BuildPath: lambda s: ((s.variable,), s.nodes + s.relationships),
-    p.CommonEnds: lambda s: ((s.target,), s.sources),
-    p.CountMatches: _counted,
-    p.Degree: lambda s: ((s.name,), (s.source,)),
-    p.Distinct: lambda s: (s.names, s.names),
-    p.Expand: lambda s: _between(s, (True, s.into), s.relationship),
-    p.ExpandEnds: lambda s: ((s.target,), (s.source,)),
-    p.InPart: lambda s: ((), (s.variable,)),
-    p.KeepOrder: lambda s: (columns_of(s.inner), ()),
-    p.Memoize: lambda s: (s.names, s.keys),
-    p.OnCycle: lambda s: ((), (s.source, s.target)),
-    p.Optional: lambda s: (dict(s.nulls), ()),
-    p.PathSummary: lambda s: ((*bound_by(s.listing), *s.added), s.kept),
-    p.RelationshipScan: lambda s: ((s.variable, s.source, s.target), ()),
-    p.Repeat: lambda s: _between(s, (True, s.into), s.relationships, *s.lists),
-    p.SelectPaths: lambda s: (s.names, s.ends),
-    p.ShortestPath: lambda s: _between(s, s.bound, s.relationship, s.path, s.total),
-    p.StepNodes: lambda s: ((s.begins, s.ends), (s.path,)),
-    p.Unwind: lambda s: ((s.variable,), ()),
-    p.VariableExpand: lambda s: _between(s, (True, s.into), s.relationship, s.length),
-}
+def _scanned(step: Scan) -> _Use:
+    return (step.variable,), ()
+
+
+def _entry(
+    kind: type[_Node], use: Callable[[_Node], _Use]
+) -> tuple[type, Callable[[p.Plan], _Use]]:
+    """An entry of ``_COLUMNS``, whose function is checked against its kind of step."""
+    return kind, cast(Callable[[p.Plan], _Use], use)
+
+
+_ENTRIES = (
+    *[_entry(kind, _scanned) for kind in get_args(Scan)],
+    _entry(p.Aggregation, lambda s: ((*dict(s.keys), *[item.name for item in s.aggregates]), ())),
+    _entry(p.Apply, lambda s: (dict(s.names), s.imports)),
+    _entry(p.AsEntity, lambda s: ((s.variable,), (s.variable,))),
+    _entry(p.BestPaths, lambda s: (bound_by(s.listing), ())),
+    _entry(p.BoundRelationship, lambda s: _between(s, (s.source_bound, s.target_bound))),
+    _entry(p.BuildPath, lambda s: ((s.variable,), s.nodes + s.relationships)),
+    _entry(p.Cartesian, lambda s: (columns_of(s.right), ())),
+    _entry(p.CommonEnds, lambda s: ((s.target,), s.sources)),
+    _entry(p.CountMatches, _counted),
+    _entry(p.CountStore, lambda s: ((s.name,), ())),
+    _entry(p.Create, _created),
+    _entry(p.Degree, lambda s: ((s.name,), (s.source,))),
+    _entry(p.Distinct, lambda s: (s.names, s.names)),
+    _entry(p.Expand, lambda s: _between(s, (True, s.into), s.relationship)),
+    _entry(p.ExpandEnds, lambda s: ((s.target,), (s.source,))),
+    _entry(p.Extend, lambda s: (dict(s.items), ())),
+    _entry(p.HashJoin, lambda s: (columns_of(s.right), ())),
+    _entry(p.InPart, lambda s: ((), (s.variable,))),
+    _entry(p.KeepOrder, lambda s: (columns_of(s.inner), ())),
+    _entry(p.Memoize, lambda s: (s.names, s.keys)),
+    _entry(p.Merge, _created),
+    _entry(p.OnCycle, lambda s: ((), (s.source, s.target))),
+    _entry(p.Optional, lambda s: (dict(s.nulls), ())),
+    _entry(p.PathSummary, lambda s: ((*bound_by(s.listing), *s.added), s.kept)),
+    _entry(p.ProcedureCall, lambda s: ([v for _, v in s.yields], ())),
+    _entry(p.Project, lambda s: (dict(s.items), ())),
+    _entry(p.Recall, lambda s: (s.names, ())),
+    _entry(p.RelationshipScan, lambda s: ((s.variable, s.source, s.target), ())),
+    _entry(p.Repeat, lambda s: _between(s, (True, s.into), s.relationships, *s.lists)),
+    _entry(p.RollUp, lambda s: ((s.name,), ())),
+    _entry(p.SelectPaths, lambda s: (s.names, s.ends)),
+    _entry(p.ShortestPath, lambda s: _between(s, s.bound, s.relationship, s.path, s.total)),
+    _entry(p.Sort, lambda s: ((), dict(s.items))),
+    _entry(p.StepNodes, lambda s: ((s.begins, s.ends), (s.path,))),
+    _entry(p.Top, lambda s: ((), dict(s.items))),
+    _entry(p.Union, lambda s: (s.names, ())),
+    _entry(p.Unwind, lambda s: ((s.variable,), ())),
+    _entry(p.VariableExpand, lambda s: _between(s, (True, s.into), s.relationship, s.length)),
+    _entry(p.WritingCall, lambda s: ([v for _, v in s.yields], ())),
+)
+_COLUMNS = dict(_ENTRIES)
 # The fields with the columns that a step makes only for whoever reads them.
 _ON_DEMAND: dict[type, tuple[str, ...]] = {
     p.Apply: ("names",),
@@ -142,23 +165,24 @@ def columns_of(plan: p.Plan) -> Names:
     return found
 
 
-def narrowed(step: Any, needed: Names) -> Any:
+def narrowed(step: _Node, needed: Names) -> _Node | None:
     """The step without the columns that it need not make; None if it then does nothing."""
     is_path = isinstance(step, p.StepNodes) or (isinstance(step, p.BuildPath) and not step.acyclic)
     if is_path and needed.isdisjoint(bound_by(step)):
         return None
-    changes: dict[str, Any] = {}
+    changes: dict[str, object] = {}
+    is_into = isinstance(step, p.Expand) and step.into
     for name in _ON_DEMAND.get(type(step), ()):
         value = getattr(step, name)
         if isinstance(value, tuple):
             kept = [v for v in value if (v if isinstance(v, str) else v[0]) in needed]
             changes |= {name: tuple(kept)} if len(kept) < len(value) else {}
-        elif value is not None and value not in needed and not (name == "target" and step.into):
+        elif value is not None and value not in needed and not (name == "target" and is_into):
             changes[name] = None
-    return replace(step, **changes) if changes else step
+    return with_fields(step, changes)
 
 
-def wanted_inside(step: Any, needed: Names) -> Names:
+def wanted_inside(step: p.Plan, needed: Names) -> Names:
     """The columns that a step needs of its inner plans in order to give ``needed``."""
     match step:
         case p.RollUp():
@@ -180,13 +204,14 @@ def wanted_inside(step: Any, needed: Names) -> Names:
     return bound_by(step)
 
 
-def read_for(step: Any, asked: Iterable[str]) -> Names:
+def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
     """The columns that a step needs of its input, in order to give those that are ``asked``."""
     needed = frozenset(asked)
     if isinstance(step, p.Prune):
         return needed.intersection(step.names)
-    if (step := narrowed(step, needed)) is None:
+    if (narrow := narrowed(step, needed)) is None:
         return needed
+    step = narrow
     bound, read = map(_names, _use(step))
     if isinstance(step, p.Apply):
         return (needed - bound) | read

@@ -15,7 +15,6 @@ any. An expression that is not known here reads everything.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -86,6 +85,7 @@ NODES = {node: reads for reads, _, nodes in _NODES for node in nodes}
 ROW_WISE = frozenset(node for _, row_wise, nodes in _NODES for node in nodes if row_wise)
 # The nodes whose expressions only accept or refuse rows.
 _CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
+_Call = s.FunctionCall | s.CallProcedure | p.ProcedureCall
 _CALLS = frozenset((s.FunctionCall, s.CallProcedure, p.ProcedureCall, p.WritingCall))
 _READS_NOTHING = (
     s.Binary,
@@ -140,7 +140,7 @@ def tells_duplicates_apart(node: p.Plan) -> bool:
     return any(_is_volatile(c) and not (_is_users(c) and c.arguments) for c in _calls(own))
 
 
-def _without_input(node: p.Plan) -> tuple[Any, ...]:
+def _without_input(node: p.Plan) -> tuple[object, ...]:
     return own_parts(node) + inner_plans(node)
 
 
@@ -159,7 +159,7 @@ def is_row_wise(node: p.Plan) -> bool:
     return type(node) in ROW_WISE and not is_write(node) and not tells_duplicates_apart(node)
 
 
-def _calls(tree: object) -> list[Any]:
+def _calls(tree: object) -> list[_Call]:
     return [part for part in descendants(tree) if type(part) in _CALLS]
 
 
@@ -169,11 +169,11 @@ def _functions(tree: object) -> Iterator[Function]:
     return filter(None, map(find_function, names))
 
 
-def _is_users(call: Any) -> bool:
+def _is_users(call: _Call) -> bool:
     return isinstance(call, s.FunctionCall) and not is_known(call.name)
 
 
-def _is_volatile(call: Any) -> bool:
+def _is_volatile(call: _Call) -> bool:
     if not isinstance(call, s.FunctionCall):
         return True  # procedures do not declare it
     function = find_function(call.name)
@@ -292,7 +292,7 @@ def _seen_by(node: p.Plan, plain: frozenset[str]) -> Marks:
     return marks | (_named_by(node) if (reads := NODES[type(node)]) is None else reads)
 
 
-def _named_by(step: Any) -> set[Mark]:
+def _named_by(step: p.Plan) -> set[Mark]:
     """What a scan, a lookup or an expansion looks for."""
     if hasattr(step, "types"):
         return {("type", name) for name in step.types or (None,)}

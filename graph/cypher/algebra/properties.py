@@ -7,13 +7,13 @@ no table here names has none of the properties.
 from __future__ import annotations
 
 from functools import reduce
-from typing import Any
+from typing import TypeVar
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import SCANS, bound_by
+from rayft.graph.cypher.algebra.columns import Scan, bound_by
 from rayft.graph.cypher.algebra.effects import is_write
 from rayft.graph.cypher.plan.walk import chain_of, inner_plans
-from rayft.graph.cypher.syntax import Direction, Variable
+from rayft.graph.cypher.syntax import Direction, Expression, Variable
 from rayft.graph.cypher.syntax.variables import Names
 
 __all__ = [
@@ -33,6 +33,8 @@ __all__ = [
 # Columns in which no two rows agree; None if none are known. Without any, there is at most one row.
 Key = Names | None
 
+_Step = TypeVar("_Step", bound=p.Step)
+
 _MAPS = (p.AsEntity, p.Extend, p.Project, p.Prune, p.RollUp)
 _SELECTIONS = (p.BuildPath, p.Degree, p.Filter, p.SemiApply)
 _ONE_FOR_ONE = (*_MAPS, p.CountStore, p.Recall, p.StepNodes)
@@ -43,7 +45,7 @@ _STREAMS += (p.IdSeek, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)
 _ORDER_KEEPING = (*_STREAMS, *_ONE_FOR_ONE, p.Distinct, p.HashJoin)
 
 
-def repeats_no_rows(step: Any) -> bool:
+def repeats_no_rows(step: p.Plan) -> bool:
     """Whether a step gives at most one row for each input row."""
     if isinstance(step, (p.Apply, p.Memoize, p.Optional)):
         return is_single(step.inner)
@@ -52,7 +54,7 @@ def repeats_no_rows(step: Any) -> bool:
     return isinstance(step, (*_ONE_FOR_ONE, *_SELECTIONS))
 
 
-def drops_no_rows(step: Any) -> bool:
+def drops_no_rows(step: p.Plan) -> bool:
     """Whether a step gives at least one row for each input row."""
     if isinstance(step, p.Apply) and not step.optional:
         last = next(each for each in chain_of(step.inner)[::-1] if not drops_no_rows(each))
@@ -62,7 +64,7 @@ def drops_no_rows(step: Any) -> bool:
     return isinstance(step, (*_ONE_FOR_ONE, p.Apply, p.Optional))
 
 
-def key_behind(key: Key, step: Any) -> Key:
+def key_behind(key: Key, step: p.Plan) -> Key:
     """The key of a step's rows, given that of its input."""
     if isinstance(step, p.Argument):
         return frozenset()
@@ -80,12 +82,12 @@ def key_behind(key: Key, step: Any) -> Key:
     return key | more if more is not None and more <= bound and key.isdisjoint(bound) else None
 
 
-def _renamed(key: Key, items: Any) -> Key:
+def _renamed(key: Key, items: tuple[tuple[str, Expression], ...]) -> Key:
     names = {value.name: name for name, value in items if isinstance(value, Variable)}
     return frozenset(map(names.__getitem__, key)) if key is not None and key <= {*names} else None
 
 
-def _own_key(step: Any) -> Key:
+def _own_key(step: p.Plan) -> Key:
     """The key of the rows that a step gives for one input row."""
     if isinstance(step, (p.Apply, p.Memoize, p.Optional)):
         return key_of(step.inner)
@@ -100,7 +102,7 @@ def _own_key(step: Any) -> Key:
         return frozenset((step.target,)) if is_plain else None
     if isinstance(step, p.RelationshipScan) and step.direction is Direction.BOTH:
         return frozenset((step.variable, step.source))
-    return frozenset((step.variable,)) if type(step) in SCANS else None
+    return frozenset((step.variable,)) if isinstance(step, Scan) else None
 
 
 def key_of(plan: p.Plan) -> Key:
@@ -148,15 +150,15 @@ def work_of(plan: p.Plan) -> float:
     total = 0.0
     for step in chain_of(plan):
         is_dependent = hasattr(step, "inner") and not isinstance(step, p.CountMatches)
-        times = max(step.input.rows, 1.0) if is_dependent else 1.0
+        times = max(step.input.rows, 1.0) if is_dependent and isinstance(step, p.Step) else 1.0
         total += step.rows + times * sum(map(work_of, inner_plans(step)))
     return total
 
 
-def below_run(plan: Any, *kinds: type) -> tuple[Any, list[Any]]:
+def below_run(plan: p.Plan, *kinds: type[_Step]) -> tuple[p.Plan, list[_Step]]:
     """The highest step that is of none of some kinds, and those above it, the lowest first."""
     run = []
-    while type(plan) in kinds:
+    while isinstance(plan, kinds):
         run.append(plan)
         plan = plan.input
     return plan, run[::-1]

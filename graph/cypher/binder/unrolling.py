@@ -8,11 +8,11 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.failures import match_can_fail
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["HOPS_MAX", "repetition", "unrolled"]
+__all__ = ["repetition", "unrolled"]
 
 # Longer chains stay whole, since a search finds their ends sooner.
-HOPS_MAX = 3
-ANY_NODE = s.NodePattern(None, (), None)
+_HOPS_MAX = 3
+_ANY_NODE = s.NodePattern(None, (), None)
 
 
 def repetition(
@@ -23,7 +23,7 @@ def repetition(
         return step.path, *step.hops
     least, most = step.hops or (1, 1)
     once = replace(step, hops=None, quantified=False) if step.hops else step
-    return s.PathPattern(None, (ANY_NODE, ANY_NODE), (once,)), 1 if least is None else least, most
+    return s.PathPattern(None, (_ANY_NODE, _ANY_NODE), (once,)), 1 if least is None else least, most
 
 
 def unrolled(path: s.PathPattern) -> s.PathPattern:
@@ -35,7 +35,7 @@ def unrolled(path: s.PathPattern) -> s.PathPattern:
         if step.hops is None or not (times := step.hops[0]) or times != step.hops[1]:
             continue
         once = repetition(step)[0]
-        if times > HOPS_MAX or not once.nodes[0] == once.nodes[-1] == ANY_NODE:
+        if times > _HOPS_MAX or not once.nodes[0] == once.nodes[-1] == _ANY_NODE:
             continue
         if free_variables(once) or match_can_fail((once,), None, {}, by_row=True):
             continue

@@ -16,11 +16,13 @@ from types import NoneType
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.failures import can_fail
 from rayft.graph.cypher.codegen.expressions import evaluate
 from rayft.graph.cypher.codegen.generator import ENTITIES, Buffer, Enclosing, Generator, Row
 from rayft.graph.cypher.codegen.rows import row_count
 from rayft.graph.cypher.syntax import Expression, Literal, MapProjection, Property, Variable
-from rayft.graph.cypher.syntax.trees import variables_in
+from rayft.graph.cypher.syntax.kinds import NODE
+from rayft.graph.cypher.syntax.trees import variables_in, walk
 from rayft.graph.values.references import Work
 from rayft.graph.values.semantics import order_key
 
@@ -97,7 +99,7 @@ def _projected(
                 continue
             names = sorted(variables_in(item))
             _compute(g, names, row, deferred)
-            if not isinstance(item, Variable) and _cannot_fail(item, row):
+            if not isinstance(item, Variable) and _may_defer(item, row):
                 later[name] = _Deferred(item, {variable: row[variable] for variable in names})
             else:
                 now[name] = evaluate(g, item, row)
@@ -130,14 +132,11 @@ def _compute(g: Generator, names: Iterable[str], row: Row, deferred: dict[str, _
             row[name] = evaluate(g, item.expression, item.row)
 
 
-def _cannot_fail(expression: Expression, row: Row) -> bool:
-    if not isinstance(expression, (Property, MapProjection)):
-        return isinstance(expression, Variable)
-    subject = expression.subject
-    if not isinstance(subject, Variable) or row[subject.name].kind not in ENTITIES:
-        return False
-    items = expression.items if isinstance(expression, MapProjection) else ()
-    return all(item is None or _cannot_fail(item, row) for _, item in items)
+def _may_defer(expression: Expression, row: Row) -> bool:
+    """Whether an item only reads properties of entities, which cannot fail."""
+    entities = {name: NODE for name, value in row.items() if value.kind in ENTITIES}
+    is_read = all(isinstance(n, (MapProjection, Property, Variable)) for n in walk(expression))
+    return is_read and not can_fail(expression, entities)
 
 
 def _is_past(rows: list[tuple[Any, ...]], presorted: tuple[int, ...], wanted: int) -> bool:

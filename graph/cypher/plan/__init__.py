@@ -18,6 +18,7 @@ from rayft.graph.cypher.plan.base import (
     HIDDEN,
     Argument,
     Plan,
+    Step,
     Timing,
     children,
 )
@@ -196,6 +197,7 @@ __all__ = [
     "ShortestPath",
     "Sort",
     "Stages",
+    "Step",
     "StepNodes",
     "Timing",
     "Top",

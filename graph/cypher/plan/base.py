@@ -7,7 +7,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, fields
 from enum import Enum
 from functools import cache
-from typing import Any
 
 HIDDEN = "@"
 
@@ -28,11 +27,18 @@ class Plan:
 
 
 @dataclass(frozen=True, slots=True)
+class Step(Plan):
+    """Base of the nodes that take their rows from one ``input``. The other nodes are leaves."""
+
+    input: Plan
+
+
+@dataclass(frozen=True, slots=True)
 class Argument(Plan):
     """The leaf that yields the rows which an outer plan passes in."""
 
 
-def _plan_fields(kind: Any) -> tuple[str, ...]:
+def _plan_fields(kind: type[Plan]) -> tuple[str, ...]:
     """The fields of a kind of node that hold plans."""
     return tuple(each.name for each in fields(kind) if re.search(r"\bPlan\b", str(each.type)))
 

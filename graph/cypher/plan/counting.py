@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.syntax import Direction, Expression
 
 # The most nodes of a pattern by which its matches are counted: the result is a matrix at most.
@@ -72,7 +72,7 @@ class Measure:
 
 
 @dataclass(frozen=True, slots=True)
-class CountMatches(Plan):
+class CountMatches(Step):
     """The rows of ``inner``, of which those that are equal may be one row with a larger weight.
 
     ``inner`` lists the matches of ``pattern`` for the input rows. It runs only where counting them
@@ -91,7 +91,6 @@ class CountMatches(Plan):
             needs a pattern with one term and no cycle.
     """
 
-    input: Plan
     inner: Plan
     pattern: CountedPattern
     anchored: bool

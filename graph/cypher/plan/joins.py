@@ -4,25 +4,23 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan, Timing
+from rayft.graph.cypher.plan.base import Plan, Step, Timing
 from rayft.graph.cypher.syntax import Expression
 
 
 @dataclass(frozen=True, slots=True)
-class Optional(Plan):
+class Optional(Step):
     """Rows of ``inner``; an input row without any gets nulls for ``nulls`` (name, kind value)."""
 
-    input: Plan
     inner: Plan
     row: str
     nulls: tuple[tuple[str, int], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class SemiApply(Plan):
+class SemiApply(Step):
     """Input rows for which ``inner`` has (``negated``: has not) a row."""
 
-    input: Plan
     inner: Plan
     row: str
     negated: bool = False
@@ -30,14 +28,13 @@ class SemiApply(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class RollUp(Plan):
+class RollUp(Step):
     """Adds column ``name``: of the rows of ``inner``, whether any, how many, or a list.
 
     ``mode``: ``exists``, ``count`` or ``collect``. ``value``: the column that is collected, or the
     one that says how many rows each row counts for.
     """
 
-    input: Plan
     inner: Plan
     row: str
     name: str
@@ -46,14 +43,13 @@ class RollUp(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class Memoize(Plan):
+class Memoize(Step):
     """Each input row with the columns ``names`` of the rows that ``inner`` gives for its ``keys``.
 
     ``equal``: a value of the input row and one of the inner row, which a filter above wants to be
     equal. So other pairs may be left out.
     """
 
-    input: Plan
     inner: Plan
     row: str
     keys: tuple[str, ...]
@@ -62,18 +58,16 @@ class Memoize(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class Cartesian(Plan):
+class Cartesian(Step):
     """Every row of ``input`` with every row of ``right``, which does not depend on the input."""
 
-    input: Plan
     right: Plan
 
 
 @dataclass(frozen=True, slots=True)
-class HashJoin(Plan):
+class HashJoin(Step):
     """Rows of ``input`` and ``right`` whose keys are equal; ``right`` is held in a table."""
 
-    input: Plan
     right: Plan
     left_keys: tuple[Expression, ...]
     right_keys: tuple[Expression, ...]

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Step
 
 
 @dataclass(frozen=True, slots=True)
-class Gather(Plan):
+class Gather(Step):
     """The rows of several runs of ``input``, each for a range of the ids that it begins with.
 
     Attributes:
@@ -19,7 +19,6 @@ class Gather(Plan):
             the nodes apart.
     """
 
-    input: Plan
     entity: str
     label: str | None
     is_linear: bool
@@ -27,8 +26,7 @@ class Gather(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class InPart(Plan):
+class InPart(Step):
     """The rows whose node ``variable`` is in the part at hand. A scan needs no such step."""
 
-    input: Plan
     variable: str

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.plan.patterns import VariableExpand
 from rayft.graph.cypher.syntax import Direction, Expression, Literal
 
@@ -57,14 +57,13 @@ class PathMeasure:
 
 
 @dataclass(frozen=True, slots=True)
-class PathMethod(Plan):
+class PathMethod(Step):
     """Base of the nodes that replace an expansion, and run it if their method does not apply.
 
     ``listing`` is that expansion, on an ``Argument``. A path matches only if the plan ``ends`` has
     a row for its target. The column ``row`` numbers the argument of ``ends``.
     """
 
-    input: Plan
     listing: Plan
     ends: Plan | None
     row: str
@@ -122,14 +121,13 @@ class BestPaths(PathMethod):
 
 
 @dataclass(frozen=True, slots=True)
-class OnCycle(Plan):
+class OnCycle(Step):
     """Drops the rows whose two nodes, which may be the same, lie on no directed closed walk.
 
     Where components do not pay or do not fit, the expansion ``search`` decides. If that is None,
     the rows stay, and the expansion above decides.
     """
 
-    input: Plan
     source: str
     target: str
     types: tuple[str, ...]
@@ -140,14 +138,13 @@ class OnCycle(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class CommonEnds(Plan):
+class CommonEnds(Step):
     """Binds ``target`` to each node at which paths from the two ``sources`` can both end.
 
     The paths have at least ``minimum`` relationships, and none in common. ``listing`` gives the
     same nodes by two expansions.
     """
 
-    input: Plan
     listing: Plan
     sources: tuple[str, str]
     target: str

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.syntax import Direction, Expression, PathMode
 
 
 @dataclass(frozen=True, slots=True)
-class Repeat(Plan):
+class Repeat(Step):
     """From ``source`` over ``minimum`` to ``maximum`` repetitions of ``inner`` to ``target``.
 
     ``inner`` plans one repetition: it finds ``begin`` bound, and binds ``end`` and the
@@ -18,7 +18,6 @@ class Repeat(Plan):
     from its right end, where ``begin`` is then. ``reach``: one path to each node is enough.
     """
 
-    input: Plan
     inner: Plan
     row: str
     source: str
@@ -38,10 +37,9 @@ class Repeat(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class StepNodes(Plan):
+class StepNodes(Step):
     """Binds lists of the nodes at which the steps of a path begin, and at which they end."""
 
-    input: Plan
     path: str
     begins: str | None
     ends: str | None
@@ -62,7 +60,7 @@ class Transition:
 
 
 @dataclass(frozen=True, slots=True)
-class SelectPaths(Plan):
+class SelectPaths(Step):
     """For each row the ``count`` shortest paths that ``inner`` finds between its two nodes.
 
     ``groups``: all paths that have one of the ``count`` smallest lengths. ``path``: the column of
@@ -72,7 +70,6 @@ class SelectPaths(Plan):
     for the other rows. ``automaton`` accepts at least the paths between the columns ``ends``.
     """
 
-    input: Plan
     inner: Plan
     row: str
     path: str

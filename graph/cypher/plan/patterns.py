@@ -4,19 +4,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Step
 from rayft.graph.cypher.syntax import Direction, DynamicLabels, Expression, PathMode
 
 
 @dataclass(frozen=True, slots=True)
-class BoundRelationship(Plan):
+class BoundRelationship(Step):
     """A relationship that is bound already, as a pattern: binds or checks its ends.
 
     ``source_bound`` and ``target_bound`` say which ends are bound before. With ``many`` the
     variable holds a list of relationships that must form a chain.
     """
 
-    input: Plan
     variable: str
     source: str
     target: str
@@ -30,7 +29,7 @@ class BoundRelationship(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class Expand(Plan):
+class Expand(Step):
     """From ``source`` over one relationship to ``target``.
 
     ``into``: the target is bound, keep only what leads there. ``distinct_from``: columns with
@@ -39,7 +38,6 @@ class Expand(Plan):
     a value, so that no others need to be walked; a filter checks them.
     """
 
-    input: Plan
     source: str
     relationship: str | None
     target: str | None
@@ -51,13 +49,12 @@ class Expand(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class Degree(Plan):
+class Degree(Step):
     """Adds the column ``name``: how many relationships ``source`` has.
 
     Rows without any stay only with ``every``. Each row stands for as many as an ``Expand`` gives.
     """
 
-    input: Plan
     source: str
     name: str
     types: tuple[str, ...]
@@ -75,17 +72,16 @@ class Hop:
 
 
 @dataclass(frozen=True, slots=True)
-class ExpandEnds(Plan):
+class ExpandEnds(Step):
     """From ``source`` over a chain of relationships to ``target``, each node once for a row."""
 
-    input: Plan
     source: str
     target: str
     hops: tuple[Hop, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class VariableExpand(Plan):
+class VariableExpand(Step):
     """From ``source`` over ``minimum`` to ``maximum`` relationships to ``target``.
 
     ``reverse``: the pattern is walked from its right end, so the list of relationships is turned
@@ -101,7 +97,6 @@ class VariableExpand(Plan):
     its initial value, and its upper bound.
     """
 
-    input: Plan
     source: str
     relationship: str | None
     target: str
@@ -136,13 +131,12 @@ class VariableExpand(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class BuildPath(Plan):
+class BuildPath(Step):
     """Binds ``variable`` to the path through ``nodes`` and ``relationships`` (columns).
 
     ``acyclic``: rows whose path has a node twice are dropped.
     """
 
-    input: Plan
     variable: str
     nodes: tuple[str, ...]
     relationships: tuple[str, ...]
@@ -150,9 +144,8 @@ class BuildPath(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class AsEntity(Plan):
+class AsEntity(Step):
     """Turns a column of any values into a column of node or relationship ids."""
 
-    input: Plan
     variable: str
     node: bool

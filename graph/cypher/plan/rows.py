@@ -4,46 +4,41 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan, Timing
+from rayft.graph.cypher.plan.base import Step, Timing
 from rayft.graph.cypher.syntax import Expression
 
 
 @dataclass(frozen=True, slots=True)
-class Filter(Plan):
-    input: Plan
+class Filter(Step):
     predicate: Expression
     timing: Timing = Timing.WRITTEN
 
 
 @dataclass(frozen=True, slots=True)
-class Extend(Plan):
+class Extend(Step):
     """Adds a column for each of ``items``, and keeps the input's columns."""
 
-    input: Plan
     items: tuple[tuple[str, Expression], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Project(Plan):
+class Project(Step):
     """Replaces the input's columns by ``items``, and keeps only the run's hidden ones."""
 
-    input: Plan
     items: tuple[tuple[str, Expression], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Prune(Plan):
+class Prune(Step):
     """Only those of the input's columns that are among ``names`` (and hidden ones of the run)."""
 
-    input: Plan
     names: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Recall(Plan):
+class Recall(Step):
     """Adds columns of the argument again, which a projection of an inner query has dropped."""
 
-    input: Plan
     names: tuple[str, ...]
 
 
@@ -58,36 +53,32 @@ class AggregateItem:
 
 
 @dataclass(frozen=True, slots=True)
-class Aggregation(Plan):
-    input: Plan
+class Aggregation(Step):
     keys: tuple[tuple[str, Expression], ...]
     aggregates: tuple[AggregateItem, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Distinct(Plan):
+class Distinct(Step):
     """Rows that differ in ``names``, and only these columns."""
 
-    input: Plan
     names: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Sort(Plan):
+class Sort(Step):
     """Sorts its input by ``items``, each a column and whether it descends."""
 
-    input: Plan
     items: tuple[tuple[str, bool], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Top(Plan):
+class Top(Step):
     """Sort, then only the first ``limit`` (after ``skip``) rows, held as a bounded heap.
 
     ``presorted``: the input is sorted by so many of the first items already.
     """
 
-    input: Plan
     items: tuple[tuple[str, bool], ...]
     limit: Expression
     skip: Expression | None
@@ -95,30 +86,27 @@ class Top(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class Limit(Plan):
+class Limit(Step):
     """SKIP and LIMIT. ``exhaust``: something below writes and must run to its end."""
 
-    input: Plan
     limit: Expression | None
     skip: Expression | None
     exhaust: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Unwind(Plan):
+class Unwind(Step):
     """One row for each element of a list. ``needed``: columns that are kept; ``None``: all."""
 
-    input: Plan
     source: Expression
     variable: str
     needed: tuple[str, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class ProcedureCall(Plan):
+class ProcedureCall(Step):
     """CALL of a built-in procedure; ``yields``: (result column, variable)."""
 
-    input: Plan
     name: str
     arguments: tuple[Expression, ...]
     yields: tuple[tuple[str, str], ...]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from rayft.graph.cypher.plan.base import Plan, Timing
+from rayft.graph.cypher.plan.base import Plan, Step, Timing
 from rayft.graph.cypher.syntax import Direction, Expression
 from rayft.graph.storage.index.ranges import RangeShape
 
@@ -13,15 +13,13 @@ from rayft.graph.storage.index.ranges import RangeShape
 
 
 @dataclass(frozen=True, slots=True)
-class AllNodesScan(Plan):
-    input: Plan
+class AllNodesScan(Step):
     variable: str
     equal: tuple[str, Expression] | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class NodeLabelScan(Plan):
-    input: Plan
+class NodeLabelScan(Step):
     variable: str
     label: str
     equal: tuple[str, Expression] | None = None
@@ -32,14 +30,13 @@ class NodeLabelScan(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class AccessUnion(Plan):
+class AccessUnion(Step):
     """What any of ``parts`` finds, once for each input row.
 
     The parts have the rows of ``input`` as their argument, numbered in the column ``row``.
     If an early union fails for a row, that row gets all entities with ``fallback_label``.
     """
 
-    input: Plan
     variable: str
     parts: tuple[Plan, ...]
     row: str
@@ -49,13 +46,12 @@ class AccessUnion(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class DynamicLabelScan(Plan):
+class DynamicLabelScan(Step):
     """Nodes with all labels (without ``every``: one) that the value of ``names`` gives.
 
     ``values``: what properties must equal, so that an index can be used; they are not checked.
     """
 
-    input: Plan
     variable: str
     names: Expression
     every: bool
@@ -63,20 +59,18 @@ class DynamicLabelScan(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class DynamicTypeScan(Plan):
+class DynamicTypeScan(Step):
     """At least the relationships that pass ``:$all(names)``, or ``:$any`` without ``every``."""
 
-    input: Plan
     variable: str
     names: Expression
     every: bool
 
 
 @dataclass(frozen=True, slots=True)
-class IndexSeek(Plan):
+class IndexSeek(Step):
     """Finds the entities whose ``keys`` equal ``values``, through an index."""
 
-    input: Plan
     variable: str
     label: str
     keys: tuple[str, ...]
@@ -87,10 +81,9 @@ class IndexSeek(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class IndexIn(Plan):
+class IndexIn(Step):
     """Finds the entities whose ``key`` is in the list ``values``, through an index."""
 
-    input: Plan
     variable: str
     label: str
     key: str
@@ -130,7 +123,7 @@ class KeyRange:
 
 
 @dataclass(frozen=True, slots=True)
-class IndexRange(Plan):
+class IndexRange(Step):
     """Finds the entities whose first keys are ``equal`` and whose next key is in a range.
 
     Rows come in the order of the index for each input row. Either bound may be missing. A filter
@@ -142,7 +135,6 @@ class IndexRange(Plan):
         ordered: the plan above relies on the order of the rows.
     """
 
-    input: Plan
     variable: str
     label: str
     keys: tuple[str, ...]
@@ -181,14 +173,13 @@ class IndexRange(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class IndexSearch(Plan):
+class IndexSearch(Step):
     """Finds the entities whose string ``key`` satisfies ``comparison value``, through an index.
 
     ``comparison``: ``STARTS WITH``, ``ENDS WITH``, ``CONTAINS`` or ``=``; ``kind``: the index's,
     which is ``text`` or ``point``.
     """
 
-    input: Plan
     variable: str
     label: str
     key: str
@@ -200,14 +191,13 @@ class IndexSearch(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class IndexArea(Plan):
+class IndexArea(Step):
     """Finds the entities whose point ``key`` may lie in an area. A filter above decides.
 
     ``shape``: ``distance``, and ``values`` are the centre and how far the point may be from it; or
     ``box``, and they are its corners.
     """
 
-    input: Plan
     variable: str
     label: str
     key: str
@@ -218,10 +208,9 @@ class IndexArea(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class IdSeek(Plan):
+class IdSeek(Step):
     """``id(n) = value`` or, with ``many``, ``id(n) IN value``; the same for ``elementId``."""
 
-    input: Plan
     variable: str
     value: Expression
     many: bool
@@ -233,13 +222,12 @@ LOOKUPS = (IdSeek, IndexArea, IndexIn, IndexRange, IndexSearch, IndexSeek)
 
 
 @dataclass(frozen=True, slots=True)
-class RelationshipScan(Plan):
+class RelationshipScan(Step):
     """All relationships of ``types`` with the nodes at both ends.
 
     ``nodes``: as many would have to be looked at to find the same from one end; 0: not possible.
     """
 
-    input: Plan
     variable: str
     source: str
     target: str
@@ -249,7 +237,7 @@ class RelationshipScan(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class CountStore(Plan):
+class CountStore(Step):
     """One row: a count that the store keeps.
 
     ``what``: ``node``; ``property`` (nodes that have the key ``label``); ``relationship``; or
@@ -257,7 +245,6 @@ class CountStore(Plan):
     relationships; none: all.
     """
 
-    input: Plan
     name: str
     what: str
     label: str | None = None

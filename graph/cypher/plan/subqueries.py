@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.syntax import Expression
 
 
@@ -20,7 +20,7 @@ class Guard:
 
 
 @dataclass(frozen=True, slots=True)
-class Apply(Plan):
+class Apply(Step):
     """Each input row with each row that ``inner`` gives for it.
 
     ``imports``: the columns that ``inner`` sees; ``names`` (name, kind value): those that it adds.
@@ -31,7 +31,6 @@ class Apply(Plan):
     where a guard does not hold. ``plain``: the imports that are taken to hold no entity.
     """
 
-    input: Plan
     inner: Plan
     row: str
     imports: tuple[str, ...]
@@ -45,19 +44,16 @@ class Apply(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class RowOrder(Plan):
+class RowOrder(Step):
     """In an inner plan: rows in the order of the outer rows that they belong to."""
-
-    input: Plan
 
 
 @dataclass(frozen=True, slots=True)
-class KeepOrder(Plan):
+class KeepOrder(Step):
     """The rows of ``inner`` for each input row, in the order of the input.
 
     ``inner`` sees all columns of the input, and only its own columns come out.
     """
 
-    input: Plan
     inner: Plan
     row: str

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import TypeVar
 
-from rayft.graph.cypher.plan import Filter, Plan, SemiApply, Timing, children
+from rayft.graph.cypher.plan import Filter, Plan, SemiApply, Step, Timing, children
 from rayft.graph.cypher.plan.base import plan_fields
-from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS
+from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS, with_fields
 
 __all__ = [
     "bottom_up",
@@ -17,11 +17,15 @@ __all__ = [
     "inner_plans",
     "is_recheck",
     "own_parts",
+    "split_chain",
     "stacked",
+    "steps_of",
     "walk",
     "with_children",
     "with_inner_plans",
 ]
+
+_Node = TypeVar("_Node", bound=Plan)
 
 
 def walk(plan: Plan) -> list[Plan]:
@@ -35,44 +39,57 @@ def walk(plan: Plan) -> list[Plan]:
     return found
 
 
-def chain_of(plan: Plan) -> list[Any]:
-    """The steps through which a plan's rows pass, beginning with the lowest."""
-    found: list[Any] = [plan]
-    while hasattr(found[-1], "input"):
-        found.append(found[-1].input)
-    return found[::-1]
+def split_chain(plan: Plan) -> tuple[Plan, list[Step]]:
+    """The leaf of a plan, and the steps through which its rows pass, beginning with the lowest."""
+    steps = []
+    while isinstance(plan, Step):
+        steps.append(plan)
+        plan = plan.input
+    return plan, steps[::-1]
 
 
-def stacked(steps: Iterable[Any], plan: Plan) -> Plan:
+def steps_of(plan: Plan) -> list[Step]:
+    """The steps of ``split_chain``."""
+    return split_chain(plan)[1]
+
+
+def chain_of(plan: Plan) -> list[Plan]:
+    """The leaf and the steps of ``split_chain`` in one list."""
+    leaf, steps = split_chain(plan)
+    return [leaf, *steps]
+
+
+def stacked(steps: Iterable[Plan], plan: Plan) -> Plan:
     """``plan`` with steps on top of it, the lowest first."""
     for step in steps:
+        assert isinstance(step, Step), "a leaf cannot stand on a plan"
         plan = step if step.input is plan else replace(step, input=plan)
     return plan
 
 
 def inner_plans(step: Plan) -> tuple[Plan, ...]:
     """The plans of a step but for its input."""
-    return children(step)[hasattr(step, "input") :]
+    return children(step)[isinstance(step, Step) :]
 
 
 def is_recheck(step: Plan) -> bool:
     return isinstance(step, (Filter, SemiApply)) and step.timing is Timing.RECHECK
 
 
-def own_parts(step: Plan) -> tuple[Any, ...]:
+def own_parts(step: Plan) -> tuple[object, ...]:
     """The values of a step's fields that may hold expressions."""
     plans = plan_fields(type(step))
     return tuple([getattr(step, n) for n in TREE_FIELDS[type(step)] or () if n not in plans])
 
 
-def with_inner_plans(step: Any, change: Callable[[Plan], Plan]) -> Any:
+def with_inner_plans(step: _Node, change: Callable[[Plan], Plan]) -> _Node:
     """The step with each of its plans changed but for its input."""
-    return with_children(step, change, hasattr(step, "input"))
+    return with_children(step, change, isinstance(step, Step))
 
 
-def with_children(plan: Plan, change: Callable[[Plan], Plan], skipped: int = 0) -> Plan:
+def with_children(plan: _Node, change: Callable[[Plan], Plan], skipped: int = 0) -> _Node:
     """The node with each of its input plans changed, but for the first ``skipped``."""
-    changes: dict[str, Any] = {}
+    changes: dict[str, object] = {}
     for name in plan_fields(type(plan))[skipped:]:
         value = getattr(plan, name)
         if isinstance(value, Plan):
@@ -83,13 +100,13 @@ def with_children(plan: Plan, change: Callable[[Plan], Plan], skipped: int = 0) 
             parts = tuple(change(part) for part in value)
             if any(a is not b for a, b in zip(parts, value, strict=True)):
                 changes[name] = parts
-    return replace(plan, **changes) if changes else plan
+    return with_fields(plan, changes)
 
 
 def bottom_up(plan: Plan, rule: Callable[[Plan], Plan]) -> Plan:
     """Apply a rule to every node, inputs first. It recurses only into inner plans."""
     for step in chain_of(plan):
-        if len(plan_fields(type(step))) > hasattr(step, "input"):
+        if len(plan_fields(type(step))) > isinstance(step, Step):
             step = with_inner_plans(step, partial(bottom_up, rule=rule))
-        plan = rule(stacked((step,), plan) if hasattr(step, "input") else step)
+        plan = rule(stacked((step,), plan) if isinstance(step, Step) else step)
     return plan

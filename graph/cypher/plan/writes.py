@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.syntax import Expression
 
 
@@ -31,10 +31,9 @@ class CreateRelationship:
 
 
 @dataclass(frozen=True, slots=True)
-class Create(Plan):
+class Create(Step):
     """New nodes first, then relationships between them or bound ones."""
 
-    input: Plan
     nodes: tuple[CreateNode, ...]
     relationships: tuple[CreateRelationship, ...]
 
@@ -58,22 +57,20 @@ class UpdateItem:
 
 
 @dataclass(frozen=True, slots=True)
-class Update(Plan):
+class Update(Step):
     """SET and REMOVE: as if row after row ran through all items."""
 
-    input: Plan
     items: tuple[UpdateItem, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Delete(Plan):
-    input: Plan
+class Delete(Step):
     expressions: tuple[Expression, ...]
     detach: bool
 
 
 @dataclass(frozen=True, slots=True)
-class Merge(Plan):
+class Merge(Step):
     """MERGE: runs ``match`` for each row, and creates the pattern where it finds nothing.
 
     ``fast`` selects a vectorized form: ``node`` for one node by its properties, ``relationship``
@@ -81,7 +78,6 @@ class Merge(Plan):
     ``""`` for row by row. ``bound`` are the pattern's variables that are bound before.
     """
 
-    input: Plan
     match: Plan
     row: str
     nodes: tuple[CreateNode, ...]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -77,7 +76,7 @@ def _new_node(name: str, node: s.NodePattern) -> p.CreateNode:
 
 def _read_by(pattern: s.PathPattern) -> Names:
     """The variables in the properties, labels and types of a pattern."""
-    parts: tuple[Any, ...] = (*pattern.nodes, *pattern.singles)
+    parts: tuple[s.NodePattern | s.RelationshipPattern, ...] = (*pattern.nodes, *pattern.singles)
     return free_variables(tuple((part.properties, part.test) for part in parts))
 
 
@@ -102,7 +101,7 @@ def _create(context: PlannerContext, plan: p.Plan, created: _Created, scope: Sco
 # --------------------------------------------------------------------------- SET and REMOVE
 
 
-def _update_item(item: Any) -> p.UpdateItem:
+def _update_item(item: s.SetItem | s.RemoveItem) -> p.UpdateItem:
     value = getattr(item, "value", s.Literal(None))  # to remove a property is to set it to null
     if isinstance(item, s.SetProperty | s.RemoveProperty):
         return p.UpdateItem("property", item.subject, item.key, value)
@@ -161,7 +160,7 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
     if the values that the pattern compares with do not depend on the graph's state.
     """
     way = _FAST_WAYS.get((len(merge.nodes), len(merge.relationships)), "")
-    made: list[Any] = [*merge.nodes, *merge.relationships]
+    made: list[p.CreateNode | p.CreateRelationship] = [*merge.nodes, *merge.relationships]
     maps = tuple(new.properties for new in made if new.properties is not None)
     items = merge.on_create + merge.on_match
     actions = {item.action for item in items}
@@ -180,7 +179,7 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
         # Of what the rows hold, only the properties that ON MATCH names can change.
         entities &= _may_change((maps, items), {item.key for item in merge.on_match})
     entities |= (own := {new.variable for new in made})
-    keys = {key for each in maps for key, _ in each.items}
+    keys = {key for each in maps if isinstance(each, s.MapLiteral) for key, _ in each.items}
     labels = {label for node in merge.nodes for label in node.labels}
     for item in items:
         if not isinstance(item.subject, s.Variable) or item.subject.name not in own or item.names:

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Any
+from typing import TypeVar
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import (
@@ -30,10 +30,12 @@ from rayft.graph.cypher.algebra.columns import (
     wanted_inside,
 )
 from rayft.graph.cypher.algebra.effects import WRITES
-from rayft.graph.cypher.plan.walk import chain_of, stacked, with_inner_plans
+from rayft.graph.cypher.plan.walk import split_chain, stacked, with_inner_plans
 from rayft.graph.cypher.syntax.variables import Names
 
 __all__ = ["prune_columns"]
+
+_Node = TypeVar("_Node", bound=p.Plan)
 
 # The steps that copy or hold the rows of their input.
 _COPYING: tuple[type, ...] = (*SCANS, *WRITES, p.Cartesian, p.HashJoin, p.KeepOrder, p.Sort, p.Top)
@@ -49,8 +51,8 @@ def prune_columns(plan: p.Plan, names: Iterable[str]) -> p.Plan:
 
 def _pruned(plan: p.Plan, needed: Names) -> tuple[p.Plan, Names]:
     """The pruned plan, and what it needs of its lowest step."""
-    first, *chain = chain_of(plan)
-    kept: list[p.Plan] = []
+    first, chain = split_chain(plan)
+    kept: list[p.Step] = []
     for whole in reversed(chain):
         if (step := narrowed(whole, needed)) is not None:
             kept.append(step := _pruned_inside(step, needed))
@@ -68,15 +70,15 @@ def _pruned(plan: p.Plan, needed: Names) -> tuple[p.Plan, Names]:
     return stacked(reversed(kept), first), needed
 
 
-def _pruned_inside(step: Any, needed: Names) -> Any:
+def _pruned_inside(step: _Node, needed: Names) -> _Node:
     if isinstance(step, p.Unwind):  # its list is not needed for each of its elements
         return replace(step, needed=tuple(sorted(needed)))
     pruned = with_inner_plans(step, lambda inner: _pruned(inner, wanted_inside(step, needed))[0])
-    if isinstance(step, (p.Cartesian, p.HashJoin)):
+    if isinstance(pruned, (p.Cartesian, p.HashJoin)):
         return replace(pruned, right=_only(pruned.right, wanted_inside(step, needed)))
-    if isinstance(step, p.Apply):
+    if isinstance(pruned, p.Apply):
         read = argument_names(pruned.inner, bound_by(step))
-        return replace(pruned, imports=tuple(name for name in step.imports if name in read))
+        return replace(pruned, imports=tuple(name for name in pruned.imports if name in read))
     return pruned
 
 

@@ -33,7 +33,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count
-from typing import Any, NamedTuple, cast
+from typing import NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -91,7 +91,7 @@ class _Place(NamedTuple):
     rows: float
     is_inner: bool
 
-    def inside(self, step: Any) -> _Place:
+    def inside(self, step: p.Step) -> _Place:
         is_inner = self.is_inner or not isinstance(step.input, p.Argument)
         return _Place(self.rows * max(step.input.rows, 1.0), is_inner)
 
@@ -116,9 +116,9 @@ class _Asked(NamedTuple):
 class _Run(NamedTuple):
     """Steps that are a pattern: their node without its plans and weight, and each node's steps."""
 
-    steps: Sequence[Any]
+    steps: Sequence[p.Step]
     shape: p.CountMatches | p.Degree
-    parts: dict[str, tuple[Any, ...]]
+    parts: dict[str, tuple[p.Step, ...]]
 
 
 class _Rewriter:
@@ -131,7 +131,7 @@ class _Rewriter:
     def _fresh(self, word: str) -> str:
         return f"{p.HIDDEN}{word}{next(self._numbers)}"
 
-    def visit(self, plan: Any, place: _Place) -> p.Plan:
+    def visit(self, plan: p.Plan, place: _Place) -> p.Plan:
         if isinstance(plan, (p.Aggregation, p.Distinct)):
             key = id(plan), place
             if key not in self._visited:
@@ -140,8 +140,9 @@ class _Rewriter:
         if isinstance(plan, (p.RollUp, p.SemiApply)):
             return self._asked(plan, self.visit(plan.input, place), place)
         inner = getattr(plan, "inner", None)
+        inside = place.inside(plan) if inner and isinstance(plan, p.Step) else place
         return with_children(
-            plan, lambda child: self.visit(child, place.inside(plan) if child is inner else place)
+            plan, lambda child: self.visit(child, inside if child is inner else place)
         )
 
     def _aggregated(self, plan: p.Aggregation | p.Distinct, place: _Place) -> p.Plan:
@@ -229,14 +230,14 @@ class _Rewriter:
 
         If the rows come from a ``CountMatches``, that may lack what ``reader`` can measure.
         """
-        chain: list[Any] = []
+        chain: list[p.Step] = []
         needs: list[Names] = []  # of the rows that each step gives
-        while type(top) in _PASSING and not is_random_step(top):
+        while isinstance(top, p.Step) and type(top) in _PASSING and not is_random_step(top):
             if (step := _trimmed(top, needed, counts)) is not None:
                 chain.insert(0, step)
                 needs.insert(0, needed)
                 needed = read_for(step, needed)
-            top = p.children(top)[0]
+            top = top.input
         orders = {type(step) for step in steps(top) if sorts(step)}
         is_given = any(isinstance(n, (p.Unwind, p.ProcedureCall)) for n in (*steps(top), *chain))
         paying = place._replace(rows=0.0) if p.IndexRange in orders else place
@@ -252,7 +253,7 @@ class _Rewriter:
             at += 1 if run is None else len(run.steps)
         return rows
 
-    def _passed(self, rows: _Rows, step: Any, counts: bool, place: _Place) -> _Rows:
+    def _passed(self, rows: _Rows, step: p.Step, counts: bool, place: _Place) -> _Rows:
         """One more step on top of ``rows``, with its other plans rewritten."""
         if isinstance(step, (p.RollUp, p.SemiApply)):
             return rows._replace(plan=self._asked(step, rows.plan, place))
@@ -323,7 +324,7 @@ def _fused(plan: p.Aggregation) -> p.Aggregation:
     return replace(plan, input=below.input, keys=keys, aggregates=tuple(items))
 
 
-def _longest_run(chain: Sequence[Any], asked: _Asked, place: _Place) -> _Run | None:
+def _longest_run(chain: Sequence[p.Step], asked: _Asked, place: _Place) -> _Run | None:
     """The longest run of the first steps that is a pattern which is worth counting."""
     if not isinstance(chain[0], (p.Expand, p.RelationshipScan, p.IndexSeek)):
         return None
@@ -343,7 +344,7 @@ def _is_join(step: p.Plan, gathered: Gathered) -> bool:
     return is_within and step.rows < _JOINED_SHARE * step.input.rows
 
 
-def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place) -> _Run | None:
+def _run_of(gathered: Gathered, run: Sequence[p.Step], asked: _Asked, place: _Place) -> _Run | None:
     """The run of steps that has been gathered, if it can be counted and that is expected to pay."""
     pattern, needed = gathered.pattern(), asked.needs[len(run) - 1]
     if pattern is None:
@@ -393,7 +394,7 @@ def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place
     return _Run(run, shape, parts)
 
 
-def _as_degree(gathered: Gathered, first: Any, needed: Names) -> p.Degree | None:
+def _as_degree(gathered: Gathered, first: p.Step, needed: Names) -> p.Degree | None:
     """The step that counts a pattern of one link, if one of its ends can be any node.
 
     In place of a scan of relationships, it scans the nodes at the other end if those are fewer.
@@ -413,7 +414,10 @@ def _as_degree(gathered: Gathered, first: Any, needed: Names) -> p.Degree | None
             return None
         nodes = node_scan(first, source, labels)
         predicates = [s.HasLabels(s.Variable(source), (label,)) for label in labels[1:]]
-        for predicate in (*predicates, *(test.predicate for test in tests)):
+        for predicate in (
+            *predicates,
+            *(test.predicate for test in tests if isinstance(test, p.Filter)),
+        ):
             nodes = p.Filter(nodes, predicate, rows=nodes.rows)
     elif labels or tests or gathered.anchor != source:
         return None
@@ -473,12 +477,12 @@ def _has_few_sources(plan: p.Plan) -> bool:
     return any(chain.input.rows < _FEW_SOURCES for chain in chains)
 
 
-def _stacked(run: Sequence[Any], weight: str | None) -> p.Plan:
+def _stacked(run: Sequence[p.Step], weight: str | None) -> p.Plan:
     """The steps on top of an argument."""
     return stacked([_passing(step, weight) for step in run], p.Argument(rows=run[0].input.rows))
 
 
-def _passing(step: p.Plan, name: str | None) -> p.Plan:
+def _passing(step: p.Step, name: str | None) -> p.Step:
     """A step that does not drop the column ``name``."""
     if name is None:
         return step
@@ -491,24 +495,25 @@ def _passing(step: p.Plan, name: str | None) -> p.Plan:
     return step
 
 
-def _trimmed(step: Any, needed: Names, counts: bool) -> Any:
+def _trimmed(step: p.Step, needed: Names, counts: bool) -> p.Step | None:
     """A step that hands on only what is needed; None if its reader would not notice it."""
     if isinstance(step, p.Project):
         items = [
             item for item in step.items if item[0] in needed or type(item[1]) is not s.Variable
         ]
         return replace(step, items=tuple(items))
-    step = narrowed(step, needed) if isinstance(step, (p.BuildPath, p.Optional)) else step
-    return None if isinstance(step, p.Optional) and not step.nulls and not counts else step
+    kept = narrowed(step, needed) if isinstance(step, (p.BuildPath, p.Optional)) else step
+    return None if isinstance(kept, p.Optional) and not kept.nulls and not counts else kept
 
 
-def _marked(step: Any, name: str, mark: str) -> p.Plan | None:
+def _marked(step: p.Plan, name: str, mark: str) -> p.Plan | None:
     """The same plan if a pattern binds ``name`` in all of its rows; None if that is not known.
 
     If an OPTIONAL MATCH binds it, the plan gets a column ``mark`` that is null where ``name`` is.
     """
     if type(step) not in _PASSING or isinstance(step, (p.Cartesian, p.HashJoin)):
         return None
+    assert isinstance(step, p.Step)
     if isinstance(step, p.Project):
         value = dict(step.items).get(name)
         name = value.name if isinstance(value, s.Variable) else ""
@@ -519,7 +524,7 @@ def _marked(step: Any, name: str, mark: str) -> p.Plan | None:
         return replace(step, inner=inner, nulls=(*step.nulls, (mark, int(Kind.BOOL))))
     elif type(step) in _MATCHING:
         if name in bound_by(step).union(getattr(step, end, "") for end in ("source", "target")):
-            return cast(p.Plan, step)
+            return step
     elif name in bound_by(step):
         return None
     below = _marked(step.input, name, mark) if name else None

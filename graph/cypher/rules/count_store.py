@@ -11,7 +11,6 @@ The input must be a bare scan, and each aggregate a count that the store keeps.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
@@ -65,14 +64,17 @@ def _stored(plan: p.Aggregation) -> p.CountStore | None:
     return counted
 
 
-def _counter(scan: Any, own: Variable, item: p.AggregateItem) -> tuple[Any, ...]:
+def _counter(
+    scan: p.Plan, own: Variable, item: p.AggregateItem
+) -> tuple[str, str | None, tuple[str, ...]] | None:
     """The fields of the ``CountStore`` for a count over the scan for ``own``, if there is one."""
     (value,), label = item.arguments or (own,), getattr(scan, "label", None)
     if isinstance(scan, (p.AllNodesScan, p.NodeLabelScan)):
         if isinstance(value, Property) and value.subject == own and not item.distinct:
-            return ("property", value.key) if label is None else ()
-        return ("node", label) if value == own else ()
+            return ("property", value.key, ()) if label is None else None
+        return ("node", label, ()) if value == own else None
+    assert isinstance(scan, (p.Expand, p.RelationshipScan))
     # Other than its ends, a relationship comes at most twice, and with DISTINCT counts once.
-    ends = () if item.distinct else (Variable(scan.source), Variable(scan.target))
+    ends = () if item.distinct else [Variable(end) for end in (scan.source, scan.target) if end]
     what = "end" if ends and scan.direction is Direction.BOTH else "relationship"
-    return (what, None, scan.types) if value in (own, *ends) else ()
+    return (what, None, scan.types) if value in (own, *ends) else None

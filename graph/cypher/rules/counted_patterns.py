@@ -8,7 +8,6 @@ node's own plan. A step that is none of these ends the pattern.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
@@ -48,7 +47,7 @@ class Gathered:
         self.labels: list[tuple[str, str]] = []
         self.unequal: list[tuple[str, str]] = []
         self.owners: dict[str, str] = {}
-        self.parts: dict[str, list[Any]] = {}
+        self.parts: dict[str, list[p.Step]] = {}
 
     @property
     def columns(self) -> set[str]:

@@ -21,13 +21,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import bound_by, value_below
+from rayft.graph.cypher.algebra.columns import Scan, bound_by, value_below
 from rayft.graph.cypher.algebra.effects import ROW_WISE, has_state, is_random, steps, writes
 from rayft.graph.cypher.algebra.properties import below_run
-from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.plan.walk import split_chain, stacked, steps_of
 from rayft.graph.cypher.rules.partial_aggregates import in_two_steps
 from rayft.graph.cypher.rules.turned_patterns import as_expansion, node_scan
 from rayft.graph.cypher.syntax import Binary, Property, Variable
@@ -57,8 +56,8 @@ def is_pure(plan: p.Plan) -> bool:
 
 def is_row_by_row(plan: p.Plan) -> bool:
     """Whether a plan begins with a scan, and its parts have its rows without any merge."""
-    chain = chain_of(plan)
-    first = _first_scan(chain)
+    leaf, chain = split_chain(plan)
+    first = _first_scan(chain) if isinstance(leaf, p.Argument) else None
     if first is None or not isinstance(chain[first], _SCANS) or has_state(plan):
         return False
     return all(map(_is_row_wise, chain[first + 1 :]))
@@ -70,18 +69,19 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     A UNION has some only below a step that needs all rows. Otherwise a later branch could not go
     back to one piece, since rows have left.
     """
-    chain = chain_of(plan)
-    if isinstance(union := chain[0], p.Union):
+    leaf, chain = split_chain(plan)
+    if isinstance(leaf, p.Union):
         is_held = any(isinstance(step, (p.Aggregation, p.Sort, p.Top)) for step in chain)
         if not is_held or _is_limited(chain):
             return plan
-        parts = tuple(divided(part, is_unique) for part in union.parts)
-        return stacked(chain[1:], replace(union, parts=parts))
+        parts = tuple(divided(part, is_unique) for part in leaf.parts)
+        return stacked(chain, replace(leaf, parts=parts))
     chain = [step for each in chain for step in _anchored(each)]
     first = _first_scan(chain)
-    if first is None:
+    if first is None or not isinstance(leaf, p.Argument):
         return plan
     scan, end = chain[first], first + 1
+    assert isinstance(scan, Scan)
     entity, label = _scanned(scan)
     identities: _Identities = {scan.variable: None} if entity == NODE else {}
     unique_keys: list[str] = []
@@ -96,10 +96,10 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
         identities, end = identities_after, end + 1
     if _is_limited(chain[end:]):
         return plan
-    below = stacked(chain[1 : first + 1], chain[0])
+    below = stacked(chain[: first + 1], leaf)
     if isinstance(scan, _LOOKUPS):
         below = p.InPart(below, scan.variable, rows=scan.rows)
-    is_linear = first == 1 and _is_linear(scan, chain[first + 1 : end])
+    is_linear = first == 0 and _is_linear(scan, chain[first + 1 : end])
 
     def gather(part: p.Plan) -> p.Plan:
         return p.Gather(part, entity, label, is_linear, tuple(unique_keys), rows=part.rows)
@@ -110,30 +110,28 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     return stacked(chain[end + 1 :], _merged(replace(chain[end], input=below), gather))
 
 
-def _first_scan(chain: list[Any]) -> int | None:
+def _first_scan(chain: list[p.Step]) -> int | None:
     """The place of the step that finds the first nodes or relationships, if it may find many."""
-    place = next((at for at, step in enumerate(chain) if at and not isinstance(step, _CHEAP)), 0)
-    step = chain[place]
-    if not isinstance(chain[0], p.Argument):
-        return None
+    place = next((at for at, step in enumerate(chain) if not isinstance(step, _CHEAP)), None)
+    step = None if place is None else chain[place]
     if isinstance(step, _LOOKUPS):
-        is_single = place == 1 and getattr(step, "unique", False)
+        is_single = place == 0 and getattr(step, "unique", False)
         is_fit = step.entity == NODE and not is_single and not getattr(step, "ordered", False)
         return place if is_fit else None
     return place if isinstance(step, _SCANS) else None
 
 
-def _scanned(scan: Any) -> tuple[str, str | None]:
+def _scanned(scan: p.Step) -> tuple[str, str | None]:
     if isinstance(scan, p.RelationshipScan):
         return RELATIONSHIP, scan.types[0] if len(scan.types) == 1 else None
     return NODE, getattr(scan, "label", None)
 
 
-def _anchored(step: Any) -> tuple[p.Plan, ...]:
+def _anchored(step: p.Step) -> tuple[p.Step, ...]:
     """The step, or for a count over the whole graph, a scan and the count for its nodes."""
     if not isinstance(step, p.CountMatches) or step.anchored:
         return (step,)
-    node, (_, scan, *rest) = step.pattern.nodes[0], chain_of(step.inner)
+    node, (scan, *rest) = step.pattern.nodes[0], steps_of(step.inner)
     is_first = isinstance(below_run(step.input, p.Prune)[0], p.Argument)
     if not is_first or not isinstance(scan, p.RelationshipScan) or scan.source != node:
         return (step,)
@@ -146,13 +144,13 @@ def _is_row_wise(step: p.Plan) -> bool:
     return type(step) in ROW_WISE and not isinstance(step, p.Sort)
 
 
-def _is_limited(above: list[Any]) -> bool:
+def _is_limited(above: list[p.Step]) -> bool:
     """Whether some steps may stop their input early."""
     ends = (kind for kind in map(type, above) if kind in (p.Aggregation, p.Limit, p.Sort, p.Top))
     return next(ends, None) is p.Limit
 
 
-def _is_linear(scan: p.Plan, chain: list[Any]) -> bool:
+def _is_linear(scan: p.Plan, chain: list[p.Step]) -> bool:
     """Whether the parts of a scan and the steps above it take no longer in sum than one run.
 
     The store may answer for a bare scan, or for one with a value, without reading each node.
@@ -177,7 +175,7 @@ def _identities(step: p.Plan, known: _Identities, is_unique: Callable[[str], boo
     return found
 
 
-def _merged(step: Any, gather: Callable[[p.Plan], p.Plan]) -> p.Plan:
+def _merged(step: p.Step, gather: Callable[[p.Plan], p.Plan]) -> p.Plan:
     """The first step that needs all rows, with as much of its work in the parts as is possible."""
     if isinstance(step, p.Aggregation):
         return in_two_steps(step, gather)
@@ -186,5 +184,4 @@ def _merged(step: Any, gather: Callable[[p.Plan], p.Plan]) -> p.Plan:
     if isinstance(step, p.Top):
         limit = step.limit if step.skip is None else Binary("+", step.skip, step.limit)
         return replace(step, input=gather(replace(step, limit=limit, skip=None)))
-    merged: p.Plan = replace(step, input=gather(step.input))
-    return merged
+    return replace(step, input=gather(step.input))

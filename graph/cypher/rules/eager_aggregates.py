@@ -28,7 +28,7 @@ from rayft.graph.cypher.algebra.columns import argument_names, bound_by, read_fo
 from rayft.graph.cypher.algebra.effects import is_random, writes
 from rayft.graph.cypher.algebra.properties import key_of
 from rayft.graph.cypher.functions.aggregates import definition_of
-from rayft.graph.cypher.plan.walk import chain_of, is_recheck, stacked, walk
+from rayft.graph.cypher.plan.walk import is_recheck, stacked, steps_of, walk
 from rayft.graph.cypher.syntax import Binary, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
@@ -43,7 +43,7 @@ def eager_aggregates(plan: p.Plan) -> p.Plan:
     """An aggregation in two steps, around the last branch that multiplies its rows."""
     if not isinstance(plan, p.Aggregation) or not plan.aggregates or not plan.keys:
         return plan
-    chain = chain_of(plan.input)
+    chain = steps_of(plan.input)
     for at, step in reversed([*enumerate(chain)]):
         if not isinstance(step, (p.Expand, p.Filter, p.Optional, p.Prune)):
             break
@@ -54,7 +54,7 @@ def eager_aggregates(plan: p.Plan) -> p.Plan:
     return plan
 
 
-def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Plan]) -> p.Plan | None:
+def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Step]) -> p.Plan | None:
     bound = frozenset[str]().union(*map(bound_by, branch))
     if bound & free_variables(plan.keys) or not free_variables(plan.aggregates) <= bound:
         return None

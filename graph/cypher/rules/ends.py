@@ -22,7 +22,6 @@ few, and below a LIMIT, since the first of them may be enough.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import read_for
@@ -70,10 +69,10 @@ def _sources_once(step: p.Expand) -> p.Plan:
     return replace(step, input=p.Distinct(rows, rows.names, rows=rows.rows))
 
 
-def _chain(top: Any, needed: Names) -> p.Plan | None:
+def _chain(top: p.Expand, needed: Names) -> p.Plan | None:
     """The chain that ends with ``top`` as one node, if it is one and long enough."""
     chain: list[p.Expand] = []
-    step = top
+    step: p.Plan = top
     while isinstance(step, p.Expand) and step.target and not (step.into or step.names):
         leads_on = not chain or (step.target == chain[0].source and step.target not in needed)
         if not leads_on or step.relationship in needed:
@@ -84,5 +83,6 @@ def _chain(top: Any, needed: Names) -> p.Plan | None:
     if len(chain) < _HOPS_MIN or any({*step.distinct_from} - {*names} for step in chain):
         return None
     hops = [p.Hop(e.types, e.direction, tuple(map(names.index, e.distinct_from))) for e in chain]
+    assert top.target is not None
     whole = p.ExpandEnds(chain[0].input, chain[0].source, top.target, tuple(hops), rows=top.rows)
     return whole if top.rows >= _WALKS_MIN * whole.input.rows else None

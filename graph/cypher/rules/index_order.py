@@ -28,16 +28,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import count, takewhile
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, subject_of, value_below
 from rayft.graph.cypher.algebra.effects import has_state, is_random, is_write, writes
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order
-from rayft.graph.cypher.plan.walk import chain_of, stacked, with_children
+from rayft.graph.cypher.plan.walk import split_chain, stacked, with_children
 from rayft.graph.cypher.planner.access_paths.conditions import ensured_by, property_of
 from rayft.graph.cypher.planner.context import Statistics
-from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
+from rayft.graph.cypher.rules.ordered_access import OrderedLeaf, Wanted, ordered_access
 from rayft.graph.cypher.rules.turned_patterns import beginning_at
 from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -48,7 +47,6 @@ __all__ = ["index_order"]
 _ROW_WISE = (p.Apply, p.Optional, p.Repeat, p.ShortestPath, p.VariableExpand)
 # These hold something for all their input, so they cannot run chunk by chunk.
 _SPANNING = (p.Cartesian, p.Distinct, p.HashJoin)
-_LEAVES = (p.NodeLabelScan, p.RelationshipScan, p.IndexSeek, p.IndexRange)
 # Where duplicates do not matter, ``ends.py`` does better than to walk longer chains.
 _PLAIN_EXPANSIONS_MAX = 2
 
@@ -71,9 +69,9 @@ class _Trace:
         order: the sort values in terms of the leaf's variables.
     """
 
-    steps: list[Any]
+    steps: list[p.Step]
     loose: int
-    leaf: Any
+    leaf: OrderedLeaf
     order: Order
 
     @property
@@ -146,7 +144,8 @@ class _Rule:
             return plan, 0
         keys = [(property_of(leaf.variable, v) if v else None, down) for v, down in trace.order]
         # The filters right above the leaf show which variables are bound before it.
-        tests = tuple(step.predicate for step in takewhile(lambda f: type(f) is p.Filter, upward))
+        filters = takewhile(lambda step: isinstance(step, p.Filter), upward)
+        tests = tuple(test for step in filters for test in ensured_by(step))
         known, distinct = free_variables(tests) - bound_by(leaf), p.Distinct in map(type, upward)
         wanted = Wanted(keys, _filters(trace.steps), known, limited, not extreme, distinct)
         found = ordered_access(trace.leaf, wanted, self.statistics)
@@ -163,16 +162,16 @@ class _Rule:
         return stacked(upward[trace.loose :], kept)
 
 
-def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | None:
+def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace | None:
     """The way down to what binds the variable of the first sort value.
 
     With ``statistics``, a pattern that begins with a scan elsewhere may be turned to begin there.
     """
-    steps: list[Any] = []
+    steps: list[p.Step] = []
     highest_loose: int | None = None
-    while order[0][0] is not None:
+    while order[0][0] is not None and isinstance(plan, p.Step):
         variable = subject_of(order[0][0])
-        if isinstance(plan, _LEAVES) and plan.variable == variable:
+        if isinstance(plan, OrderedLeaf) and plan.variable == variable:
             loose = 0 if highest_loose is None else len(steps) - highest_loose
             trace = _Trace(steps, loose, plan, order)
             # Below DISTINCT, later rules would rather reorder the steps.
@@ -196,8 +195,8 @@ def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | 
 
 def _scan_after(plan: p.Cartesian, variable: str | None) -> p.Plan | None:
     """The same rows with the right side above the left one, if it is a scan for ``variable``."""
-    match chain_of(plan.right):
-        case [p.Argument(), p.NodeLabelScan() | p.IndexSeek() | p.IndexRange() as scan, *rest]:
+    match split_chain(plan.right):
+        case p.Argument(), [p.NodeLabelScan() | p.IndexSeek() | p.IndexRange() as scan, *rest]:
             is_filtered = all(isinstance(step, p.Filter) for step in rest)
             if scan.variable == variable and is_filtered and not is_random(plan.right):
                 return stacked((scan, *rest), plan.input)

@@ -22,7 +22,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import count
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import ROW_WISE, is_write
@@ -46,11 +45,13 @@ def _visit(plan: p.Plan, shows: bool, numbers: Iterator[int]) -> p.Plan:
         if isinstance(step, (p.Apply, p.Memoize, p.RollUp, p.SemiApply, p.Union)):
             inside = shows or isinstance(step, p.RollUp)
             step = with_inner_plans(step, partial(_visit, shows=inside, numbers=numbers))
-        if is_sorted and shows and _loses_order(step) and not is_single(plan):
+        if not isinstance(step, p.Step):
+            plan = step
+        elif is_sorted and shows and _loses_order(step) and not is_single(plan):
             inner = replace(step, input=p.Argument(rows=plan.rows))
             plan = p.KeepOrder(plan, inner, f"{p.HIDDEN}row kept {next(numbers)}", rows=step.rows)
         else:
-            plan = stacked([step], plan) if hasattr(step, "input") else step
+            plan = stacked([step], plan)
         is_sorted |= any(
             map(sorts, walk(step.inner) if isinstance(step, (p.Apply, p.Memoize)) else [step])
         )
@@ -67,7 +68,7 @@ def _shows_below(step: p.Plan, shows: bool) -> bool:
     return shows or isinstance(step, p.Limit) or is_write(step)
 
 
-def _loses_order(step: Any) -> bool:
+def _loses_order(step: p.Step) -> bool:
     """Whether a step mixes its input rows, and gives the same rows if it must keep them apart."""
     if getattr(step, "pooled", False) or (isinstance(step, p.Apply) and not step.imports):
         return False

@@ -18,7 +18,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial, reduce
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
@@ -34,7 +33,7 @@ from rayft.graph.cypher.syntax import (
     Reduce,
     Variable,
 )
-from rayft.graph.cypher.syntax.trees import bound_variables, substitute
+from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
 
 __all__ = ["late_paths"]
@@ -107,9 +106,7 @@ def _lists_among(path: p.BuildPath) -> set[str] | None:
 
 def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
     """The step with the sizes of the path's ``lists`` in place of its length, and its ends."""
-    read, nodes = {*path.nodes, *path.relationships}, call("nodes", Variable(path.variable))
-    if any(read.intersection(bound_variables(each)) for each in descendants(own_parts(step))):
-        return step
+    nodes = call("nodes", Variable(path.variable))
     sizes = [call("size", Variable(name)) for name in path.relationships if name in lists]
     sizes += [Literal(1)] * (len(path.relationships) - len(sizes))
     lengths = dict.fromkeys(_lengths_of(path), length := reduce(partial(Binary, "+"), sizes))
@@ -126,7 +123,7 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
         folds = [e for e in descendants(own_parts(step)) if type(e) is Reduce and e.source == steps]
         lengths |= {fold: _by_parts(fold, path, lists) for fold in folds}
 
-    def visit(node: Any) -> Any:
+    def visit(node: object) -> Expression | p.Plan | None:
         if isinstance(node, Expression):
             return substitute(node, lengths)
         return node if isinstance(node, p.Plan) and node is not step else None

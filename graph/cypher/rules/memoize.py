@@ -26,7 +26,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import count
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import (
@@ -37,14 +36,16 @@ from rayft.graph.cypher.algebra.columns import (
     wanted_inside,
 )
 from rayft.graph.cypher.algebra.effects import is_random_step, is_write
+from rayft.graph.cypher.algebra.failures import predicate_can_fail
 from rayft.graph.cypher.algebra.properties import Key, key_behind, work_of
-from rayft.graph.cypher.plan.walk import chain_of, is_recheck, stacked
+from rayft.graph.cypher.plan.walk import chain_of, is_recheck, split_chain, stacked
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
-from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
 from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.planner.logical.pushdown import is_simple
 from rayft.graph.cypher.planner.matching.estimates import SIDES
 from rayft.graph.cypher.rules.turned_patterns import turned
 from rayft.graph.cypher.syntax import Binary, Expression, Variable
+from rayft.graph.cypher.syntax.kinds import NODE
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 __all__ = ["memoize"]
@@ -83,7 +84,7 @@ class _Branch:
 
     keys: Names
     length: int = 0
-    inside: tuple[Any, ...] = ()
+    inside: tuple[p.Step, ...] = ()
     outside: tuple[Expression, ...] = ()
     bound: Names = frozenset()
     equal: tuple[Expression, Expression] | None = None
@@ -91,7 +92,7 @@ class _Branch:
     rows: float = 1.0
     is_guarded: bool = False  # a test outside may keep rows from a step that would fail for them
 
-    def with_step(self, step: Any, share: float) -> _Branch:
+    def with_step(self, step: p.Step, share: float) -> _Branch:
         """With one more step inside, which gives ``share`` rows for each of its input."""
         return replace(
             self,
@@ -104,7 +105,7 @@ class _Branch:
     def with_test(self, test: Expression, share: float) -> _Branch:
         """With one more test outside."""
         branch = replace(self, outside=(*self.outside, test), is_guarded=True)
-        for left, right in equal_sides(test) if cannot_fail(test) and not self.equal else ():
+        for left, right in equal_sides(test) if _is_safe(test) and not self.equal else ():
             is_apart = not free_variables(left) & self.bound
             if is_apart and set() < free_variables(right) <= self.bound:
                 work, rows = self.work + self.rows, self.rows * share
@@ -112,11 +113,17 @@ class _Branch:
         return branch
 
 
-def _share(step: Any) -> float:
+def _is_safe(test: Expression) -> bool:
+    """Whether a predicate is cheap, and cannot fail if its variables have properties."""
+    types = dict.fromkeys(free_variables(test), NODE)
+    return is_simple(test) and not predicate_can_fail(test, types)
+
+
+def _share(step: p.Step) -> float:
     return float(step.rows / step.input.rows) if step.input.rows else 1.0
 
 
-def _work(step: Any) -> float:
+def _work(step: p.Step) -> float:
     """The rows that a step is expected to handle for one input row."""
     if isinstance(step, _JOINS):
         tested = sum(each.input.rows for each in chain_of(step.inner) if type(each) is p.Filter)
@@ -139,7 +146,7 @@ class _Rule:
 
         ``constants`` are the columns that have one value in all rows.
         """
-        first, *chain = chain_of(plan)
+        first, chain = split_chain(plan)
         if isinstance(first, p.Union):
             parts = (self.visit(part, bound_by(first), key) for part in first.parts)
             first = replace(first, parts=tuple(parts))
@@ -162,7 +169,7 @@ class _Rule:
                 singles = singles | new if is_link else singles - new
         return stacked(chain[at:], first)
 
-    def _visit_inside(self, step: Any, key: Key, constants: Names) -> Any:
+    def _visit_inside(self, step: p.Step, key: Key, constants: Names) -> p.Step:
         if not isinstance(step, _JOINS):
             return step
         is_test = isinstance(step, p.SemiApply) or getattr(step, "mode", "") == "exists"
@@ -171,7 +178,7 @@ class _Rule:
         return step if inner is step.inner else replace(step, inner=inner)
 
     def _branch(
-        self, chain: Sequence[Any], key: Key, constants: Names, singles: Names
+        self, chain: Sequence[p.Step], key: Key, constants: Names, singles: Names
     ) -> _Branch | None:
         """The branch of the first steps that gains most, if any gains enough."""
         first = chain[0]
@@ -189,10 +196,10 @@ class _Rule:
             is_left = self.stops_early and branch.rows > _FEW_ROWS
             if branch.work >= max(_WORK_MIN, _GAIN_MIN * branch.rows) and not is_left:
                 found.append(branch)
-        return min(found, key=lambda each: each.rows / each.work, default=None)
+        return min(found, key=lambda each: each.rows / (each.work or 1.0), default=None)
 
     def _longer(
-        self, branch: _Branch, step: Any, constants: Names, singles: Names
+        self, branch: _Branch, step: p.Step, constants: Names, singles: Names
     ) -> _Branch | None:
         """The branch with one more step; None if that cannot belong to it."""
         if not isinstance(step, (*_FIRST, p.Filter, p.Prune)) or getattr(step, "pooled", False):
@@ -204,7 +211,10 @@ class _Rule:
             or bound_by(step) & branch.keys
         ):
             return None
-        is_safe = cannot_fail(step.predicate) if type(step) is p.Filter else type(step) is p.Prune
+        is_safe = isinstance(step, p.Prune)
+        if isinstance(step, p.Filter) and branch.is_guarded:
+            is_early = step.timing is p.Timing.EARLY
+            is_safe = is_simple(step.predicate) if is_early else _is_safe(step.predicate)
         if branch.is_guarded and not is_safe:
             return None
         singles -= branch.bound
@@ -221,15 +231,16 @@ class _Rule:
             return branch.with_test(step.predicate, _share(step))
         return self._closed(branch, step, foreign) if isinstance(step, p.Expand) else None
 
-    def _closed(self, branch: _Branch, step: Any, foreign: Names) -> _Branch | None:
+    def _closed(self, branch: _Branch, step: p.Expand, foreign: Names) -> _Branch | None:
         """With a relationship back to a node of the row, if the branch's nodes have about one."""
         step = turned(step) if step.source in foreign else step
         if not step.into or foreign != {step.target} or step.source not in branch.bound:
             return None
         if self.statistics.degree(None, step.types, SIDES[step.direction]) > _ONE_DEGREE_MAX:
             return None
-        onward = replace(step, target=self._fresh("n"), into=False)
-        same = Binary("=", Variable(step.target), Variable(onward.target))
+        end = self._fresh("n")
+        onward = replace(step, target=end, into=False)
+        same = Binary("=", Variable(*foreign), Variable(end))
         return branch.with_step(onward, 1.0).with_test(same, _share(step))
 
     def _memoized(self, below: p.Plan, branch: _Branch, needed: Names, last: p.Plan) -> p.Plan:

@@ -30,9 +30,10 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
-__all__ = ["Wanted", "ordered_access"]
+__all__ = ["OrderedLeaf", "Wanted", "ordered_access"]
 
-Leaf = p.IndexRange | p.IndexSeek | p.NodeLabelScan | p.RelationshipScan
+# The steps that an ordered scan of an index can replace.
+OrderedLeaf = p.IndexRange | p.IndexSeek | p.NodeLabelScan | p.RelationshipScan
 
 # An OR with more branches is left to its filter.
 _BRANCHES_MAX = 8
@@ -61,7 +62,9 @@ class Wanted:
     distinct: bool
 
 
-def ordered_access(leaf: Leaf, wanted: Wanted, statistics: Statistics) -> tuple[p.Plan, int] | None:
+def ordered_access(
+    leaf: OrderedLeaf, wanted: Wanted, statistics: Statistics
+) -> tuple[p.Plan, int] | None:
     """A plan for the rows of ``leaf``, and by how many keys of the wanted order it is sorted."""
     if isinstance(leaf, p.RelationshipScan):
         if len(leaf.types) != 1 or leaf.source == leaf.target:
@@ -124,7 +127,7 @@ def _alternatives(test: Expression) -> list[list[Expression]]:
 
 
 def _scan(
-    leaf: Leaf, label: str, index: IndexUse, tests: Conditions, wanted: Wanted
+    leaf: OrderedLeaf, label: str, index: IndexUse, tests: Conditions, wanted: Wanted
 ) -> tuple[p.IndexRange, int]:
     """The ordered scan of one index, and by how many of the wanted keys it sorts."""
     equal = tests.equal

@@ -10,8 +10,6 @@ Sums of floats depend on the order, too. Types are not known here, so a run refu
 
 from __future__ import annotations
 
-from typing import Any
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.properties import (
@@ -41,7 +39,7 @@ def is_repeatable(plan: p.Plan) -> bool:
         return False
 
 
-def _order(step: Any) -> tuple[bool, Key]:
+def _order(step: p.Plan) -> tuple[bool, Key]:
     """Whether the rows of a plan have one order, and if they have not, their key."""
     below = getattr(step, "input", None)
     inner = [_order(child)[0] for child in p.children(step) if child is not below]
@@ -79,7 +77,7 @@ def _may_be_stored(below: p.Plan, keys: int) -> bool:
     return keys == 1 and isinstance(scan, (p.AllNodesScan, p.NodeLabelScan))
 
 
-def _keeps_order(step: Any) -> bool:
+def _keeps_order(step: p.Plan) -> bool:
     if isinstance(step, p.Memoize):
         return _order(step.inner)[0]
     if isinstance(step, p.Expand):
@@ -92,7 +90,7 @@ def _keeps_order(step: Any) -> bool:
     return isinstance(step, p.Unwind) or (keeps_order(step) and repeats_no_rows(step))
 
 
-def _key_behind(step: Any, key: Key) -> Key:
+def _key_behind(step: p.Plan, key: Key) -> Key:
     """Unlike a key of the algebra, this one allows for equal rows."""
     if isinstance(step, p.Project):
         return key_behind(key, step) or bound_by(step)

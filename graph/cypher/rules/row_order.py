@@ -31,7 +31,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Set
 from dataclasses import replace
-from typing import Any, NamedTuple, cast
+from typing import NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -83,12 +83,13 @@ def row_order(plan: p.Plan) -> p.Plan:
 def _ordered(plan: p.Plan) -> p.Plan:
     """The plan with a ``RowOrder`` below each write whose input might be out of order."""
     if isinstance(plan, (p.Apply, p.Merge)):  # an inner plan has been looked at already
-        step: Any = replace(plan, input=_ordered(plan.input))
+        step: p.Plan = replace(plan, input=_ordered(plan.input))
     else:
         step = with_children(plan, _ordered)
-    if is_write(step) and not isinstance(step, p.Create) and not _keeps_order(step.input):
+    needs_order = is_write(step) and not isinstance(step, p.Create)
+    if needs_order and isinstance(step, p.Step) and not _keeps_order(step.input):
         return stacked([step], p.RowOrder(step.input, rows=step.input.rows))
-    return cast(p.Plan, step)
+    return step
 
 
 def _keeps_order(plan: p.Plan) -> bool:
@@ -158,7 +159,7 @@ def _written(node: p.Plan) -> Iterator[_Written]:
         for inner in steps(node.inner):
             yield from _written(inner)
     if isinstance(node, (p.Create, p.Merge)):
-        made: tuple[Any, ...] = (*node.nodes, *node.relationships)
+        made: tuple[p.CreateNode | p.CreateRelationship, ...] = (*node.nodes, *node.relationships)
         for new in made:
             for key in _keys(new.properties):
                 yield _Written(s.Variable(new.variable), key, True)
@@ -255,10 +256,13 @@ class _Judge:
         each = all(isinstance(step, (p.Argument, p.Create, p.Merge)) for step in steps(node))
         return dict(given.items) if plain and each and isinstance(given, s.MapLiteral) else {}
 
-    def _twins(self, write: Any) -> list[p.Plan]:
+    def _twins(self, write: p.Plan) -> list[p.Plan]:
         """The other such MERGEs by the same labels and keys."""
         keys = self._merges[id(write)].keys()
-        alike: list[Any] = [o for o in self.nodes if keys and self._merges[id(o)].keys() == keys]
+        if not keys or not isinstance(write, p.Merge):
+            return []
+        merges = [other for other in self.nodes if isinstance(other, p.Merge)]
+        alike = [other for other in merges if self._merges[id(other)].keys() == keys]
         return [o for o in alike if o is not write and o.nodes[0].labels == write.nodes[0].labels]
 
     def _touched_by_others(self, writes: tuple[p.Plan, ...]) -> Marks:

@@ -24,14 +24,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 from math import prod
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.aggregates import heeds_duplicates
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import is_random, is_row_wise, steps
 from rayft.graph.cypher.algebra.properties import sorts
-from rayft.graph.cypher.plan.walk import chain_of
+from rayft.graph.cypher.plan.walk import steps_of
 from rayft.graph.cypher.syntax import Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 
@@ -75,7 +74,7 @@ def _can_run_again(step: p.Plan) -> bool:
     return isinstance(step, p.Argument) or (is_row_wise(step) and not sorts(step))
 
 
-def _fan_out(plan: Any, names: frozenset[str]) -> float:
+def _fan_out(plan: p.Plan, names: frozenset[str]) -> float:
     """By how much the steps that bind one of ``names`` are expected to multiply the rows."""
-    binding = [step for step in chain_of(plan)[1:] if names & bound_by(step)]
+    binding = [step for step in steps_of(plan) if names & bound_by(step)]
     return float(prod(step.rows / max(step.input.rows, 1.0) for step in binding))

@@ -24,7 +24,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher.plan import Plan, PreviousStage, Stages, children
-from rayft.graph.cypher.plan.walk import chain_of, with_children, with_inner_plans
+from rayft.graph.cypher.plan.walk import (
+    split_chain,
+    with_children,
+    with_inner_plans,
+)
 from rayft.graph.errors import LimitError
 from rayft.graph.limits import PLAN_DEPTH_MAX, PLAN_STEPS_MAX
 
@@ -62,7 +66,7 @@ def in_stages(plan: Plan) -> Plan:
 
 def _cut(top: Plan) -> Plan:
     """Cut the chain of inputs that ends with ``top``, and the chains of its inner plans."""
-    first, *chain = chain_of(top)
+    first, chain = split_chain(top)
     stages: list[Plan] = []
     below = with_children(first, _cut)
     for count, step in enumerate(chain):

@@ -44,13 +44,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import takewhile
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import extended, subject_of, value_below
 from rayft.graph.cypher.algebra.effects import asserts, has_state, writes
 from rayft.graph.cypher.algebra.properties import drops_no_rows, key_of
-from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.plan.walk import stacked, steps_of
 from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Parameter, Variable
 
 __all__ = ["limit_early", "rows_wanted", "top", "top_below_joins"]
@@ -82,17 +81,20 @@ def limit_early(plan: p.Plan) -> p.Plan:
     )
 
 
-def _descent(plan: p.Limit | p.Top, may_pass: Callable[[Any], bool]) -> Iterator[tuple[Any, Any]]:
+def _descent(
+    plan: p.Limit | p.Top, may_pass: Callable[[p.Step], bool]
+) -> Iterator[tuple[p.Step, list[Expression]]]:
     """The steps that a limit may pass, the highest first, each with the sort values below it."""
-    values: list[Any] = [Variable(name) for name, _ in getattr(plan, "items", ())]
-    for step in takewhile(may_pass, reversed(chain_of(plan.input))):
-        values = [value_below(step, value) for value in values]
-        if not all(isinstance(value, Variable) or subject_of(value) for value in values):
+    values: list[Expression] = [Variable(name) for name, _ in getattr(plan, "items", ())]
+    for step in takewhile(may_pass, reversed(steps_of(plan.input))):
+        below = [value_below(step, value) for value in values]
+        values = [v for v in below if v and (isinstance(v, Variable) or subject_of(v))]
+        if len(values) < len(below):
             return
         yield step, values
 
 
-def _limited(plan: p.Limit | p.Top, step: Any, values: list[Any]) -> p.Limit | p.Top:
+def _limited(plan: p.Limit | p.Top, step: p.Step, values: list[Expression]) -> p.Limit | p.Top:
     """The same limit below a ``step``, where ``values`` are its sort columns."""
     if isinstance(plan, p.Limit):
         return replace(plan, input=step.input)
@@ -122,8 +124,8 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
     """A ``Top`` or ``Limit`` with a second one below the lowest join that it may pass."""
     if not isinstance(plan, (p.Limit, p.Top)) or (count := rows_wanted(plan)) is None:
         return plan
-    groupings: list[list[Any]] = []  # the keys of each aggregation that was passed
-    found, passed = None, list[Any]()
+    groupings: list[list[Expression | None]] = []  # the keys of each aggregation that was passed
+    found, passed = None, list[p.Step]()
     for step, values in _descent(plan, _keeps_groups):
         passed.insert(0, step)
         groupings += [[*map(Variable, dict(step.keys))]] if type(step) is p.Aggregation else []

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
+from typing import TypeVar
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
@@ -21,6 +21,7 @@ from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.labels import labels_in
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.syntax import Expression, HasLabels, Variable
+from rayft.graph.cypher.syntax.dataclass_fields import with_fields
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 __all__ = ["as_expansion", "beginning_at", "node_scan", "turned"]
@@ -29,9 +30,12 @@ __all__ = ["as_expansion", "beginning_at", "node_scan", "turned"]
 _MATCHES_MIN = 0.125
 _HOPS_MAX = 3
 
+_Expansion = p.Expand | p.VariableExpand
+_Link = TypeVar("_Link", bound=_Expansion | p.Link)
+
 
 def beginning_at(
-    plan: Any, variable: str, above: Sequence[Expression], statistics: Statistics
+    plan: p.Plan, variable: str, above: Sequence[Expression], statistics: Statistics
 ) -> p.Plan | None:
     """A plan for the same rows that begins with a scan for ``variable``, if ``plan`` binds it last.
 
@@ -40,7 +44,7 @@ def beginning_at(
     if type(plan) not in (p.Expand, p.RelationshipScan, p.VariableExpand) or statistics.dangling:
         return None
     scan, run = below_run(plan, p.Expand, p.Filter, p.VariableExpand)
-    edges: list[Any] = [step for step in run if not isinstance(step, p.Filter)]
+    edges = [step for step in run if isinstance(step, _Expansion)]
     filters = [step for step in run if isinstance(step, p.Filter)]
     if isinstance(scan, p.RelationshipScan) and scan.source != scan.target:
         edges.insert(0, replace(as_expansion(scan), rows=1.0))
@@ -54,7 +58,7 @@ def beginning_at(
     is_wide = all(isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests)
     if not is_tree or not is_wide or is_random(tuple(tests)):
         return None
-    ends = last.source, last.target
+    ends = last.source, last.target or ""
     labels = [n for n in labels_in((*above, *tests), variable) if statistics.indexes("node", n)]
     first: p.Plan
     if variable == last.relationship and isinstance(last, p.Expand):
@@ -84,13 +88,17 @@ def as_expansion(scan: p.RelationshipScan) -> p.Expand:
     return p.Expand(p.Argument(), *parts, scan.types, scan.direction, rows=scan.rows)
 
 
-def turned(link: Any) -> Any:
+def turned(link: _Link) -> _Link:
     """An expansion or a link from its other end."""
-    link = replace(link, reverse=not link.reverse) if type(link) is p.VariableExpand else link
-    return replace(link, source=link.target, target=link.source, direction=flipped(link.direction))
+    changes: dict[str, object] = {"source": link.target, "target": link.source}
+    if isinstance(link, p.VariableExpand):
+        changes["reverse"] = not link.reverse
+    return with_fields(link, changes | {"direction": flipped(link.direction)})
 
 
-def _followed(plan: p.Plan, names: Names, edges: list[Any], filters: list[p.Filter]) -> p.Plan:
+def _followed(
+    plan: p.Plan, names: Names, edges: list[_Expansion], filters: list[p.Filter]
+) -> p.Plan:
     """``plan`` with the other edges of the pattern, which is a tree, and with its predicates."""
     differing = [{edge.relationship, other} for edge in edges for other in edge.distinct_from]
     while True:
@@ -103,12 +111,12 @@ def _followed(plan: p.Plan, names: Names, edges: list[Any], filters: list[p.Filt
             return plan
         edge = next(e for e in edges if (e.source in names) != (e.target in names))
         done = [e.relationship for e in edges[::-1] if e.relationship not in names]
-        others = tuple(name for name in done if {name, edge.relationship} in differing)
+        others = tuple(name for name in done if name and {name, edge.relationship} in differing)
         edge = turned(edge) if edge.source in names else edge
         plan = replace(edge, input=plan, distinct_from=others, rows=edges[-1].rows)
 
 
-def node_scan(scan: p.RelationshipScan, end: str, labels: list[str]) -> p.Plan:
+def node_scan(scan: p.RelationshipScan, end: str, labels: list[str]) -> p.Step:
     """A scan for one end of the relationships, by its first label if it has any."""
     if labels:
         return p.NodeLabelScan(scan.input, end, labels[0], rows=scan.nodes)

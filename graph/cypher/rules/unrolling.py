@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.plan.walk import split_chain, stacked
 
 __all__ = ["unrolled"]
 
@@ -20,12 +20,14 @@ _HOPS_MAX = 3
 # With fewer paths from each node, as in a tree, listing them takes no longer.
 _PATHS_MIN = 16
 _AROUND: tuple[type, ...] = (p.AllNodesScan, p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)
-_AROUND += (p.Argument, p.Expand, p.Filter, p.Project, p.Prune)
+_AROUND += (p.Expand, p.Filter, p.Project, p.Prune)
 
 
 def unrolled(plan: p.Plan, fresh: Callable[[str], str]) -> list[p.Plan]:
     """Plans that together give the rows of ``plan``, the shortest first; maybe none."""
-    chain = chain_of(plan)
+    leaf, chain = split_chain(plan)
+    if not isinstance(leaf, p.Argument):
+        return []
     others = [at for at, step in enumerate(chain) if type(step) not in _AROUND]
     if len(others) != 1 or not isinstance(step := chain[others[0]], p.VariableExpand):
         return []

@@ -28,7 +28,9 @@ def by_value(plan: Plan) -> Plan:
     """``Filter(n.key = $value)`` over a scan of ``n``, through other filters, gives it the hint."""
     for sides in equal_sides(plan.predicate) if isinstance(plan, Filter) else ():
         scan, filters = below_run(plan, Filter)
-        match sides if isinstance(scan, (AllNodesScan, NodeLabelScan)) and not scan.equal else ():
+        if not isinstance(scan, (AllNodesScan, NodeLabelScan)) or scan.equal:
+            break
+        match sides:
             case Property(Variable(scan.variable), key), Parameter() as value:
                 return stacked(filters, replace(scan, equal=(key, value)))
     return plan

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import re
-from dataclasses import fields, is_dataclass
+from collections.abc import Mapping
+from dataclasses import fields, is_dataclass, replace
+from typing import Any, TypeVar, cast
 
-__all__ = ["TREE_FIELDS", "field_names"]
+__all__ = ["TREE_FIELDS", "field_names", "with_fields"]
+
+_Node = TypeVar("_Node")
 
 _NAMES: dict[type, tuple[str, ...] | None] = {}
 
@@ -18,6 +22,11 @@ def field_names(kind: type) -> tuple[str, ...] | None:
         names = tuple(item.name for item in fields(kind)) if is_dataclass(kind) else None
         _NAMES[kind] = names
         return names
+
+
+def with_fields(node: _Node, changes: Mapping[str, object]) -> _Node:
+    """A dataclass with other values in fields that are chosen at run time; itself for none."""
+    return cast(_Node, replace(cast(Any, node), **changes)) if changes else node
 
 
 class _TreeFields(dict[type, tuple[str, ...] | None]):

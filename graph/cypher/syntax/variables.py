@@ -22,7 +22,7 @@ from rayft.graph.cypher.syntax import (
     SetProperties,
     Variable,
 )
-from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS
+from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS, with_fields
 from rayft.graph.cypher.syntax.trees import PATTERNS
 
 __all__ = [
@@ -163,7 +163,7 @@ def _free_around(node: Lambda | ListComprehension | Quantifier | Reduce) -> Name
 
 def with_children(tree: _Tree, change: Callable[[Any], object]) -> _Tree:
     """A node or tuple with each node directly below it changed; the same object if none differs."""
-    if type(tree) is tuple:
+    if isinstance(tree, tuple):
         # A loop, since a comprehension would take a frame of the stack for each level of the tree.
         parts, is_changed = [], False
         for old in tree:
@@ -184,7 +184,7 @@ def with_children(tree: _Tree, change: Callable[[Any], object]) -> _Tree:
             new = old if TREE_FIELDS[type(old)] is None else change(old)
         if new is not old:
             changes[name] = new
-    return cast(_Tree, replace(cast(Any, tree), **changes)) if changes else tree
+    return with_fields(tree, changes) if changes else tree
 
 
 def rewrite(tree: _Tree, visit: Callable[[Any], object]) -> _Tree:

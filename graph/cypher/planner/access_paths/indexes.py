@@ -24,7 +24,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.types import NODE
-from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.plan.walk import stacked, steps_of
 from rayft.graph.cypher.planner.access_paths.conditions import (
     Compared,
     Conditions,
@@ -72,7 +72,7 @@ class AccessPath:
     gives_order: bool = False  # it is a range of one of the ``limited_sort_keys``
 
     def on(self, plan: p.Plan) -> p.Plan:
-        *first, last = chain_of(self.leaf)[1:]
+        *first, last = steps_of(self.leaf)
         below = stacked([replace(step, rows=plan.rows * step.rows) for step in first], plan)
         found: p.Plan = replace(last, input=below, rows=max(plan.rows, 1.0) * self.rows)
         return found

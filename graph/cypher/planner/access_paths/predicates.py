@@ -11,32 +11,16 @@ from __future__ import annotations
 from functools import partial, reduce
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.types import COMPARISONS, is_constant
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides, links_of
+from rayft.graph.cypher.planner.logical.pushdown import is_simple
 from rayft.graph.cypher.syntax.conditions import as_membership
 from rayft.graph.cypher.syntax.trees import conjuncts, junction_operands
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["cannot_fail", "factors", "members_of"]
+__all__ = ["factors", "members_of"]
 
 # A longer list of properties is not made a tree of ORs, which would be as deep.
 _PROPERTIES_MAX = 8
-
-
-def cannot_fail(test: s.Expression) -> bool:
-    """Whether a predicate only compares labels and properties, so that no row makes it fail."""
-    match test:
-        case s.Unary("NOT", operand):
-            return cannot_fail(operand)
-        case s.Binary("AND" | "OR" | "XOR", left, right):
-            return cannot_fail(left) and cannot_fail(right)
-        case s.Binary(operator, left, right) if operator in COMPARISONS:
-            return all(
-                type(v) is s.Variable or _property(v) or is_constant(v) for v in (left, right)
-            )
-        case s.HasLabels(s.Variable()) | s.IsNull(s.Property(s.Variable())):
-            return True
-    return False
 
 
 def members_of(value: s.Expression) -> s.Expression:
@@ -59,7 +43,7 @@ def _factored(predicate: s.Expression) -> list[s.Expression]:
         case s.Quantifier("any") if (found := as_membership(predicate)) and _property(found.left):
             return [found]
         case s.Comparison() if len(free_variables(predicate)) > 1:
-            return links if all(map(cannot_fail, links := links_of(predicate))) else [predicate]
+            return links if all(map(is_simple, links := links_of(predicate))) else [predicate]
         case s.Binary("IN", s.Literal() | s.Parameter() as given, s.ListLiteral(items)):
             if 1 < len(items) <= _PROPERTIES_MAX and all(map(_property, items)):
                 return [reduce(partial(s.Binary, "OR"), [s.Binary("=", i, given) for i in items])]
@@ -83,5 +67,5 @@ def _common_factors(predicate: s.Expression) -> list[s.Expression]:
     sides = [(a, b) for a, b in sides if _property(a) and isinstance(b, (s.Literal, s.Parameter))]
     if len(sides) == len(parts) and len(dict(sides)) == 1:
         return [*common, s.Binary("IN", sides[0][0], s.ListLiteral(tuple(b for _, b in sides)))]
-    # The OR implies its common factors, so it may stay as it is beside them.
-    return [*filter(cannot_fail, common), predicate]
+    # The OR implies its common factors, so it stays. It comes first, since it may guard them.
+    return [predicate, *filter(is_simple, common)]

@@ -19,7 +19,6 @@ from dataclasses import replace
 from functools import partial
 from itertools import filterfalse
 from math import prod
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -203,7 +202,13 @@ class PatternSolver:
         self.rechecks.add_variable(name, NODE)
         return name
 
-    def _edge(self, path: s.PathPattern, step: Any, left: str, right: str) -> Edge:
+    def _edge(
+        self,
+        path: s.PathPattern,
+        step: s.RelationshipPattern | s.QuantifiedPath,
+        left: str,
+        right: str,
+    ) -> Edge:
         """A quantified path becomes a relationship of variable length if steps can be judged."""
         once, least, most = repetition(step)
         is_quantified = isinstance(step, s.QuantifiedPath) or step.quantified
@@ -305,15 +310,16 @@ class PatternSolver:
             self.plan = self.rechecks.filter(self.plan, test, self.scope, rows)
 
     def _build_paths(self) -> None:
-        waiting: Any
-        for waiting in (self.graph.paths, self.graph.lists):
-            for step in [*waiting]:
-                found = self.bound.difference(edge.variable for edge in self.graph.edges)
-                if read_for(step, bound_by(step)) <= found:
-                    waiting.remove(step)
-                    self._put(step, self.plan.rows)
+        self.graph.paths = [step for step in self.graph.paths if not self._put_if_ready(step)]
+        self.graph.lists = [step for step in self.graph.lists if not self._put_if_ready(step)]
 
-    def _put(self, step: Any, rows: float, kind: Kind = Kind.OBJECT) -> None:
+    def _put_if_ready(self, step: p.BuildPath | p.StepNodes) -> bool:
+        found = self.bound.difference(edge.variable for edge in self.graph.edges)
+        if is_ready := read_for(step, bound_by(step)) <= found:
+            self._put(step, self.plan.rows)
+        return is_ready
+
+    def _put(self, step: p.Step, rows: float, kind: Kind = Kind.OBJECT) -> None:
         """Put a step on the plan. What it binds are nodes of the pattern, or else of ``kind``."""
         self.plan = replace(step, input=self.plan, rows=rows)
         for name in sorted(bound_by(step), key=lambda name: (name in self.graph.nodes, name)):
@@ -392,14 +398,12 @@ class PatternSolver:
         if has_pattern((edge.test, edge.weight)):
             self._lift_steps(edge)
         bound = edge.left in self.bound, edge.right in self.bound
-        # The fields that the kinds of steps have in common.
-        given: dict[str, Any] = {"minimum": edge.minimum, "maximum": edge.maximum}
         if edge.variable in self.bound:
-            self._follow_bound(edge, bound, given)
+            self._follow_bound(edge, bound)
         else:
-            given["distinct_from"] = tuple(e.variable for e in self.solved if e.overlaps(edge))
+            others = tuple(e.variable for e in self.solved if e.overlaps(edge))
             follow = self._search if edge.searched else self._repeat if edge.group else self._expand
-            follow(edge, bound, given)
+            follow(edge, bound, others)
         self.solved.append(edge)
 
     def _lift_steps(self, edge: Edge) -> None:
@@ -411,9 +415,11 @@ class PatternSolver:
             )
         self.plan, edge.test = self.context.lift(self.plan, edge.test, self.scope)
 
-    def _follow_bound(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
-        given |= {"types": edge.types, "direction": edge.direction, "many": edge.many}
-        step = p.BoundRelationship(self.plan, edge.variable, *edge.ends, *bound, **given)
+    def _follow_bound(self, edge: Edge, bound: tuple[bool, bool]) -> None:
+        step = p.BoundRelationship(
+            self.plan, edge.variable, edge.left, edge.right, *bound, edge.types, edge.direction
+        )
+        step = replace(step, many=edge.many, minimum=edge.minimum, maximum=edge.maximum)
         self._put(step, self.plan.rows)
         if edge.test is not None:
             # A list that is bound already: what each step must satisfy is asked of its elements.
@@ -436,19 +442,31 @@ class PatternSolver:
                     test = s.Quantifier("all", p.EDGE, s.Variable(edge.variable), test)
                 self.plan = p.Filter(self.plan, test, rows=self.plan.rows)
 
-    def _search(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
+    def _search(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
         """Follow an edge of which some paths are wanted and not all."""
-        given |= {"direction": edge.direction, "bound": bound, "test": edge.test}
+        step = p.ShortestPath(
+            self.plan,
+            edge.left,
+            edge.right,
+            edge.variable,
+            edge.path,
+            edge.types,
+            edge.direction,
+            edge.minimum,
+            edge.maximum,
+            bound,
+            test=edge.test,
+            distinct_from=others,
+        )
         if search := edge.search:
-            given |= {"every": "all" in search.kind, "weight": edge.weight, "total": search.total}
+            step = replace(step, every="all" in search.kind, weight=edge.weight, total=search.total)
         if edge.selector is not None:
-            given |= {"every": edge.selector.groups, "count": edge.selector.count}
-        step = p.ShortestPath(self.plan, *edge.ends, edge.variable, edge.path, edge.types, **given)
+            step = replace(step, every=edge.selector.groups, count=edge.selector.count)
         self._put(step, self.plan.rows * (1.0 if all(bound) else self.context.statistics.nodes))
         if step.total is not None:
             self.scope[step.total] = PLAIN
 
-    def _repeat(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
+    def _repeat(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
         """Follow a quantified path that takes a plan of its own for each repetition."""
         assert edge.group is not None
         context, near, row = self.context, self._source(edge), self.context.fresh("row")
@@ -457,12 +475,12 @@ class PatternSolver:
         scope |= {row: None, begin: Kind.NODE}
         inner, _ = plan_pattern(context, p.Argument(), (edge.group,), None, scope)
         steps = tuple(str(single.variable) for single in edge.group.singles)
-        given |= {"into": all(bound), "reverse": not bound[0], "mode": edge.mode}
-        given |= {"lists": edge.lists, "relationships": edge.variable}
-        step = p.Repeat(self.plan, inner, row, near, edge.other(near), begin, end, steps, **given)
+        columns = near, edge.other(near), begin, end, steps, edge.lists, edge.variable
+        step = p.Repeat(self.plan, inner, row, *columns, edge.minimum, edge.maximum, all(bound))
+        step = replace(step, reverse=not bound[0], distinct_from=others, mode=edge.mode)
         self._put(step, self.plan.rows * self.estimates.fan_out(edge, near))
 
-    def _expand(self, edge: Edge, bound: tuple[bool, bool], given: dict[str, Any]) -> None:
+    def _expand(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
         source, into, estimates = self._source(edge), all(bound), self.estimates
         is_back = not bound[0]
         if edge.many:
@@ -470,18 +488,24 @@ class PatternSolver:
             prune_while_growing(self.graph, edge, self.bound)
             self._filter_bound()
             is_back |= into and estimates.narrows_back(edge)
-            given |= {"reverse": is_back, "test": edge.test, "pair_test": edge.pair_test}
-            given |= {"mode": edge.mode, "longest": length_bound(self.graph, edge)}
-        else:
-            names = None if into else named_types(edge, self.graph.about(edge.variable), self.bound)
-            given = {"distinct_from": given["distinct_from"], "names": names}
         share = estimates.closing(edge) if into else estimates.fan_out(edge, source, self.reached)
         self.reached = self.reached if into else estimates.reached_over(edge, source, self.reached)
         parts = edge.parts[::-1] if is_back else edge.parts
         direction = flipped(edge.direction) if is_back else edge.direction
-        make, kind = (p.VariableExpand, Kind.OBJECT) if edge.many else (p.Expand, Kind.RELATIONSHIP)
-        step = make(self.plan, *parts, edge.types, direction, into=into, **given)
-        self._put(step, self.plan.rows * share, kind)
+        rows = self.plan.rows * share
+        if edge.many:
+            step = p.VariableExpand(
+                self.plan, *parts, edge.types, direction, edge.minimum, edge.maximum, into, is_back
+            )
+            step = replace(step, test=edge.test, distinct_from=others)
+            longest = length_bound(self.graph, edge)
+            self._put(
+                replace(step, mode=edge.mode, longest=longest, pair_test=edge.pair_test), rows
+            )
+        else:
+            names = None if into else named_types(edge, self.graph.about(edge.variable), self.bound)
+            single = p.Expand(self.plan, *parts, edge.types, direction, into, others, names)
+            self._put(single, rows, Kind.RELATIONSHIP)
 
     # ----------------------------------------------------------------- starts
 
