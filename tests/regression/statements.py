@@ -255,6 +255,7 @@ class _Writer:
         day, zero = self.value(self.one("", "2020-02-01")), self.value(0)
         ratio = f"b.total / b.items > {self.value(self.one(1, 900))}"
         orders, who = "(a:Person)-[:PLACED]->(b:Order)", self.person("a")
+        paid = "-[:PAID]->({ok: true})"
         match = self.one(
             f"MATCH {orders}-[:PAID]->(:Payment {{ok: true}}) WHERE {ratio}",
             f"MATCH (p:Payment) WHERE p.ok WITH p MATCH {orders}-->(p) WHERE {ratio} AND {who}",
@@ -266,6 +267,15 @@ class _Writer:
             f"MATCH (a:Person){self.link()}(b:Person) WHERE {self.few('a')}"
             " AND (a.id < 0 OR NOT b.banned) AND b.code % 2 = 0",
             f"MATCH (a:Person), (b:Order) WHERE {who} AND NOT a.banned AND b.total = a.code - 1",
+            f"MATCH (a:Person) WHERE {who} OPTIONAL MATCH {orders}{paid} WHERE {ratio}",
+            f"MATCH (a:Person) CALL (a) {{ MATCH {orders}{paid} RETURN b }} WITH * WHERE {ratio}",
+            f"MATCH {orders} WHERE EXISTS {{ (b){paid} WHERE {ratio} }}",
+            f"MATCH {orders}{paid} WHERE COUNT {{ (b)--() WHERE {ratio} }} > 0",
+            f"MATCH p = {orders}{paid} WHERE all(n IN nodes(p) WHERE coalesce(9 / n.items, 1) > 0)",
+            f"MATCH {self.one('', 'ANY SHORTEST', 'SHORTEST 2')}"
+            f" (b:Order)-[:PAID]->+(a {{ok: true}}) WHERE b.id < 50 AND {ratio}",
+            f"UNWIND [1, 2] AS i MATCH (b:Order)-[:PAID*1..2]->(a)"
+            f" WHERE b.items <> i - i AND {ratio}",
         )
         before = self.one("", "", "CREATE (j:Marked) WITH j")
         after = "" if before else self.one("", "", "CALL (b) { SET b:Marked } IN TRANSACTIONS")

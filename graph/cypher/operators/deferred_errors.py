@@ -37,17 +37,18 @@ __all__ = [
 VALUE_ERRORS = (CypherArgumentError, CypherTypeError)
 # Stands for a lookup value that could not be computed.
 FAILED = object()
-# A filter halves a chunk this often, which isolates a single bad row. Where bad rows are many,
-# the recheck is the cheaper way to decide their neighbours.
-_FILTER_SPLITS_MAX = 14
+# Filters halve chunks until a run has met this many errors, which isolates a single bad row. Where
+# bad rows are many, the recheck is the cheaper way to decide their neighbours.
+_FILTER_ERRORS_MAX = 16
 
 _Result = TypeVar("_Result")
 
 
 def defer_error(execution: Execution) -> None:
-    """Note that a step has kept a row for which it failed."""
+    """Count an error of an early step, which turns on the rechecks of this run."""
     execution.budget.before_long_step()  # generated code has no rechecks, and ends here
-    execution.context.cache[defer_error] = True
+    cache = execution.context.cache
+    cache[defer_error] = cache.get(defer_error, 0) + 1
 
 
 def has_deferred_error(execution: Execution) -> bool:
@@ -55,24 +56,27 @@ def has_deferred_error(execution: Execution) -> bool:
 
 
 def attempts(
-    compute: Callable[[Chunk], _Result], chunk: Chunk, execution: Execution, splits_max: float = inf
+    compute: Callable[[Chunk], _Result], chunk: Chunk, execution: Execution, errors_max: float = inf
 ) -> Iterator[tuple[slice, _Result | None]]:
-    """Yield slices that cover a chunk, in any order, each with its result or None if it failed."""
-    budget, pending, splits = execution.budget, deque([(0, chunk.length)]), 0
+    """Yield slices that cover a chunk, in any order, each with its result or None if it failed.
+
+    A slice that fails is halved, unless the run has deferred more than ``errors_max`` errors.
+    """
+    budget, cache, pending = execution.budget, execution.context.cache, deque([(0, chunk.length)])
     while pending:
         start, stop = pending.popleft()
         used_bytes, result = budget.used_bytes, None
         try:
-            result = compute(chunk.slice(start, stop) if splits else chunk)
+            result = compute(chunk.slice(start, stop) if stop - start < chunk.length else chunk)
         except VALUE_ERRORS:
             defer_error(execution)
         if result is None:
             budget.release(max(budget.used_bytes - used_bytes, 0))
             budget.check()
-        if result is not None or stop - start <= 1 or splits >= splits_max:
+        if result is not None or stop - start <= 1 or cache[defer_error] > errors_max:
             yield slice(start, stop), result
         else:
-            middle, splits = (start + stop) // 2, splits + 1
+            middle = (start + stop) // 2
             pending += (start, middle), (middle, stop)
 
 
@@ -84,7 +88,7 @@ def passing_rows(
         return test(chunk)
     mask = np.ones(chunk.length, np.bool_)
     if timing is Timing.EARLY:
-        for rows, passed in attempts(test, chunk, execution, _FILTER_SPLITS_MAX):
+        for rows, passed in attempts(test, chunk, execution, _FILTER_ERRORS_MAX):
             if passed is not None:
                 mask[rows] = passed
     return mask

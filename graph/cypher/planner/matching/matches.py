@@ -10,7 +10,9 @@ from __future__ import annotations
 from collections.abc import Sequence, Set
 
 from rayft.graph.cypher.algebra.effects import asserts, is_random
-from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Match, PathPattern
+from rayft.graph.cypher.algebra.failures import predicate_can_fail
+from rayft.graph.cypher.algebra.types import NODE, pattern_types
+from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Match, PathPattern, Unary
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
@@ -39,7 +41,24 @@ def apart_from_rows(
         return None
     if is_random((clause.patterns, clause.where)):
         return None
-    return [each for each in conjuncts(clause.where) if each not in later], later
+    return _with_guards_kept(clause, later)
+
+
+def _with_guards_kept(
+    clause: Match, of_rows: list[Expression]
+) -> tuple[list[Expression], list[Expression]]:
+    """Split the conditions. A test of nodes that one ``of_rows`` may guard fails only after it."""
+    types, own, later = pattern_types(clause.patterns), list[Expression](), list[Expression]()
+    for test in conjuncts(clause.where):
+        is_of_nodes = all(types.get(name) == NODE for name in free_variables(test))
+        if test in of_rows:
+            later.append(test)
+        elif later and is_of_nodes and predicate_can_fail(test, types):
+            own.append(Unary("TRY", test))
+            later.append(test)
+        else:
+            own.append(test)
+    return own, later
 
 
 def _is_bound(condition: Expression) -> bool:

@@ -48,6 +48,8 @@ def graph(request, shop):
         "(p:Payment {ok: $ok}), (o:Order) WHERE p.id - o.id = 0 AND p.id = o.id * (2 / o.items)",
         "(o:Order) WITH o SKIP 0 MATCH (p:Payment {ok: $ok})"
         " WHERE p.id - o.id = 0 AND p.id = o.id * (2 / o.items)",
+        "(a:Order {id: 0}) WITH $ok = (a.id > 0) AS no SKIP 0"
+        " MATCH (o:Order)-[*]->(p) WHERE p.ok <> no AND o.total / o.items > 1",
         "(a:Order) WITH a SKIP 0 MATCH (a)-->(p {ok: $ok}), (o:Order {id: 2 / a.items - 1})",
     ],
 )
