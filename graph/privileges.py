@@ -9,6 +9,7 @@ graph; ``graph/restricted`` enforces it. The meaning is Neo4j's:
   enough, and one denied label is too much. A node without labels is covered by ``NODES *`` only.
 * A relationship can be found only if its type and both of its ends can.
 * A property can be read only of an entity that can be found.
+* A privilege with a condition covers only the entities for which that is true.
 """
 
 from __future__ import annotations
@@ -19,10 +20,13 @@ from enum import Enum
 from functools import cached_property, lru_cache
 from typing import NamedTuple
 
+from rayft.graph.property_conditions import PropertyCondition
+
 __all__ = [
     "COMPOUND_ACTIONS",
     "LOCK_KEY",
     "Action",
+    "Case",
     "Privilege",
     "Restrictions",
     "Rule",
@@ -99,26 +103,61 @@ def privileges(
     )
 
 
-@dataclass(frozen=True, slots=True)
+# The entities with a label or type for which a condition is true. Either may be None, for all.
+Case = tuple[str | None, PropertyCondition | None]
+_Given = tuple[Privilege, PropertyCondition | None]
+
+
+@dataclass(frozen=True)
 class Rule:
-    """For which labels, or types, one action is allowed."""
+    """For which nodes, or relationships, one action is allowed."""
 
-    granted: frozenset[str] | None  # None: all
+    granted: frozenset[str] | None  # labels or types; None: all
     denied: frozenset[str]
+    # Further grants and denials, each of which has a condition.
+    granted_if: frozenset[Case] = frozenset()
+    denied_if: frozenset[Case] = frozenset()
 
-    @property
+    @cached_property
     def allows_all(self) -> bool:
-        return self.granted is None and not self.denied
+        return self.granted is None and not self.denials
 
-    @property
+    @cached_property
     def allows_none(self) -> bool:
-        return self.granted is not None and not self.granted
+        return not self.grants
+
+    @cached_property
+    def grants(self) -> tuple[Case, ...]:
+        names = (None,) if self.granted is None else self.granted
+        return (*((name, None) for name in names), *self.granted_if)
+
+    @cached_property
+    def denials(self) -> tuple[Case, ...]:
+        return (*((name, None) for name in self.denied), *self.denied_if)
+
+    @cached_property
+    def condition_keys(self) -> frozenset[str]:
+        """The properties on whose values the rule depends."""
+        cases = self.granted_if | self.denied_if
+        return frozenset(condition.key for _, condition in cases if condition)
+
+    @cached_property
+    def candidates(self) -> frozenset[str] | None:
+        """An allowed entity has one of these labels or types. None: it may have any."""
+        names = [name for name, _ in self.grants]
+        return None if None in names else frozenset(filter(None, names))
 
     def allows(self, names: Collection[str]) -> bool:
-        """Whether the action is allowed for a node with these labels, or for this one type."""
+        """Whether every node with these labels, or relationship of this one type, is allowed."""
         if not self.denied.isdisjoint(names):
             return False
+        if self.denied_if and any(name is None or name in names for name, _ in self.denied_if):
+            return False
         return self.granted is None or not self.granted.isdisjoint(names)
+
+    def may_allow(self, type: str) -> bool:
+        """Whether a relationship of this type is allowed if it has suitable values."""
+        return type not in self.denied and (self.candidates is None or type in self.candidates)
 
 
 @dataclass(frozen=True)
@@ -133,6 +172,8 @@ class Restrictions:
     # Whether SET may change a property that the user cannot read. In a branch it may not, since
     # the branch would then differ from its base unless the user has guessed the value.
     sets_hidden: bool = True
+    # The privileges to traverse and to read that depend on a property's value.
+    conditional: frozenset[tuple[Privilege, PropertyCondition]] = frozenset()
 
     def rule(self, action: Action, *, of_nodes: bool, key: str | None = None) -> Rule:
         """The rule for an action. ``key`` is for READ and SET PROPERTY; None: any key not named."""
@@ -161,28 +202,38 @@ class Restrictions:
 
     @cached_property
     def _rules(self) -> dict[tuple[Action, bool, str | None], Rule]:
-        places: dict[tuple[Action, bool, str | None], list[Privilege]] = {
+        places: dict[tuple[Action, bool, str | None], list[_Given]] = {
             (action, of_nodes, None): []
             for action in Action
             for of_nodes in (True, False)
             if of_nodes or action not in _OF_LABELS
         }
-        for each in self.privileges:
-            places.setdefault((each.action, each.of_nodes, each.key), []).append(each)
+        for each, condition in (*((one, None) for one in self.privileges), *self.conditional):
+            places.setdefault((each.action, each.of_nodes, each.key), []).append((each, condition))
         return {
             place: _rule([*own, *places[place[0], place[1], None]]) for place, own in places.items()
         }
 
 
-def _rule(given: Sequence[Privilege]) -> Rule:
-    granted = {each.name for each in given if not each.denied}
-    denied = {each.name for each in given if each.denied}
+def _rule(given: Sequence[_Given]) -> Rule:
+    granted = {each.name for each, condition in given if not (each.denied or condition)}
+    denied = {each.name for each, condition in given if each.denied and not condition}
     if None in denied:
         return Rule(frozenset(), frozenset())
     refused = frozenset(name for name in denied if name is not None)
+    open_cases = [
+        (each, condition) for each, condition in given if condition and each.name not in denied
+    ]
+    denied_if = frozenset((each.name, condition) for each, condition in open_cases if each.denied)
     if None in granted:
-        return Rule(None, refused)
-    return Rule(frozenset(name for name in granted if name is not None) - refused, refused)
+        return Rule(None, refused, denied_if=denied_if)
+    granted_if = frozenset(
+        (each.name, condition)
+        for each, condition in open_cases
+        if not each.denied and each.name not in granted
+    )
+    allowed = frozenset(name for name in granted if name is not None) - refused
+    return Rule(allowed, refused, granted_if, denied_if)
 
 
 @lru_cache(maxsize=1_024)
@@ -197,9 +248,12 @@ def restrictions_of(
     new_types: bool = True,
     new_keys: bool = True,
     sets_hidden: bool = True,
+    conditional: Iterable[tuple[Privilege, PropertyCondition]] = (),
 ) -> Restrictions | None:
     """The restrictions of a user with these privileges; None if the user may do everything."""
     restrictions = _interned(
-        Restrictions(frozenset(given), new_labels, new_types, new_keys, sets_hidden)
+        Restrictions(
+            frozenset(given), new_labels, new_types, new_keys, sets_hidden, frozenset(conditional)
+        )
     )
     return restrictions if restrictions.hides or restrictions.limits_writes else None

@@ -70,6 +70,7 @@ __all__ = [
     "OLDEST_PEER",
     "PACKED_CHUNKS",
     "PACKED_WRITE_SETS",
+    "PROPERTY_RULES",
     "READER_TRANSACTIONS",
     "READS_IN_PARTS",
     "REPAIR",
@@ -141,6 +142,8 @@ STORED_SEARCHES = 7
 # From here on a lost group can be given up, a further group can add a server with any id, and
 # servers tell gateways their catalog's version and their free space (``groups/DESIGN.md``).
 LOST_GROUPS = 8
+# From here on a privilege may depend on a property's value (``Privilege.condition``).
+PROPERTY_RULES = 8
 # From here on stored graphs may have packs (``graph/storage/cells/packing.py``).
 PACKED_CHUNKS = 8
 

@@ -95,7 +95,8 @@ class Diff:
     def _relationships(self, old: Root, new: Root) -> IntArray:
         """The changed ones, and those of nodes that only one of the two views shows."""
         found = [self.relationships.ids()]
-        for ids in self.nodes.labels.values() if old is not self.old else ():
+        changed = (*self.nodes.labels.values(), *self.nodes.properties.values())
+        for ids in changed if old is not self.old else ():
             flipped = ids[old.nodes_alive(ids) != new.nodes_alive(ids)]
             found += [view.expand(flipped, "both")[1] for view in (old, new)]
         return distinct(np.concatenate(found))

@@ -115,7 +115,8 @@ class UserCatalog:
         restrictions = self._context.root.restrictions
         if restrictions is None or not restrictions.hides:
             return ""
-        return hashlib.sha256(repr(sorted(map(repr, restrictions.privileges))).encode()).hexdigest()
+        given = (*restrictions.privileges, *restrictions.conditional)
+        return hashlib.sha256(repr(sorted(map(repr, given))).encode()).hexdigest()
 
 
 def _checked_name(name: Any) -> str:

@@ -134,7 +134,7 @@ class RestrictedReads(CheckedWrites):
     def _type_counts(self, type: str | None) -> tuple[int, int]:
         """How many relationships (of a type) are visible, and how many ends they have."""
         root, visible = self._root, self._visible
-        if visible.hides_nodes() or visible.has_own_relationships():
+        if visible.hides_nodes() or visible.splits_types():
             if "types" not in self._counts:
                 self._counts["types"] = self._count_types()
             if type is None:
@@ -185,8 +185,8 @@ class RestrictedReads(CheckedWrites):
             return [label]
         if label in rule.denied:
             return []
-        if rule.granted is not None:
-            granted = sorted(filter(root.label_count, rule.granted))
+        if rule.candidates is not None:
+            granted = sorted(filter(root.label_count, rule.candidates))
             count = root.node_count if label is None else root.label_count(label)
             if sum(map(root.label_count, granted)) < count:
                 return [*granted]

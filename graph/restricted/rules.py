@@ -13,14 +13,15 @@ __all__ = ["ReadRules", "read_rules"]
 class ReadRules:
     """The rules for TRAVERSE and READ. ``of_nodes`` chooses between nodes and relationships."""
 
-    __slots__ = ("_keys", "hides_keys", "nodes", "relationships")
+    __slots__ = ("_keys", "condition_keys", "hides_keys", "nodes", "relationships")
 
     def __init__(self, restrictions: Restrictions) -> None:
         self.nodes = restrictions.rule(Action.TRAVERSE, of_nodes=True)
         self.relationships = restrictions.rule(Action.TRAVERSE, of_nodes=False)
         self._keys: dict[tuple[bool, str | None], Rule | None] = {}
+        given = (*restrictions.privileges, *(each for each, _ in restrictions.conditional))
         for of_nodes, found in ((True, self.nodes), (False, self.relationships)):
-            for key in {None, *(each.key for each in restrictions.privileges)}:
+            for key in {None, *(each.key for each in given)}:
                 rule = restrictions.rule(Action.READ, of_nodes=of_nodes, key=key)
                 self._keys[of_nodes, key] = None if _implies(found, rule) else rule
         # For relationships and for nodes: whether one that is visible can have a hidden property.
@@ -28,6 +29,14 @@ class ReadRules:
             any(rule for place, rule in self._keys.items() if place[0] is of_nodes)
             for of_nodes in (False, True)
         )
+        rules = (self.nodes, self.relationships, *filter(None, self._keys.values()))
+        # The properties whose values decide what is visible.
+        self.condition_keys = frozenset(key for rule in rules for key in rule.condition_keys)
+
+    def may_reveal(self, key: str, of_nodes: bool) -> bool:
+        """Whether a change of this property can reveal another property of a visible entity."""
+        rules = (rule for place, rule in self._keys.items() if rule and place[0] is of_nodes)
+        return any(key in rule.condition_keys for rule in rules)
 
     def key(self, key: str, of_nodes: bool) -> Rule | None:
         """The rule for reading a property; None if every visible entity may be asked for it."""
@@ -39,7 +48,7 @@ class ReadRules:
         rule = self.key(key, of_nodes)
         if rule is None or not of_nodes:
             return rule is not None and not rule.allows((name,))
-        return not rule.allows((name,)) or not rule.denied <= self.nodes.denied
+        return not rule.allows((name,)) or not _has_denials_of(self.nodes, rule)
 
     def lists(self, rule: IndexInfo | ConstraintInfo) -> bool:
         """Whether the user is told of an index or a constraint, and the planner may use it.
@@ -50,7 +59,7 @@ class ReadRules:
         of_nodes = rule.entity == NODE
         names = rule.labels if isinstance(rule, IndexInfo) else (rule.label,)
         for name in filter(None, names):
-            if name in self.nodes.denied if of_nodes else not self.relationships.allows((name,)):
+            if name in self.nodes.denied if of_nodes else not self.relationships.may_allow(name):
                 return False
             if any(self._always_hides(key, of_nodes, name) for key in rule.top_keys):
                 return False
@@ -61,15 +70,21 @@ class ReadRules:
     def _always_hides(self, key: str, of_nodes: bool, name: str) -> bool:
         rule = self.key(key, of_nodes)
         if rule is None or not of_nodes:
-            return self.may_hide(key, of_nodes, name)
+            return rule is not None and not rule.may_allow(name)
         return rule.allows_none or name in rule.denied
 
 
 def _implies(first: Rule, second: Rule) -> bool:
     """Whether ``second`` allows all that ``first`` does."""
-    if not second.denied <= first.denied:
+    if not _has_denials_of(first, second):
         return False
-    return second.granted is None or (first.granted is not None and first.granted <= second.granted)
+    return second.granted is None or all(
+        case[0] in second.granted or case in second.granted_if for case in first.grants
+    )
+
+
+def _has_denials_of(first: Rule, second: Rule) -> bool:
+    return second.denied <= first.denied and second.denied_if <= first.denied_if
 
 
 @lru_cache(maxsize=1_024)

@@ -1,8 +1,9 @@
 """Decides which nodes, relationships and properties of a root one transaction sees.
 
 A node is judged by the labels that it had when the transaction began, or when the transaction
-created it. So the transaction's own writes neither uncover nor hide anything that was there. And it
-sees what it has written itself, whatever its privileges say, until it ends.
+created it. The same holds for the values that privileges test. So the transaction's own writes
+neither uncover nor hide anything that was there. And it sees what it has written itself, whatever
+its privileges say, until it ends.
 
 Nothing is computed ahead: each question looks at the labels of the ids that it is about. An id that
 does not exist may be called visible, since the root says nothing about it anyway.
@@ -16,6 +17,7 @@ from functools import partial
 import numpy as np
 
 from rayft.graph.privileges import Rule
+from rayft.graph.restricted.by_value import ValueJudge
 from rayft.graph.restricted.rules import ReadRules
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cells.bitmaps import Bitmap
@@ -40,7 +42,7 @@ _LISTED_TYPES_MAX = 64
 class Visibility:
     """What one transaction sees of ``root``. ``of_nodes`` chooses nodes or relationships."""
 
-    __slots__ = ("_first_labels", "_own", "_tests", "root", "rules")
+    __slots__ = ("_first_labels", "_judges", "_own", "_tests", "root", "rules")
 
     def __init__(self, root: Root, rules: ReadRules) -> None:
         self.root = root
@@ -51,6 +53,7 @@ class Visibility:
         # property it has set, and under None those that it has created.
         self._own: dict[tuple[bool, str | None], Bitmap] = {}
         self._tests: dict[int, Test] = {}  # by the identity of a rule, until the root changes
+        self._judges: dict[int, ValueJudge] = {}  # likewise
 
     def fork(self, root: Root) -> Visibility:
         """The same for a fork of the root."""
@@ -66,26 +69,26 @@ class Visibility:
 
     @property
     def judged(self) -> Root:
-        """The root whose labels decide about privileges."""
+        """The root whose labels and values decide about privileges."""
         return self._first_labels or self.root
 
     @property
     def follows_labels(self) -> bool:
-        """Whether the nodes' present labels alone say which of them are visible."""
+        """Whether the nodes' present labels and values alone say which of them are visible."""
         return self._first_labels is None and (True, None) not in self._own
 
     @property
     def follows_names(self) -> bool:
-        """Like ``follows_labels``, and for relationships and properties, too."""
-        return self._first_labels is None and not self._own
+        """Whether present labels, types and keys alone say what is visible, and no value does."""
+        return self._first_labels is None and not self._own and not self.rules.condition_keys
 
     def keep_labels(self) -> None:
-        """Go on judging by the present labels. Call it before the root's labels change."""
+        """Go on judging by the present labels and values. Call it before those change."""
         if self._first_labels is None:
             self._first_labels = self.root.fork()
             self._first_labels.schema, self._first_labels.ranges = Schema(), {}
             self._first_labels.searches = {}
-            self._tests.clear()
+            self.note_change()
 
     def note_new_nodes(self, ids: IntArray, labels: tuple[str, ...]) -> None:
         """Record the labels with which nodes are about to be created."""
@@ -93,7 +96,7 @@ class Visibility:
             created = WriteSet()
             created.create_nodes(ids[~self._first_labels.nodes_alive(ids)], labels, {})
             self._first_labels.apply(created)
-            self._tests.clear()
+            self.note_change()
 
     def note_own(self, ids: IntArray, of_nodes: bool, key: str | None) -> None:
         """Make entities visible, or with a ``key`` that property of theirs."""
@@ -101,6 +104,7 @@ class Visibility:
 
     def note_change(self) -> None:
         """Forget what was looked up in the root, which has changed."""
+        self._judges.clear()
         self._tests.clear()
 
     # ----------------------------------------------------------------- whether anything is hidden
@@ -108,7 +112,9 @@ class Visibility:
     def hides_nodes(self) -> bool:
         """Whether a node of this root may be hidden."""
         rule = self.rules.nodes
-        return rule.granted is not None or any(map(self.judged.label_count, rule.denied))
+        if rule.granted is not None or rule.denied_if:
+            return True
+        return any(map(self.judged.label_count, rule.denied))
 
     def hides_relationships(self) -> bool:
         """Whether a relationship of this root may be hidden."""
@@ -120,33 +126,38 @@ class Visibility:
             return self.rules.may_hide(key, of_nodes, name)
         return self.rules.key(key, of_nodes) is not None  # the node may have got the label just now
 
-    def has_own_relationships(self) -> bool:
-        """Whether the transaction has created relationships of types that it may not traverse."""
-        return (False, None) in self._own
+    def splits_types(self) -> bool:
+        """Whether relationships of one type may differ: by a value, or as the transaction's own."""
+        return (False, None) in self._own or bool(self.rules.relationships.condition_keys)
 
     def types(self, types: tuple[str, ...] | None) -> tuple[str, ...] | None:
         """Narrow ``types`` to those that may be visible, if they are few. None stands for all."""
         rule = self.rules.relationships
         if rule.allows_all or (False, None) in self._own:
             return types
-        names: Iterable[str] | None = rule.granted if types is None else types
+        names: Iterable[str] | None = rule.candidates if types is None else types
         if names is None:
             if len(self.root.type_names) > _LISTED_TYPES_MAX:
                 return None
             names = self.root.type_names.names
-        return tuple([name for name in names if rule.allows((name,))])
+        return tuple([name for name in names if rule.may_allow(name)])
 
     def hides_among(self, types: tuple[str, ...] | None) -> bool:
         """Whether a relationship that has one of what ``types`` gave may be hidden by its type."""
         unlisted = types is None and not self.rules.relationships.allows_all
-        return unlisted or self.has_own_relationships()
+        return unlisted or self.splits_types()
 
     # ----------------------------------------------------------------- many ids
 
     def allowed(self, rule: Rule, ids: IntArray, of_nodes: bool) -> BoolArray:
-        """Which of the entities a rule allows, by their labels or types alone."""
+        """Which of the entities a rule allows, without regard to the transaction's own writes."""
         if rule.allows_all or rule.allows_none:
             return np.full(len(ids), rule.allows_all)
+        if rule.condition_keys:
+            judge = self._judge(rule, of_nodes)
+            if len(ids) <= _FEW_IDS:
+                return np.array([*map(judge.allows, ids.tolist())], dtype=np.bool_)
+            return judge.mask(ids)
         if not of_nodes:
             known = self.root.type_names.ids
             allowed = np.full(len(known) + 1, rule.granted is None)
@@ -157,6 +168,11 @@ class Visibility:
             return np.array([*map(self._label_test(rule), ids.tolist())], dtype=np.bool_)
         mask = ~self._has_any(ids, rule.denied)
         return mask if rule.granted is None else mask & self._has_any(ids, rule.granted)
+
+    def _judge(self, rule: Rule, of_nodes: bool) -> ValueJudge:
+        if (judge := self._judges.get(id(rule))) is None:
+            judge = self._judges[id(rule)] = ValueJudge(rule, of_nodes, self.judged, self.root)
+        return judge
 
     def _has_any(self, ids: IntArray, labels: frozenset[str]) -> BoolArray:
         root, found = self.judged, np.zeros(len(ids), dtype=np.bool_)
@@ -231,10 +247,14 @@ class Visibility:
         return test if own is None else partial(_either, test, own.__contains__)
 
     def _has_type(self, rule: Rule, relationship: int) -> bool:
+        if rule.condition_keys:
+            return self._judge(rule, False).allows(relationship)
         entry = self.root.relationship_entry(relationship)
         return entry is not None and rule.allows(entry[:1])
 
     def _label_test(self, rule: Rule) -> Test:
+        if rule.condition_keys:
+            return self._judge(rule, True).allows
         test = self._tests.get(id(rule))
         if test is None:
             test = self._tests[id(rule)] = _label_test(rule, self.judged)

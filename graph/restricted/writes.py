@@ -148,10 +148,14 @@ class CheckedWrites:
         self._root.check(write_set)
 
     def _keep_labels(self, changes: list[_Change]) -> None:
-        """See to it that every node in ``changes`` can be judged by its first labels."""
+        """See to it that every entity in ``changes`` is judged by its first labels and values."""
         actions = {change.action for change in changes if change.of_nodes}
         if actions - {Action.CREATE, Action.SET_PROPERTY} or len(actions) > 1:
             self._visible.keep_labels()
+        tested = self._visible.rules.condition_keys
+        for change in changes if tested else ():
+            if change.action is Action.SET_PROPERTY and change.keys[0] in tested:
+                self._visible.keep_labels()
         for change in changes:
             if change.of_nodes and change.action is Action.CREATE:
                 self._visible.note_new_nodes(change.ids, change.names)
@@ -254,7 +258,11 @@ class CheckedWrites:
             return
         (key,), ids, root = change.keys, change.ids, self._root
         hidden = ids[~self._visible.keys(ids, key, change.of_nodes)]
-        if (root.nodes_alive if change.of_nodes else root.relationships_alive)(hidden).any():
+        alive = root.nodes_alive if change.of_nodes else root.relationships_alive
+        if self._visible.rules.may_reveal(key, change.of_nodes) and alive(ids).any():
+            what = f"In a branch, setting the property `{key}`, which decides what may be read,"
+            raise forbidden(what, Action.READ.value)
+        if alive(hidden).any():
             raise forbidden(f"In a branch, setting the hidden property `{key}`", Action.READ.value)
 
     def _hidden_removals(self, changes: list[_Change]) -> int:

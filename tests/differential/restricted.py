@@ -26,6 +26,7 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import ConstraintError, GraphError
 from rayft.graph.privileges import Restrictions, privileges
+from rayft.graph.property_conditions import PropertyCondition, operand_of
 from rayft.graph.restricted.view import restricted, stored_root
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.digest import digest
@@ -53,6 +54,17 @@ _TIMES = ("time", "Time", "Memory", "GlobalMemory", "string-representation")
 _ROUNDS = 4  # each of seven transactions
 # These report an error in a row of their result.
 _CATCHING = ("periodic.", "refactor.clone")
+# Key, operator, operand and negation, with those of the graph's values for which that is true.
+_CONDITIONS = {
+    ("k", "=", 2, False): [2],
+    ("k", "=", 2.0, True): [0, 1],
+    ("k", "IS NULL", None, False): [None],
+    ("i", "<", 3, True): range(3, 15),
+    ("s", "IN", ("a", "ab", ""), False): ["a", "ab", ""],
+    ("s", ">", 1, True): [],
+    ("w", ">=", 1, False): [1, 2, 3],
+    ("w", "IN", (1, 2, 3), True): [0],
+}
 
 
 class Grant(NamedTuple):
@@ -63,8 +75,11 @@ class Grant(NamedTuple):
     types: Sequence[str] | None = None
     keys: Sequence[str] | None = None
     denied: bool = False
+    condition: tuple | None = None  # a key of ``_CONDITIONS``
 
-    def covers(self, of_nodes: bool, names: Sequence[str], key: str | None) -> bool:
+    def covers(self, of_nodes: bool, names: Sequence[str], key: str | None, values: Any) -> bool:
+        if self.condition and values.get(self.condition[0]) not in _CONDITIONS[self.condition]:
+            return False
         named = self.labels if of_nodes else self.types
         if named is not None and not set(named) & set(names):
             return False
@@ -95,10 +110,52 @@ def _random_grants(random: Random) -> list[Grant]:
     return grants
 
 
+def _with_conditions(grants: list[Grant], random: Random) -> list[Grant]:
+    """Make some privileges to read depend on a value, and add others that do."""
+
+    def condition() -> tuple:
+        return random.choice(list(_CONDITIONS))
+
+    reads = ("TRAVERSE", "READ")
+    grants = [
+        each._replace(condition=condition())
+        if each.action in reads and random.random() < 0.4
+        else each
+        for each in grants
+    ]
+    for _ in range(random.randint(1, 4)):
+        labels, types = random.choice((None, ["A"], ["B", "C"])), random.choice((None, ["R"]))
+        added = Grant("", labels, types, None, random.random() < 0.3, condition())
+        grants += [
+            added._replace(action=each) for each in random.choice((reads, reads[:1], reads[1:]))
+        ]
+    return grants
+
+
+def _restrictions(grants: list[Grant]) -> Restrictions:
+    plain, conditional = set(), set()
+    for action, labels, types, keys, denied, condition in grants:
+        given = privileges(action, labels=labels, types=types, keys=keys, denied=denied)
+        if condition is None:
+            plain |= given
+        else:
+            key, operator, value, negated = condition
+            test = PropertyCondition(key, operator, operand_of(value), negated)
+            conditional |= {(each, test) for each in given}
+    return Restrictions(frozenset(plain), conditional=frozenset(conditional))
+
+
 def _may(
-    grants: list[Grant], action: str, of_nodes: bool, names: Sequence[str], key: str | None = None
+    grants: list[Grant],
+    action: str,
+    of_nodes: bool,
+    names: Sequence[str],
+    key: str | None = None,
+    values: Any = None,
 ) -> bool:
-    found = [g.denied for g in grants if g.action == action and g.covers(of_nodes, names, key)]
+    found = [
+        g.denied for g in grants if g.action == action and g.covers(of_nodes, names, key, values)
+    ]
     return bool(found) and not any(found)
 
 
@@ -139,7 +196,11 @@ def _everything(root: Root) -> tuple[list[Node], list[Relationship]]:
 
 def _without_hidden(root: Root, grants: list[Grant]) -> Root:
     nodes, relationships = _everything(root)
-    hidden = {node.id for node in nodes if not _may(grants, "TRAVERSE", True, node.labels)}
+    hidden = {
+        node.id
+        for node in nodes
+        if not _may(grants, "TRAVERSE", True, node.labels, None, node.properties)
+    }
     step = w.WriteSet()
     for entity in (*relationships, *nodes):
         of_nodes = isinstance(entity, Node)
@@ -147,11 +208,16 @@ def _without_hidden(root: Root, grants: list[Grant]) -> Root:
         if of_nodes and entity.id in hidden:
             step.delete_node(entity.id)
         elif not of_nodes and (
-            hidden & {entity.start, entity.end} or not _may(grants, "TRAVERSE", False, names)
+            hidden & {entity.start, entity.end}
+            or not _may(grants, "TRAVERSE", False, names, None, entity.properties)
         ):
             step.delete_relationship(entity.id)
         else:
-            keys = [k for k in entity.properties if not _may(grants, "READ", of_nodes, names, k)]
+            keys = [
+                k
+                for k in entity.properties
+                if not _may(grants, "READ", of_nodes, names, k, entity.properties)
+            ]
             step.set_values(of_nodes, entity.id, dict.fromkeys(keys))
     copy = root.fork()
     copy.apply(step)
@@ -338,10 +404,9 @@ def check_seed(
     """
     random = Random(seed)
     bare, grants = _random_graph(random), _random_grants(random)
-    given = [
-        privileges(action, labels=a, types=b, keys=c, denied=d) for action, a, b, c, d in grants
-    ]
-    restrictions = Restrictions(frozenset().union(*given))
+    if seed % 3 == 2:
+        grants = _with_conditions(grants, random)
+    restrictions = _restrictions(grants)
     engine, other = Engine(), Engine()
     engine.code_generation = other.code_generation = random.choice((ALWAYS, NEVER))
     schema = [*_SEARCHED, *(_INDEXES if random.random() < 0.6 else ())]

@@ -30,6 +30,7 @@ from rayft.graph.cypher.syntax.privileges import (
     Scope,
     included_in,
 )
+from rayft.graph.property_conditions import PropertyCondition
 
 __all__ = ["Allowed", "Permissions"]
 
@@ -75,13 +76,19 @@ class Allowed:
     @cached_property
     def restrictions(self) -> graph.Restrictions | None:
         """What the user may see and change in the graph; None for everything."""
-        on_graph = (p for p in self.privileges if DEFINITIONS[p.action].scope is Scope.GRAPH)
+        on_graph = [p for p in self.privileges if DEFINITIONS[p.action].scope is Scope.GRAPH]
         return graph.restrictions_of(
-            (each for p in on_graph for each in _in_graph(p)),
+            (each for p in on_graph if not p.condition for each in _in_graph(p)),
             new_labels=self.allows(_P.CREATE_LABEL),
             new_types=self.allows(_P.CREATE_TYPE),
             new_keys=self.allows(_P.CREATE_KEY),
             sets_hidden=not self._is_branch,
+            conditional=(
+                (each, PropertyCondition.decode(p.condition))
+                for p in on_graph
+                if p.condition
+                for each in _in_graph(p)
+            ),
         )
 
     @cached_property

@@ -93,6 +93,7 @@ class ChangePrivileges:
     to_users: bool = False
     of_memgraph: bool = False
     is_label_set: bool = False
+    condition: str = ""
 
 
 RoleRequest: TypeAlias = CreateRole | RenameRole | DropRole | ChangePrivileges
@@ -344,6 +345,7 @@ def _privileges_of(change: ChangePrivileges, directory: Directory) -> tuple[Priv
         _numbers(change, directory),
         *(each or ("",) for each in (change.elements, names, change.keys)),
         [_digest(names) if change.is_label_set else ""],
+        [change.condition],
     ]
     if prod(map(len, parts[1:])) * len(change.grantees) > AT_ONCE_MAX:
         raise refused(f"One statement can name {AT_ONCE_MAX} privileges at most. Divide it")

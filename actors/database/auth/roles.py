@@ -8,11 +8,11 @@ Five roles are built in and cannot be changed. Every user also has ``PUBLIC``, w
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
-from msgspec import MsgspecError, Struct, json
+from msgspec import MsgspecError, Struct, json, structs
 
 from rayft.graph.cypher.syntax.privileges import (
     DEFINITIONS,
@@ -22,6 +22,7 @@ from rayft.graph.cypher.syntax.privileges import (
     Qualifier,
     Scope,
 )
+from rayft.graph.property_conditions import ROLES, USERNAME, PropertyCondition
 
 __all__ = [
     "BUILT_IN",
@@ -59,6 +60,7 @@ class Privilege(Struct, frozen=True, array_like=True, gc=False):
     # For Memgraph's rule on several labels or types, a digest of all its names. It decides only
     # which later statements replace the privilege, so a release that skips it allows the same.
     label_set: str = ""
+    condition: str = ""  # an encoded ``PropertyCondition``, for a privilege FOR a pattern
 
 
 class RoleChange(Struct, frozen=True, array_like=True, gc=False):
@@ -106,6 +108,26 @@ class Role:
         for privilege in self.privileges:
             found.setdefault(privilege.database, []).append(privilege)
         return found
+
+    @cached_property
+    def personal_operands(self) -> frozenset[str]:
+        """Which of ``username()`` and ``roles()`` the conditions of the privileges use."""
+        texts = {each.condition for each in self.privileges if each.condition}
+        return frozenset(PropertyCondition.decode(text).operand for text in texts) & {
+            USERNAME,
+            ROLES,
+        }
+
+    def for_user(self, name: str, roles: Sequence[str]) -> Role:
+        """The role with one user's values in place of ``username()`` and ``roles()``."""
+
+        def resolved(privilege: Privilege) -> Privilege:
+            if not privilege.condition:
+                return privilege
+            condition = PropertyCondition.decode(privilege.condition).for_user(name, roles)
+            return structs.replace(privilege, condition=condition.encode())
+
+        return Role(map(resolved, self.privileges)) if self.personal_operands else self
 
     def changed(self, change: RoleChange) -> Role:
         """The role after a change."""

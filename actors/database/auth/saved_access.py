@@ -20,17 +20,22 @@ from rayft.graph.cypher.syntax.privileges import DEFINITIONS, Scope
 
 __all__ = ["decode_access", "denials_of", "denials_on", "encode_access"]
 
+_CONDITIONAL = "roles_with_conditions"
+
 
 def encode_access(users: Users) -> str:
     """Encode users and roles as JSON."""
-    return json.dumps({"users": users.records(), "roles": users.role_records()})
+    held = (one for role in users.roles.values() for one in role.privileges)
+    # Release 0.6.0 would skip a grant's condition, and so allow more. It refuses this other key.
+    key = _CONDITIONAL if any(one.condition and not one.denied for one in held) else "roles"
+    return json.dumps({"users": users.records(), key: users.role_records()})
 
 
 def decode_access(text: str) -> Users:
     """Decode what ``encode_access`` wrote. Raises ``ValueError`` if it is damaged."""
     try:
         found = json.loads(text)
-        return Users.of(found["users"], found["roles"])
+        return Users.of(found["users"], found[_CONDITIONAL if _CONDITIONAL in found else "roles"])
     except (AttributeError, KeyError, TypeError) as error:
         raise ValueError(f"the users and roles are damaged: {error!r}") from error
 

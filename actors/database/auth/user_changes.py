@@ -133,9 +133,9 @@ _CHANGES: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Chang
 def change_record(change: Change) -> dict[str, Any]:
     """Convert a change of users to the map that is sent to the leader."""
     record = {"change": type(change).__name__, **asdict(change)}
-    for flag in ("of_memgraph", "is_label_set"):  # which older leaders do not know
-        if record.get(flag) is False:
-            del record[flag]
+    for name in ("of_memgraph", "is_label_set", "condition"):  # which older leaders do not know
+        if record.get(name) in (False, ""):
+            del record[name]
     return record
 
 

@@ -35,6 +35,7 @@ from rayft.actors.database.auth.roles import (
     encode_privileges,
 )
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.property_conditions import ROLES, USERNAME
 
 __all__ = [
     "CLUSTER",
@@ -256,16 +257,22 @@ class Users:
     def permissions(self, user: User) -> Permissions:
         """What a user may do. Users with the same roles share the answer."""
         has_token = not user.password
-        key = (user.login,) if user.privileges else (user.roles, has_token, user.home_dropped)
+        who = user.name if USERNAME in self._personal_operands else ""
+        key = (user.login,) if user.privileges else (user.roles, has_token, user.home_dropped, who)
         found = self._permissions.get(key)
         if found is None:
             roles = [self.roles[name] for name in (PUBLIC, *user.roles) if name in self.roles]
             for name in user.roles if has_token else ():
                 roles += self._former_denials.get(name, ())
+            roles = [role.for_user(who, user.roles) for role in roles]
             if len(self._permissions) >= _PERMISSIONS_MAX:
                 self._permissions.clear()
             found = self._permissions[key] = Permissions(roles, user.home_dropped, user.privileges)
         return found
+
+    @cached_property
+    def _personal_operands(self) -> frozenset[str]:
+        return frozenset(each for role in self.roles.values() for each in role.personal_operands)
 
     def is_administrator(self, user: User) -> bool:
         """Whether a user is not suspended, and may manage users, roles and privileges."""
@@ -285,6 +292,8 @@ class Users:
 
     def may_restrict(self, role: str) -> bool:
         """Whether a user may lose a right by getting this role."""
+        if ROLES in self._personal_operands:
+            return True
         held = self.roles.get(role, Role()).privileges
         return self.has_label_rules or any(each.denied for each in held)
 

@@ -106,6 +106,8 @@ def check_memgraph_privileges(change: UserChange, log_format: int) -> None:
         formats.require(formats.MEMGRAPH_PRIVILEGES, log_format, "Memgraph's privileges")
     if any(one.label_set for held in lists for one in held):
         formats.require(formats.LABEL_SETS, log_format, "A rule for several labels")
+    if any(one.condition for held in lists for one in held):
+        formats.require(formats.PROPERTY_RULES, log_format, "A privilege FOR a pattern")
 
 
 def identity(users: Users, name: str, *, current: bool) -> dict[str, Any]:

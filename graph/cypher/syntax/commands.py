@@ -281,6 +281,16 @@ class DropRole(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class WrittenCondition:
+    """A ``PropertyCondition`` whose operand is still the text of a constant expression."""
+
+    key: str
+    operator: str
+    operand: str
+    negated: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class ChangePrivileges(Action):
     """GRANT, DENY or REVOKE of privileges. No ``databases``, ``names`` or ``keys`` means ``*``."""
 
@@ -298,6 +308,7 @@ class ChangePrivileges(Action):
     to_users: bool = False
     of_memgraph: bool = False  # then ``keys`` are its words for privileges or permissions
     is_label_set: bool = False  # whether several ``names`` make one of Memgraph's rules together
+    condition: WrittenCondition | None = None  # of a privilege FOR a pattern
 
 
 @dataclass(frozen=True, slots=True)

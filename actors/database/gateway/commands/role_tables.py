@@ -19,6 +19,7 @@ from rayft.actors.database.auth.roles import (
 )
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.property_rules import pattern_text
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.gateway.commands.user_tables import Users, yields_all
 from rayft.actors.database.rpc import requests
@@ -180,6 +181,8 @@ def _row(held: Held) -> list[Any]:
             segment = f"{_EXECUTED[privilege.action]}({name})"
     if privilege.action is PrivilegeAction.MEMGRAPH:
         resource = privilege.key
+    if privilege.condition:
+        segment = pattern_text(privilege)
     return [
         "DENIED" if privilege.denied else "GRANTED",
         "execute" if privilege.action in _EXECUTED else privilege.action.value,
@@ -225,7 +228,9 @@ def privilege_text(held: Held) -> str:
     if definition.scope in (Scope.DATABASE, Scope.GRAPH):
         is_home = privilege.database == HOME_DATABASE
         place = f"HOME {place}" if is_home else f"{place} {_database(held)}"
-    if definition.qualifier in (Qualifier.KEYS, Qualifier.ELEMENTS):
+    if privilege.condition:
+        place += f" {pattern_text(privilege)}"
+    elif definition.qualifier in (Qualifier.KEYS, Qualifier.ELEMENTS):
         place += f" {privilege.element} {name}"
     words += {
         Qualifier.KEYS: f" {{{key}}}",

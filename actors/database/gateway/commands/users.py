@@ -21,6 +21,7 @@ from rayft.actors.database.auth.role_changes import refused
 from rayft.actors.database.auth.user_changes import Change, change_record
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.property_rules import stored_condition
 from rayft.actors.database.gateway.commands.servers import ask_all
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
@@ -102,10 +103,10 @@ async def _change(context: Context, action: c.Action) -> Change:
 
 
 async def _change_roles(context: Context, action: c.Action) -> Table | None:
-    return await _apply(context, _role_change(context, action))
+    return await _apply(context, await _role_change(context, action))
 
 
-def _role_change(context: Context, action: c.Action) -> Change:
+async def _role_change(context: Context, action: c.Action) -> Change:
     """Turn a command into a change of roles, with parameters resolved."""
     string = context.string
     match action:
@@ -135,6 +136,7 @@ def _role_change(context: Context, action: c.Action) -> Change:
         to_users=action.to_users,
         of_memgraph=action.of_memgraph and is_known,
         is_label_set=action.is_label_set and knows_sets,
+        condition=await stored_condition(context, action.condition) if action.condition else "",
     )
 
 

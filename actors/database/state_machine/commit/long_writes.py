@@ -174,7 +174,16 @@ class LongWrites:
         transaction = context.transaction
         assert transaction is not None, "all writes of clients belong to one"
         transaction.on(Event.WAIT)
-        self.writes.append(LongWrite(context, transaction, _own_read_set(context), None, attempts))
+        self.writes.append(LongWrite(context, transaction, self._read_set(context), None, attempts))
+
+    def _read_set(self, context: RequestContext) -> ReadSet:
+        """A statement also reads the properties that decide what its user sees."""
+        assert context.transaction is not None, "every long write belongs to one"
+        found = _own_read_set(context)
+        restrictions = self._executor.context_of(context.transaction).limits.restrictions
+        if restrictions is None or not restrictions.conditional:
+            return found
+        return found.joined(ReadSet(keys={each.key for _, each in restrictions.conditional}))
 
     def _remember(self, context: RequestContext, seconds: float) -> None:
         """Record whether a plan's run took long, so that its next statement skips the trial."""
@@ -234,7 +243,7 @@ class LongWrites:
                 write.attempts += 1
                 if attempt.start.triggers.by_name:
                     write.read_set = self.runner.firer.read_set(
-                        write.context, _own_read_set(write.context)
+                        write.context, self._read_set(write.context)
                     )
                 write.transaction.on(Event.RUN)
                 self._executor.scheduler.long(partial(self._run, write, attempt), write.context)

@@ -9,7 +9,7 @@
          | (HOME GRAPH | GRAPH[S] * | GRAPH[S] d, ...) [NODES | RELATIONSHIPS | ELEMENTS * | A, ...]
 
 ``syntax/privileges.py`` lists the privileges. Names of roles, users and databases may be
-parameters. ``memgraph_roles.py`` has Memgraph's forms.
+parameters. ``memgraph_roles.py`` has Memgraph's forms, and ``property_rules.py`` has FOR a pattern.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from rayft.graph.cypher.parser.commands.memgraph_roles import (
     MEMGRAPH_ROLE_FORMS,
     read_memgraph_privileges,
 )
+from rayft.graph.cypher.parser.commands.property_rules import read_property_rule
 from rayft.graph.cypher.parser.commands.reader import CommandReader, Form, spellings
 from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.cypher.syntax.commands import (
@@ -165,8 +166,8 @@ def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> Chan
     qualifier = DEFINITIONS[change.action].qualifier
     if scope is not Scope.GRAPH or qualifier is Qualifier.LABELS:
         return change
-    if reader.next_is("FOR"):
-        raise _unsupported("A privilege FOR a pattern", "Mark such nodes with a label")
+    if reader.accept("FOR"):
+        return read_property_rule(reader, change)
     if qualifier is Qualifier.NONE or not reader.next_is(*_ELEMENTS):
         return replace(change, elements=(NODE, RELATIONSHIP))
     change = replace(change, elements=_ELEMENTS[reader.expect(*_ELEMENTS)], names=_names(reader))

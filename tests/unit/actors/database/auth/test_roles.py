@@ -55,7 +55,7 @@ def change_of(action: Any) -> Any:
     """The change that a gateway would send for a command without parameters."""
     values = {field.name: getattr(action, field.name) for field in fields(action)}
     if isinstance(action, c.ChangePrivileges):
-        return role_changes.ChangePrivileges(**values)
+        return role_changes.ChangePrivileges(**values | {"condition": ""})
     name = type(action).__name__
     return (getattr(role_changes, name, None) or getattr(user_changes, name))(*values.values())
 
@@ -220,7 +220,7 @@ def test_the_last_administrator_cannot_be_locked_out(statements: list[str]) -> N
         ("DENY SHOW SETTINGS * ON DBMS TO r", "SHOW SETTINGS is not supported"),
         ("GRANT CREATE COMPOSITE DATABASE ON DBMS TO r", "COMPOSITE DATABASE is not supported"),
         ("DENY LOAD ON CIDR '10.0.0.0/8' TO r", "CIDR is not supported"),
-        ("DENY TRAVERSE ON GRAPH * FOR (n) WHERE n.x = 1 TO r", "FOR a pattern is not supported"),
+        ("DENY DELETE ON GRAPH * FOR (n) WHERE n.x = 1 TO r", "Only MATCH, READ and TRAVERSE"),
     ],
 )
 def test_what_is_refused_says_why(statement: str, said: str) -> None:
