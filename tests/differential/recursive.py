@@ -16,7 +16,7 @@ from random import Random
 from unittest.mock import patch
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
-from rayft.graph.cypher.operators.paths import blocks
+from rayft.graph.cypher.operators.paths import blocks, reach
 from rayft.graph.cypher.operators.paths.methods import (
     base,
     best,
@@ -166,6 +166,7 @@ FORMS = [
     f"{PAIRS} MATCH (a)-[*]->(m)<-[*]-(b) RETURN DISTINCT a.id, b.id, m.id",
     f"{PAIRS} MATCH (a)<-[:R*0..]-(m {{w: 1}})-[:R*0..]->(b) RETURN a.id, b.id, max(m.id) AS x",
     "BOUND MATCH p = (a)-[:R*]-(b) UNWIND tail(nodes(p)) AS n RETURN DISTINCT a.id, n.id",
+    f"{PAIRS} WHERE a.id = $a OR b.id = $b MATCH PATTERN RETURN a.id, b.id, min(length(p)) AS x",
     f"{ROUTE} RETURN min({COST}) AS v",
     f"{ROUTE} RETURN {COST} AS v ORDER BY v LIMIT $k",
     f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE CONDITION RETURN {COST} AS v ORDER BY v LIMIT $k",
@@ -182,6 +183,7 @@ METHODS = [
     (nearby.Surroundings, "route"),
     (nearby.Surroundings, "within"),
     (summaries, "propagate_in_waves"),
+    (reach.SharedEnd, "lengths"),
     (summaries, "_of_tree"),
     (summaries, "_propagated"),
     (summaries, "best_of_walks"),
@@ -264,6 +266,8 @@ def eager_methods(seed, answered):
             (blocks, "_MANY_TRAILS", 0),
             (components, "_SCIPY_SIZE_MIN", seed % 2 * 400),
             (corridor, "_SEARCHES_MAX", 3),
+            (reach, "_SHARED_END_ROWS_MIN", 1),
+            (cycles, "_ROW_WORK", seed % 2 << 40),
             (cycles, "_ROWS_MIN", 2),
             (best, "_RADII", (1, 2)),
             (nearby, "_NODE_WORK", seed % 5 // 3 << 40),

@@ -88,6 +88,11 @@ def answer(text, checks_max=CHECKS_MAX, **limits):
         ("MATCH p = (a:N)-[:C*]->(a) RETURN [n IN nodes(p) | n.id]", [[20, 20]]),
         ("MATCH p = (A)-[:C*]->({name: '41'}) RETURN length(p)", [2, 2]),
         ("MATCH p = (A)-[:C*]->(:N {id: 41}) RETURN length(p)", [2, 2]),
+        (
+            "MATCH (A)-[e:R {w: 1}]->() SET e.w = -9 WITH a"
+            " MATCH p = (a)-[:R*]->(Z) RETURN min(COST)",
+            [30],
+        ),
         ("MATCH (A)-[:R*]->(x) WITH DISTINCT x SET x.seen = true RETURN count(*)", [40]),
     ],
 )
@@ -109,6 +114,7 @@ def test_a_listing_that_reaches_a_limit_names_a_cheaper_form(ending, limits):
         answer(f"MATCH (A)-[:R*]->(x) {ending}", **limits)
 
 
+@pytest.mark.extended
 def test_a_listing_that_has_ended_is_not_blamed():
     text = "MATCH (A)-[:R*..14]->(x) WITH collect(x) AS l"
     text += " UNWIND l AS x UNWIND l AS y RETURN max(x = y)"

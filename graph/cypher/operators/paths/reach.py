@@ -28,6 +28,7 @@ from rayft.graph.cypher.operators.base import Execution, Operator, arange, entit
 from rayft.graph.cypher.operators.deferred_errors import (
     has_deferred_error,
 )
+from rayft.graph.cypher.operators.paths.shared_end import SharedEnd
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.storage.adjacency import spans
 from rayft.graph.storage.base.distinct import among, distinct, numbered
@@ -54,6 +55,8 @@ _TARGETS_MAX = 4
 # So few trails for a row, of so few relationships, are enumerated in the time of a few searches.
 _FEW_TRAILS = 1 << 15
 _FEW_HOPS = 8
+# This many pairs with a common end pay for a complete search from it.
+_SHARED_END_ROWS_MIN = 2_048
 _UNBOUNDED = 1 << 62
 
 Reached = tuple[IntArray, IntArray, IntArray]  # rows of the chunk, nodes, lengths of the trails
@@ -123,6 +126,12 @@ class ReachOperator(Operator):
             targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
             usable = usable if valid is None else usable & valid
         rows = np.flatnonzero(usable)
+        if self.into and len(rows) >= _SHARED_END_ROWS_MIN:
+            lengths = self._by_shared_end(execution, chunk, sources[rows], targets[rows])
+            if lengths is not None:
+                rows = rows[lengths >= 0]
+                yield rows, targets[rows], lengths[lengths >= 0]
+                return
         stepper = self.steps.bounded(execution).stepper(execution, chunk, self.reverse)
         lazy = execution.soon > 0
         # A recheck must see which input row has reached a node.
@@ -138,6 +147,27 @@ class ReachOperator(Operator):
                 yield from _for_each_row(found, rows, numbers)
                 return
         yield from self._searched(execution, stepper, rows, sources, targets)
+
+    def _by_shared_end(
+        self, execution: Execution, chunk: Chunk, sources: IntArray, targets: IntArray
+    ) -> IntArray | None:
+        """The least length for each pair, or -1. None unless all pairs have an end in common."""
+        steps, backwards = self.steps.bounded(execution), bool((sources != sources[0]).any())
+        near, far = (targets, sources) if backwards else (sources, targets)
+        if not self.walks or not steps.alike or steps.minimum > 1 or (near != near[0]).any():
+            return None
+        if backwards and steps.test is not None:
+            return None  # the test might fail for a step that no source reaches
+        # A write may change the graph between two chunks.
+        cache = execution.context.cache if execution.writer is None else {}
+        end = near.item(0), backwards
+        kept: tuple[tuple[int, bool], SharedEnd] | None = cache.get((self, SharedEnd))
+        if kept is None or kept[0] != end:
+            network = steps.network(execution, chunk, 0, self.reverse)
+            network = network.reversed() if backwards else network
+            kept = end, SharedEnd(network, end[0], steps.minimum, steps.maximum)
+            cache[self, SharedEnd] = kept
+        return kept[1].lengths(far)
 
     def _searched(
         self,

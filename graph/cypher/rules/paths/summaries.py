@@ -47,7 +47,9 @@ def summarised(
         return None  # a row for a step does not know all targets of the paths over it
     kept = needs.kept - {step.relationship}
     is_end_read = step.target in kept or step.into
-    may_share = follows_paths(step) and (step.into or step.source not in kept)
+    may_share = follows_paths(step) and bool(
+        step.distinct_from if step.into else step.source not in kept
+    )
     if is_search and is_end_read and not may_share:
         return None
     lengths = [each.name for each in needs.measures if each.fold == p.PATH_LENGTH]

@@ -222,7 +222,12 @@ class PathMethodOperator(Operator):
             within = goal.cost_limit.subgraph(row, steps, starts, reverse=step.reverse)
         maximum = min((n for n in (steps.maximum, within) if isinstance(n, int)), default=None)
         if not isinstance(subgraph := within, Subgraph):
-            network = steps.network(execution, group, 0, step.reverse)
+            # Outside cycles, an earlier summary leaves no relationship to avoid.
+            first = group.slice(0, 1).columns
+            avoided = tuple(name for name in steps.distinct_from if first[name].to_list() != [[]])
+            network = replace(steps, distinct_from=avoided).network(
+                execution, group, 0, step.reverse
+            )
             subgraph = reached_subgraph(network, starts, maximum)
         execution.budget.expect(ENTRY_BYTES * subgraph.size)
         starts, ends = subgraph.positions(sources), np.zeros(len(subgraph.nodes), dtype=np.bool_)

@@ -21,6 +21,8 @@ __all__ = ["OnCycleOperator"]
 
 # Fewer rows search one by one, because each of those searches may end early.
 _ROWS_MIN = 8
+# The work of reading what a row reaches. Rows for this share of all nodes take the whole graph.
+_ROW_WORK, _NODES_PER_ROW = 500, 4
 
 
 class OnCycleOperator(Operator):
@@ -49,11 +51,16 @@ class OnCycleOperator(Operator):
         plan = self.plan
         sources, targets = chunk.columns[plan.source].data, chunk.columns[plan.target].data
         network = self.steps.network(execution, chunk, 0, plan.reverse)
-        subgraph = reached_subgraph(network, distinct(sources))
+        whole = network.compact(_ROW_WORK * chunk.length)
+        if whole is not None and 0 < len(whole.subgraph.nodes) < _NODES_PER_ROW * chunk.length:
+            subgraph = whole.subgraph
+        else:
+            subgraph = reached_subgraph(network, distinct(sources))
         components = strong_components(subgraph, execution.budget)
         left = components.take(subgraph.sources())
         has_cycle = np.zeros(len(components), dtype=np.bool_)
         has_cycle[left[left == components.take(subgraph.targets)]] = True
-        own, ends = components.take(subgraph.positions(sources)), subgraph.positions(targets)
-        passed = has_cycle.take(own) & (ends >= 0) & (components.take(ends) == own)
+        starts, ends = subgraph.positions(sources), subgraph.positions(targets)
+        own = components.take(starts)
+        passed = has_cycle.take(own) & (starts >= 0) & (ends >= 0) & (components.take(ends) == own)
         return pick(chunk, passed.nonzero()[0], {})

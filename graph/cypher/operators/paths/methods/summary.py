@@ -81,8 +81,10 @@ class PathSummaryOperator(PathMethodOperator):
         numbers = groups[way]
         if self.parts.expansion.reach:
             is_few = np.bincount(numbers).take(numbers) < _SHARING_ROWS_MIN
-            yield from self.listed(execution, pick(chunk, is_few.nonzero()[0], {}))
-            chunk, numbers = pick(chunk, (~is_few).nonzero()[0], {}), numbered(numbers[~is_few])[1]
+            if is_few.any():
+                yield from self.listed(execution, pick(chunk, is_few.nonzero()[0], {}))
+                chunk = pick(chunk, (~is_few).nonzero()[0], {})
+                numbers = numbered(numbers[~is_few])[1]
         method = self._steps if self.plan.step_lists else self._summarised
         yield from self.by_groups(execution, chunk, numbers, partial(method, way=way))
 
