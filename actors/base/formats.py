@@ -63,6 +63,7 @@ __all__ = [
     "KEPT_TRIGGER_RUNS",
     "LABEL_SETS",
     "LOST_GROUPS",
+    "MATRIX_COLUMNS",
     "MEMGRAPH_PRIVILEGES",
     "NESTED_PROPERTIES",
     "NEWEST",
@@ -142,6 +143,8 @@ STORED_SEARCHES = 7
 # From here on a lost group can be given up, a further group can add a server with any id, and
 # servers tell gateways their catalog's version and their free space (``groups/DESIGN.md``).
 LOST_GROUPS = 8
+# From here on a write set in the log may have embeddings as matrices of 32-bit floats.
+MATRIX_COLUMNS = 8
 # From here on a privilege may depend on a property's value (``Privilege.condition``).
 PROPERTY_RULES = 8
 # From here on stored graphs may have packs (``graph/storage/cells/packing.py``).

@@ -126,8 +126,11 @@ def _with_features(
 
 def _feature(root: GraphReads, entity: str, key: str, ids: IntArray) -> tuple[Array, Array]:
     """Which entities have a property, and their values. Packed lists are not unpacked."""
-    stored = partial(root.stored_values, IndexInfo("", VECTOR, entity, "", (key,)), key)
-    is_packed = root.key_id(key) is not None and type(stored(ids[:1])[0]) is array
+    rule = IndexInfo("", VECTOR, entity, "", (key,))
+    if (matrix := root.stored_matrix(rule, key, ids)) is not None:
+        return np.ones(len(ids), np.bool_), matrix
+    stored = partial(root.stored_values, rule, key)
+    is_packed = type(stored(ids[:1])[0]) is array
     if is_packed and set(map(type, values := stored(ids))) == {array}:
         is_present = np.ones(len(ids), np.bool_)
     else:

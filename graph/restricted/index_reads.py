@@ -27,6 +27,7 @@ from rayft.graph.storage.index.words import FulltextIndex, FulltextReader, all_t
 from rayft.graph.storage.overlay import NeedsRootError
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RANGE, SEARCHED, ConstraintInfo, IndexInfo
+from rayft.graph.values.feature_arrays import Array
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["RestrictedIndexReads"]
@@ -212,6 +213,10 @@ class RestrictedIndexReads(RestrictedReads):
         of_nodes = index.info.entity == NODE
         mask = self._visible.values(ids, index.info.properties[:1], of_nodes)
         return self._root.entry_keys(index, self._or_absent(ids, mask, of_nodes))
+
+    def stored_matrix(self, rule: Rule, key: str, ids: IntArray) -> Array | None:
+        are_visible = self._visible.values(ids, (key,), rule.entity == NODE).all()
+        return self._root.stored_matrix(rule, key, ids) if are_visible else None
 
     def stored_values(self, rule: Rule, key: str, ids: IntArray) -> list[Any]:
         of_nodes = rule.entity == NODE

@@ -14,13 +14,16 @@ all that they did know is written as they wrote it. Indexes with options have a 
 What is for the change log, the graph catalog or triggers follows the operations, under more tags.
 
 The change of one entity has the bytes of an operation with one row, and is read back as a change.
+
+Version 2 adds a column form: equally long lists of floats that 32 bits hold, as one matrix. Only
+the Raft log and imports use it, and only for a write set that has such a column.
 """
 
 from __future__ import annotations
 
 import struct
 import zlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from itertools import pairwise
 from typing import Any
@@ -76,19 +79,22 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from rayft.graph.values.nested.float_lists import FloatLists
+from rayft.graph.values.nested.float_lists import MATRIX_WIDTHS, FloatLists
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = [
+    "MATRIX_VERSION",
     "VERSION",
     "ByteReader",
     "decode",
     "encode",
+    "has_matrices",
     "write_options",
     "write_vector",
 ]
 
 VERSION = 1
+MATRIX_VERSION = 2
 
 _MAGIC = b"RW"
 _HEADER = struct.Struct("<2sBBI")
@@ -105,6 +111,9 @@ _ONE_STRING = struct.Struct("<BBI")
 
 _RANGE, _NARROW, _WIDE = range(3)
 _HAS_NULLS = 1
+_MATRIX_KIND = 16
+# The same write set takes up to this many times the bytes without matrices.
+_MATRIX_EXPANSION = 3
 _INT_DTYPES = (np.dtype("<i1"), np.dtype("<i2"), np.dtype("<i4"), np.dtype("<i8"))
 # Below this many rows, finding the narrowest integer costs more than it saves.
 _NARROW_ROWS_MIN = 16
@@ -112,6 +121,8 @@ _NARROW_ROWS_MIN = 16
 _INTEGER_HEAD = bytes([Kind.INT, 0, len(_INT_DTYPES) - 1])
 _STRING_KIND, _FLOAT_KIND, _OBJECT_KIND = int(Kind.STRING), int(Kind.FLOAT), int(Kind.OBJECT)
 _ONE_ID = bytes([_RANGE]) + _U32.pack(1)
+
+_ColumnWriter = Callable[[bytearray, Vector], None]
 
 _TAGS: dict[type, int] = {
     CreateNodes: 1,
@@ -152,8 +163,10 @@ _TYPES = {
 # encoding
 
 
-def encode(write_set: WriteSet) -> bytes:
-    """The bytes of a write set.
+def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
+    """The bytes of a write set. ``matrices`` says that their readers know version 2.
+
+    A write set for the change log keeps version 1, because other clusters read its bytes.
 
     Raises ``LimitError`` if they are too many for one log entry, or a part of it is larger than its
     field.
@@ -167,24 +180,32 @@ def encode(write_set: WriteSet) -> bytes:
     if write_set.triggers:
         annexes += [(_TRIGGER_CHANGE, encode_change(change)) for change in write_set.triggers]
     out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(steps) + len(annexes)))
+    write_column = _write_matrix_or_vector if matrices and not write_set.capture else write_vector
     for step in steps:
         try:
             if type(step) in ENTITY_CHANGES:
                 _write_change(out, step)
             else:
-                _write_operation(out, step)
+                _write_operation(out, step, write_column)
         except struct.error as error:
             raise LimitError(
                 f"a name, list or number of this transaction is too large to be written: {error}"
             ) from error
         if len(out) > WRITE_SET_BYTES_MAX:
             raise write_set_too_large()
+    if len(out) > WRITE_SET_BYTES_MAX // _MATRIX_EXPANSION and has_matrices(out):
+        return encode(write_set)  # whatever is in the log must also fit into version 1
     for tag, data in annexes:
         out.append(tag)
         out += _U32.pack(len(data))
         out += data
     out += _U32.pack(zlib.crc32(out))
     return bytes(out)
+
+
+def has_matrices(data: bytes | bytearray) -> bool:
+    """Whether an encoded write set has version 2."""
+    return data.startswith(_MAGIC) and data[len(_MAGIC)] == MATRIX_VERSION
 
 
 def _write_change(out: bytearray, change: Any) -> None:
@@ -224,22 +245,22 @@ def _write_one_value(out: bytearray, value: Any) -> None:
         write_value(out, value)
 
 
-def _write_operation(out: bytearray, op: Operation) -> None:
+def _write_operation(out: bytearray, op: Operation, write_column: _ColumnWriter) -> None:
     out.append(_tag(op))
     if isinstance(op, CreateNodes):
         _write_ids(out, op.ids)
         _write_names(out, op.labels)
-        _write_properties(out, op.properties)
+        _write_properties(out, op.properties, write_column)
     elif isinstance(op, CreateRelationships):
         _write_ids(out, op.ids)
         out += _encoded_name(op.type)
         _write_ids(out, op.sources)
         _write_ids(out, op.targets)
-        _write_properties(out, op.properties)
+        _write_properties(out, op.properties, write_column)
     elif isinstance(op, (SetNodeProperty, SetRelationshipProperty)):
         _write_ids(out, op.ids)
         out += _encoded_name(op.key)
-        write_vector(out, op.values)
+        write_column(out, op.values)
     elif isinstance(op, (AddLabel, RemoveLabel)):
         _write_ids(out, op.ids)
         out += _encoded_name(op.label)
@@ -296,11 +317,13 @@ def _write_names(out: bytearray, names: tuple[str, ...]) -> None:
         out += _encoded_name(name)
 
 
-def _write_properties(out: bytearray, properties: dict[str, Vector]) -> None:
+def _write_properties(
+    out: bytearray, properties: dict[str, Vector], write_column: _ColumnWriter
+) -> None:
     out += _U16.pack(len(properties))
     for key, vector in properties.items():
         out += _encoded_name(key)
-        write_vector(out, vector)
+        write_column(out, vector)
 
 
 def _write_ids(out: bytearray, ids: IntArray) -> None:
@@ -312,6 +335,17 @@ def _write_ids(out: bytearray, ids: IntArray) -> None:
     narrow = int(ids.min()) >= 0 and int(ids.max()) < 2**32
     out += _IDS_ARRAY.pack(_NARROW if narrow else _WIDE, count)
     out += ids.astype("<u4" if narrow else "<i8").tobytes()
+
+
+def _write_matrix_or_vector(out: bytearray, vector: Vector) -> None:
+    """Append a column to a write set, and raise the version in its header if that is a matrix."""
+    if not isinstance(vector, FloatLists) or (matrix := vector.as_float32()) is None:
+        write_vector(out, vector)
+        return
+    out[len(_MAGIC)] = MATRIX_VERSION
+    out += _VECTOR.pack(_MATRIX_KIND, 0) + _U32.pack(vector.width)
+    out += vector.null_mask().tobytes()
+    out += matrix.astype("<f4", copy=False).ravel().data
 
 
 def write_vector(out: bytearray, vector: Vector) -> None:
@@ -385,9 +419,10 @@ def decode(data: bytes) -> WriteSet:
     magic, version, _, count = _HEADER.unpack_from(data)
     if magic != _MAGIC:
         raise CorruptionError("these bytes are not a write set")
-    if version != VERSION:
+    if version not in (VERSION, MATRIX_VERSION):
         raise CorruptionError(
-            f"write set of version {version}, but this server reads version {VERSION}; upgrade it"
+            f"write set of version {version}, but this server reads versions up to "
+            f"{MATRIX_VERSION}; upgrade it"
         )
     end = len(data) - 4
     if _U32.unpack_from(data, end)[0] != zlib.crc32(memoryview(data)[:end]):
@@ -635,6 +670,8 @@ class ByteReader:
     def vector(self, rows: int) -> Vector:
         """Read a property column of ``rows`` rows."""
         tag, flags = self.u8(), self.u8()
+        if tag == _MATRIX_KIND:
+            return self._matrix(rows)
         if tag == Kind.OBJECT:
             column = self.data, self.position, rows
             if found := read_float_lists(*column) or decoded_cells(*column):
@@ -664,6 +701,13 @@ class ByteReader:
         if tag == Kind.BOOL:
             return Vector(Kind.BOOL, self.bits(rows), valid)
         raise CorruptionError(f"unknown kind {tag} of a property column")
+
+    def _matrix(self, rows: int) -> Vector:
+        width, present = self.u32(), self.array(np.uint8, rows) == 0
+        if width not in MATRIX_WIDTHS:
+            raise CorruptionError(f"a column of lists with {width} floats")
+        floats = self.array("<f4", int(present.sum()) * width)
+        return FloatLists(floats.reshape(-1, width), present)
 
     def _strings(self, rows: int, nulls: BoolArray | None) -> Vector:
         bounds = [0, *np.cumsum(self.array("<u4", rows), dtype=np.int64).tolist()]

@@ -38,7 +38,7 @@ from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import NO_TRIGGERS, Fail
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.write_set_codec import encode, has_matrices
 from rayft.graph.storage.writes.growth import data_bytes
 from rayft.graph.storage.writes.packed_changes import decode_logged
 
@@ -164,8 +164,10 @@ class Past:
             if write_set.steps or changes:
                 work += _work(write_set, root)
                 has_more = write_set.capture or write_set.projections or write_set.triggers
+                # The journal may move to a group whose servers do not know matrices yet.
+                is_reencoded = has_more or has_matrices(encoded)
                 kept.append(
-                    encode(WriteSet(write_set.steps, triggers=changes)) if has_more else encoded
+                    encode(WriteSet(write_set.steps, triggers=changes)) if is_reencoded else encoded
                 )
         # Servers must agree on the first state with triggers, even of an entry that is not kept.
         if work > WORK_MAX or (with_triggers and not period.has_triggers):

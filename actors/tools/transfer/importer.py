@@ -43,7 +43,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
 from rayft.graph.storage.base.distinct import without
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.write_set_codec import MATRIX_VERSION, encode
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import IntArray
 
@@ -88,6 +88,8 @@ MATCH (p:RayftImport {import: $import, phase: $phase}) RETURN properties(p) ORDE
 _RECORD: Final = """
 MATCH (p:RayftImport {import: $import, phase: $phase, place: $place}) RETURN p.first
 """
+# How releases up to 0.6.0 refuse a batch that has matrices.
+_UNKNOWN_MATRICES: Final = f"cannot read these rows: write set of version {MATRIX_VERSION},"
 # Errors that a row can cause. Others would meet every row.
 OF_ROWS: Final = ("Neo.ClientError.Schema.", "Neo.ClientError.Statement.")
 # Errors that a batch can cause by being larger than usual: a trigger's limits, and a quota.
@@ -196,6 +198,7 @@ class Importer:
         self._progress = progress
         self._existing = Existing(cluster)
         self._has_old_nodes = False  # whether rows have found nodes that were there
+        self._sends_matrices = True  # until a server has refused them
         self.report = Report()
 
     def run(self, sources: Sequence[Source], *, tracks_ids: bool = True) -> Report:
@@ -304,13 +307,17 @@ class Importer:
         record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
         record.update(found=len(old), replaced=len(stale), merged=merged)
         try:
-            data = encode(_write_set(work, new, old, stale, keeping))
+            data = encode(_write_set(work, new, old, stale, keeping), matrices=self._sends_matrices)
             if len(data) > BATCH_BYTES and stop - start > 1:
                 self._send_halves(phase, place, work, start, stop)
                 return
             statement = _WRITE.format(procedure=MERGE_ROWS if merged else CREATE_ROWS)
             answer = self._cluster.run(statement, {"record": record, "rows": data}, name)
         except (Neo4jError, GraphError) as error:  # the latter: a value that cannot be written
+            if self._sends_matrices and _UNKNOWN_MATRICES in str(error.message):
+                self._sends_matrices = False
+                self._send(phase, place, work, start, stop)
+                return
             codes = (*OF_ROWS, *_OF_SIZE) if stop - start > BLOCK_ROWS else OF_ROWS
             if isinstance(error, Neo4jError) and not (error.code or "").startswith(codes):
                 raise
@@ -424,9 +431,9 @@ def _looked_up(batch: Batch, existing: Existing | None, report: Report) -> _Work
 
 
 def _matrix_bytes(batch: Batch, start: int, stop: int) -> int:
-    """The encoded size of the embeddings in some rows, which is known without encoding them."""
+    """The least encoded size of the embeddings in some rows, without encoding them."""
     columns = [column for column in batch.properties.values() if isinstance(column, FloatLists)]
-    return sum(8 * one.width * int((~one.null_mask()[start:stop]).sum()) for one in columns)
+    return sum(4 * one.width * int((~one.null_mask()[start:stop]).sum()) for one in columns)
 
 
 def _write_set(

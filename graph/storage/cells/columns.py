@@ -17,6 +17,7 @@ from rayft.graph.storage.cells.chunked import (
     Piece,
 )
 from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.storage.cells.heap_matrices import heap_matrix
 from rayft.graph.storage.cells.tagged_cells import (
     BOOLEAN,
     FLOAT,
@@ -32,6 +33,7 @@ from rayft.graph.storage.cells.tagged_cells import (
     encode_vector,
 )
 from rayft.graph.storage.cells.value_codes import ValueCodes, member_counts
+from rayft.graph.values.feature_arrays import Array
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
@@ -165,6 +167,11 @@ class Column(Chunked, TaggedCells):
         tags, cells = self.gather(ids)
         found: list[Any] = self.heap.values.take(np.where(tags == OBJECT, cells, 0)).tolist()
         return found
+
+    def matrix(self, ids: IntArray) -> Array | None:
+        """The packed lists of ``ids`` as a matrix; None if ``stored`` must read them singly."""
+        tags, cells = self.gather(ids)
+        return heap_matrix(self.heap, cells) if (tags == OBJECT).all() else None
 
     def holders(self, value: int | str) -> Iterator[IntArray] | None:
         """Yield the ids whose value equals ``value``, ascending, in an array per chunk.

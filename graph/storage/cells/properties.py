@@ -25,6 +25,7 @@ from rayft.graph.storage.cells.tagged_cells import (
     TAG_OF_TYPE,
     TaggedCells,
 )
+from rayft.graph.values.feature_arrays import Array
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["PackedColumn", "Properties", "SparseColumn"]
@@ -200,6 +201,9 @@ class PackedColumn:
     def vector(self, ids: IntArray) -> Vector:
         return self._column.vector(self._packing.slots(ids))
 
+    def matrix(self, ids: IntArray) -> Array | None:
+        return self._column.matrix(self._packing.slots(ids))
+
     def stored(self, ids: IntArray) -> list[Any]:
         return self._column.stored(self._packing.slots(ids))
 
@@ -248,6 +252,9 @@ class SparseColumn:
                 is_whole = found.valid is not None and found.valid.all()
                 return Vector(found.kind, found.data) if is_whole else found
         return self._sparse.vector_of(tags, cells)
+
+    def matrix(self, ids: IntArray) -> Array | None:
+        return self._column.matrix(ids) if self._column.chunks else None
 
     def stored(self, ids: IntArray) -> list[Any]:
         found = self._column.stored(ids) if self._column.chunks else [None] * len(ids)

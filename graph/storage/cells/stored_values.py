@@ -115,13 +115,24 @@ def _encoded(value: Any) -> tuple[int, bytes]:
 class Page:
     """The ``count`` values from number ``first`` on, in a block of ``size`` bytes."""
 
-    __slots__ = ("__weakref__", "_extent", "_views", "_width", "block", "count", "first", "size")
+    __slots__ = (
+        "__weakref__",
+        "_extent",
+        "_typecode",
+        "_views",
+        "_width",
+        "block",
+        "count",
+        "first",
+        "size",
+    )
 
     def __init__(self, block: Block, first: int, count: int, size: int) -> None:
         self.block, self.first, self.count, self.size = block, first, count, size
         self._extent: Extent | None = None
         self._views: tuple[memoryview, memoryview, memoryview] | None = None
         self._width: int | None = None  # of each value if all are such records, and else 0
+        self._typecode: str | None = None  # if all values are packed lists of one form, and else ""
 
     def leave_old_place(self) -> None:
         """Forget the views of the block if it has moved."""
@@ -209,6 +220,16 @@ class Page:
         rows: npt.NDArray[np.uint8] = data.take(offsets[places, None] + columns, mode="clip")
         rows[columns >= sizes[places, None]] = 0
         return rows
+
+    def float_rows(self) -> tuple[str, npt.NDArray[np.uint8]] | None:
+        """The type code and a row of bytes for each value, if all are packed lists of one form."""
+        offsets, kinds, data = self._views or self._read()
+        if self._typecode is None:
+            is_even = (np.diff(offsets) == offsets[1]).all() and len(set(kinds)) == 1
+            self._typecode = _TYPECODES.get(kinds[0], "") if is_even else ""
+        if not self._typecode:
+            return None
+        return self._typecode, np.frombuffer(data, np.uint8).reshape(self.count, -1)
 
     def value(self, number: int) -> Any:
         """Decode one value. Raises ``CorruptionError``."""

@@ -34,6 +34,7 @@ from rayft.graph.storage.index.segments import (
     merged,
 )
 from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.values.feature_arrays import Array
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = [
@@ -43,6 +44,7 @@ __all__ = [
     "Parts",
     "SearchEntries",
     "SearchIndex",
+    "StoredReads",
     "Tree",
     "joined_ids",
 ]
@@ -176,7 +178,15 @@ class SearchIndex(Index):
         return found[0] if len(found) == 1 else joined_ids(found)
 
 
-class Contents(Protocol):
+class StoredReads(Protocol):
+    """Reads the values of a property in their stored form, from a root or a restricted view."""
+
+    def stored_matrix(self, rule: IndexInfo, key: str, ids: IntArray) -> Array | None: ...
+
+    def stored_values(self, rule: IndexInfo, key: str, ids: IntArray) -> list[Any]: ...
+
+
+class Contents(StoredReads, Protocol):
     """What a refresh reads from a root."""
 
     def member_keys(self, index: Index, ids: IntArray) -> list[Key | None]: ...
@@ -184,8 +194,6 @@ class Contents(Protocol):
     def members_between(self, info: IndexInfo, first: int, last: int) -> IntArray: ...
 
     def members(self, rule: IndexInfo, ids: IntArray) -> BoolArray: ...
-
-    def stored_values(self, rule: IndexInfo, key: str, ids: IntArray) -> list[Any]: ...
 
     def live_max(self, index: Index) -> int: ...
 

@@ -30,6 +30,7 @@ from rayft.graph.storage.index.search_entries import (
     Part,
     Parts,
     SearchIndex,
+    StoredReads,
     joined_ids,
 )
 from rayft.graph.storage.index.segments import DamagedSegmentError
@@ -108,19 +109,16 @@ class VectorIndex(SearchIndex):
             scaled = unit_vectors(numbers.astype(np.float64)) if self.cosine else numbers
             return scaled.astype(np.float32, copy=False)
 
-    def matrices(self, ids: IntArray, values: Sequence[Any]) -> Iterator[tuple[IntArray, Floats]]:
-        """Yield the normalised vectors among stored values with their ids, once for each length."""
-        vectors = [value if type(value) is array else numbers_of(value) for value in values]
-        lengths = [0 if vector is None else len(vector) for vector in vectors]
-        for length in sorted(set(lengths)):
-            if 0 < length <= DIMENSIONS_MAX and self.dimensions in (None, length):
-                rows = [row for row, each in enumerate(lengths) if each == length]
-                matrix = self._normalised_rows(_stacked([vectors[row] for row in rows]))
+    def read(self, root: StoredReads, ids: IntArray) -> Iterator[tuple[IntArray, Floats]]:
+        """Yield the ids that have a vector and these vectors normalised, once for each length."""
+        asked = self.info, self.info.properties[0], ids
+        whole = root.stored_matrix(*asked)
+        groups = _by_length(ids, root.stored_values(*asked)) if whole is None else [(ids, whole)]
+        for owners, numbers in groups:
+            if (length := numbers.shape[1]) <= DIMENSIONS_MAX and self.dimensions in (None, length):
+                matrix = self._normalised_rows(numbers)
                 is_valid = np.isfinite(matrix).all(axis=1)
-                yield ids[rows][is_valid], matrix if is_valid.all() else matrix[is_valid]
-
-    def _read(self, root: Contents, ids: IntArray) -> Iterator[tuple[IntArray, Floats]]:
-        return self.matrices(ids, root.stored_values(self.info, self.info.properties[0], ids))
+                yield (owners, matrix) if is_valid.all() else (owners[is_valid], matrix[is_valid])
 
     # segments
 
@@ -142,7 +140,7 @@ class VectorIndex(SearchIndex):
         """Make parts of the vectors that some ascending ids have in ``root``."""
         centres, builders = self._centres(root, ids), dict[int, SegmentBuilder]()
         for start in range(0, len(ids), BATCH_ROWS):
-            for owners, vectors in self._read(root, ids[start : start + BATCH_ROWS]):
+            for owners, vectors in self.read(root, ids[start : start + BATCH_ROWS]):
                 if (length := vectors.shape[1]) not in builders:
                     builders[length] = SegmentBuilder(length, centres.get(length))
                 builders[length].add(owners, vectors)
@@ -156,7 +154,7 @@ class VectorIndex(SearchIndex):
         size = min(len(ids) // 4 + 1, BATCH_ROWS)
         sample = np.sort(np.random.default_rng(0).choice(ids, size, replace=False))
         centres = {}
-        for _, vectors in self._read(root, sample):
+        for _, vectors in self.read(root, sample):
             count, length = vectors.shape
             if count * len(ids) >= _CODED_ROWS_MIN * size and self._uses_codes(root, length):
                 centres[length] = np.sort(vectors, axis=0)[count // 2]
@@ -207,9 +205,11 @@ def _due_parts(ascending: list[Part], *, uses_codes: bool) -> list[Part]:
     return due
 
 
-def _stacked(vectors: Sequence[Any]) -> npt.NDArray[Any]:
-    """Stack vectors of one length, each an array of Python or NumPy, into a matrix."""
-    typecodes = {each.typecode if type(each) is array else "" for each in vectors}
-    if len(typecodes) == 1 and (typecode := typecodes.pop()):
-        return np.frombuffer(b"".join(vectors), typecode).reshape(len(vectors), -1)
-    return np.array([np.asarray(each) for each in vectors])
+def _by_length(ids: IntArray, values: Sequence[Any]) -> list[tuple[IntArray, npt.NDArray[Any]]]:
+    """Stack the lists of numbers among stored values into a matrix for each length, with ids."""
+    vectors = [np.asarray(value) if type(value) is array else numbers_of(value) for value in values]
+    by_length = defaultdict[int, list[int]](list)
+    for row, vector in enumerate(vectors):
+        if vector is not None:
+            by_length[len(vector)].append(row)
+    return [(ids[rows], np.array([vectors[row] for row in rows])) for rows in by_length.values()]

@@ -39,6 +39,7 @@ from rayft.graph.storage.schema import (
     ConstraintInfo,
     IndexInfo,
 )
+from rayft.graph.values.feature_arrays import Array
 from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 
 __all__ = ["IndexReads"]
@@ -327,6 +328,13 @@ class IndexReads(Reads):
         """The values of a property in their stored form, in which vectors are packed."""
         number = self.key_names.ids.get(key)
         return [None] * len(ids) if number is None else self._columns_of(rule)[number].stored(ids)
+
+    def stored_matrix(
+        self, rule: IndexInfo | ConstraintInfo, key: str, ids: IntArray
+    ) -> Array | None:
+        """The same values as a matrix, if they are stored as the rows of one; else None."""
+        number = self.key_names.ids.get(key)
+        return None if number is None else self._columns_of(rule)[number].matrix(ids)
 
     def _columns_of(self, rule: IndexInfo | ConstraintInfo) -> Properties:
         """The node or relationship columns, as an index or constraint needs, by key number."""

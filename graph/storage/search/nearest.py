@@ -235,9 +235,7 @@ class _Search:
             ids = ids[self._keep(ids)]
         all_ids, all_distances = [self._ids], [self._distances]
         for start in range(0, len(ids), BATCH_ROWS):
-            batch = ids[start : start + BATCH_ROWS]
-            values = root.stored_values(info, info.properties[0], batch)
-            for owners, vectors in self._index.matrices(batch, values):
+            for owners, vectors in self._index.read(root, ids[start : start + BATCH_ROWS]):
                 if vectors.shape[1] != len(self._vector):
                     continue
                 all_ids.append(owners)

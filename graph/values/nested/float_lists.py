@@ -44,6 +44,12 @@ class FloatLists(NestedVector):
     def __len__(self) -> int:
         return len(self.matrix if self.present is None else self.present)
 
+    def as_float32(self) -> npt.NDArray[np.float32] | None:
+        """The matrix with 32 bits for each number; None if that would change one."""
+        with np.errstate(over="ignore", invalid="ignore"):
+            narrow = self.matrix.astype(np.float32, copy=False)
+            return narrow if narrow is self.matrix or (narrow == self.matrix).all() else None
+
     def _made(self) -> ObjectArray:
         # Row by row, so that other threads can run meanwhile.
         return np.fromiter([row.tolist() for row in self.matrix], object, len(self.matrix))

@@ -26,7 +26,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from math import inf
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.executor import Executor
@@ -128,8 +128,15 @@ class LongWrites:
     It belongs to the state machine's thread, in which ``submit`` runs a task.
     """
 
-    def __init__(self, executor: Executor, submit: Callable[[Task], None], runner: Runner) -> None:
+    def __init__(
+        self,
+        executor: Executor,
+        submit: Callable[[Task], None],
+        runner: Runner,
+        log_format: Callable[[], int],
+    ) -> None:
         self._executor = executor
+        self._log_format = log_format
         self._submit = submit
         self.runner = runner
         self.writes: list[LongWrite] = []  # the oldest first
@@ -258,7 +265,8 @@ class LongWrites:
             self._execute(write, attempt)
             for part in attempt.write.parts:
                 root, attempt.write.applied = applied(attempt.write, attempt.start), None
-                part.encoded = encode(part.write_set)
+                matrices = self._log_format() >= formats.MATRIX_COLUMNS
+                part.encoded = encode(part.write_set, matrices=matrices)
                 attempt.work = inf if part.write_set.has_schema else _work(part.write_set)
                 # The head is not compacted meanwhile, and the next long write may begin at once.
                 if write.context.database.gains_by_compacting(root):

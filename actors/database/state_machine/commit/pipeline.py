@@ -198,7 +198,9 @@ class Pipeline:
                 self._check_format(write_set)
             if not part.encoded:
                 packed = self._format >= formats.PACKED_WRITE_SETS and pack(write_set)
-                part.encoded = packed or encode(write_set)
+                part.encoded = packed or encode(
+                    write_set, matrices=self._format >= formats.MATRIX_COLUMNS
+                )
             check_size(size := size + len(part.encoded))
             self._room.admit(self.database, write_set, len(part.encoded))
             if given is None:

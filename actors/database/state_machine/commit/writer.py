@@ -71,7 +71,9 @@ class Writer:
         self.waiting_bytes = 0
         self.work_seconds = 0.0  # of the processor, since whoever plans checkpoints has taken them
         self.firer = Firer(executor, lambda: replica.format)
-        self.long_writes = LongWrites(executor, host.submit, Runner(executor, self.firer))
+        self.long_writes = LongWrites(
+            executor, host.submit, Runner(executor, self.firer), lambda: replica.format
+        )
         self._released = 0  # so many at the front of ``waiting`` were held by a long write
         self._busy: Collection[Database] = ()  # those that had much of the last batch
         self._ahead = 0  # so many at the front of ``waiting`` have overtaken the busy databases

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import id_text
 from rayft.actors.tools.transfer.mapping.mapped_table import ends_in_footer
@@ -28,6 +29,7 @@ from rayft.actors.tools.transfer.tables.gremlin_headers import (
 from rayft.actors.tools.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
 from rayft.actors.tools.transfer.typed_text import type_of
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Profile"]
@@ -171,6 +173,8 @@ class Profile:
             hashed += len(block.lines) * len(block.columns)
             for (name, column), raw in zip(self.columns.items(), block.columns, strict=True):
                 cells = Column("", trimmed=column.trimmed).cleaned(raw)
+                if isinstance(cells, TypedCells) and isinstance(cells.vector, FloatLists):
+                    cells = _abridged(cells.vector)
                 if name in guesses:
                     guesses[name].see(block.lines, cells)
                 if self.is_whole:
@@ -341,6 +345,12 @@ def _looks_like_names(header: Sequence[str], block: Block, unnamed: Container[st
 
 def _pattern(code: str) -> str:
     return re.sub(r"\d", "0", re.sub("[A-Z]", "A", code))
+
+
+def _abridged(lists: FloatLists) -> list[list[float] | None]:
+    """Stand-ins of one float for embeddings. They have the same type, and equal ones stay equal."""
+    rows = ([float(hash(row.tobytes()))] for row in lists.matrix)
+    return [None if is_null else next(rows) for is_null in lists.null_mask().tolist()]
 
 
 def _comparable(cell: Any, nulls: frozenset[str]) -> str | None:

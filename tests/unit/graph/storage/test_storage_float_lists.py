@@ -9,9 +9,10 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import CreateNodes, SetNodeProperty, WriteSet
-from rayft.graph.storage.write_set_codec import ByteReader, decode, encode
+from rayft.graph.storage.write_set_codec import ByteReader, decode, encode, has_matrices
 from rayft.graph.values.nested.float_lists import FloatLists, float_lists
 from rayft.graph.values.vector import Vector
+from tests.block_store import BlockStore
 
 ROWS = 100
 IDS = np.arange(ROWS)
@@ -60,3 +61,31 @@ def test_a_column_that_is_cut_short_is_refused():
     for given in (data, data[:-1]):
         with pytest.raises(CorruptionError):
             ByteReader(given, 0, len(data) - 1).vector(2)
+
+
+@pytest.mark.parametrize("nulls", NULLS)
+def test_version_2_is_used_only_where_32_bits_lose_nothing(nulls):
+    narrow = writing(float_lists(lists_with([*nulls, 2, 3, 6, 7, 8])))
+    data = encode(narrow, matrices=True)
+    assert has_matrices(data) and encode(decode(data)) == encode(narrow)
+    assert stored(decode(data)) == stored(narrow)
+    wide = writing(float_lists(lists_with(nulls)))
+    assert encode(decode(encode(wide, matrices=True))) == encode(wide)
+    narrow.capture = b"for the change log"
+    assert not has_matrices(encode(narrow, matrices=True))
+
+
+@pytest.mark.parametrize("other", [None, [0.1] * 9, [0.5] * 18, [1] * 9, "text", 5])
+def test_a_matrix_is_read_from_pages_and_from_newer_values(other, monkeypatch):
+    monkeypatch.setattr("rayft.graph.storage.cells.stored_values._PAGE_BYTES", 500)
+    rng, root = np.random.default_rng(1), Root.empty()
+    matrix = rng.random((ROWS, 9), np.float32)
+    root.apply(WriteSet([CreateNodes(IDS, (), {"e": FloatLists(matrix)})]))
+    root = BlockStore().reopened(root)
+    matrix[::3] += 1
+    root.apply(WriteSet([SetNodeProperty(IDS[::3], "e", FloatLists(matrix[::3]))]))
+    for ids in (IDS, IDS[1::3], rng.choice(IDS, 150)):
+        assert np.array_equal(root.node_columns[0].matrix(ids), matrix[ids])
+    root.apply(WriteSet([SetNodeProperty(IDS[5:6], "e", Vector.from_values([other]))]))
+    assert root.node_columns[0].matrix(IDS) is None
+    assert BlockStore().reopened(root).node_columns[0].matrix(IDS) is None

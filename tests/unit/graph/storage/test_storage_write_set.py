@@ -21,7 +21,13 @@ from rayft.graph.storage import write_set as write_set_module
 from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.write_set import CreateNodes, SetNodeProperty, WriteSet
-from rayft.graph.storage.write_set_codec import VERSION, ByteReader, decode, encode, write_vector
+from rayft.graph.storage.write_set_codec import (
+    MATRIX_VERSION,
+    ByteReader,
+    decode,
+    encode,
+    write_vector,
+)
 from rayft.graph.storage.writes.conflict_keys import conflict_keys, opposite
 from rayft.graph.values.vector import Kind, Vector
 
@@ -155,8 +161,8 @@ def test_damage_under_a_good_checksum_is_corruption_too(monkeypatch: pytest.Monk
 
 def test_another_version_is_refused_by_name() -> None:
     data = bytearray(encode(everything()))
-    data[2] = VERSION + 1
-    with pytest.raises(CorruptionError, match=f"version {VERSION + 1}.*upgrade"):
+    data[2] = MATRIX_VERSION + 1
+    with pytest.raises(CorruptionError, match=f"version {MATRIX_VERSION + 1}.*upgrade"):
         decode(bytes(data))
     with pytest.raises(CorruptionError, match="not a write set"):
         decode(b"x" * 64)

@@ -9,20 +9,24 @@ import pytest
 
 import rayft
 
+# Release 0.6.0 aborts at the end of this program, while a thread builds its HNSW graph.
 PROGRAM = """
-import sys, rayft
-db = rayft.open(sys.argv[1])
-db.query("UNWIND range(1, 10000) AS i CREATE (:A {e: [n IN range(1, 20) | sin(i * n)]})")
-db.query("CREATE VECTOR INDEX near FOR (n:A) ON n.e")
-db.query("CALL db.index.vector.queryNodes('near', 1, range(1, 20))")
+import numpy, rayft
+db = rayft.open()
+options = "{indexConfig: {`vector.hnsw.ef_construction`: 1000}}"
+db.query(f"CREATE VECTOR INDEX near FOR (n:A) ON n.e OPTIONS {options}")
+vectors = numpy.random.default_rng(0).random((10_000, 64))
+db.query("UNWIND $vectors AS e CREATE (:A {e: e})", {"vectors": vectors})
+for vector in vectors[:50]:
+    db.query("CALL db.index.vector.queryNodes('near', 1, $e)", {"e": vector}).single()
 db.query("MATCH (n:A) SET n:B")
 db.query("CREATE VECTOR INDEX unfinished FOR (n:B) ON n.e")
 """
 
 
 @pytest.mark.extended
-def test_a_program_with_many_indexed_vectors_ends_quietly_without_close(tmp_path):
-    command = [sys.executable, "-c", PROGRAM, tmp_path / "db"]
+def test_a_program_with_many_indexed_vectors_ends_quietly_without_close():
+    command = [sys.executable, "-c", PROGRAM]
     done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 

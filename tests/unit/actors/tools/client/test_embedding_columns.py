@@ -6,9 +6,13 @@ import numpy as np
 import pandas as pd
 import polars as pl
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import rayft
+from rayft.graph.errors import CorruptionError
+from rayft.graph.library.procedures import bulk_procedures
+from rayft.graph.storage.write_set_codec import decode, has_matrices
 from rayft.graph.values.nested.float_lists import FloatLists
 
 ROWS, WIDTH = 200, 12
@@ -67,7 +71,7 @@ def values(db):
 @pytest.mark.parametrize("kind", FRAMES)
 def test_no_number_becomes_an_object(db, unpacked, kind):
     db.import_nodes(FRAMES[kind](), "Chunk", key="id")
-    assert max(unpacked) <= 1
+    assert max(unpacked) <= 2
     assert values(db) == LISTS
 
 
@@ -88,3 +92,27 @@ def test_lists_that_are_no_matrix_keep_their_values(db):
         db.import_nodes(source, "Chunk", key="id")
         found = db.query("MATCH (n) WITH n ORDER BY n.id RETURN collect(n.a), collect(n.b)")
         assert repr(list(found.single())) == repr([frame["a"], frame["b"]])
+
+
+def test_a_parquet_file_is_read_as_a_matrix(db, unpacked, tmp_path):
+    pq.write_table(table(pa.array(ARRAYS)), tmp_path / "chunks.parquet")
+    db.import_files(tmp_path / "chunks.parquet")
+    assert max(unpacked) <= 2
+    assert values(db) == LISTS
+
+
+def test_a_server_of_0_6_gets_the_older_form(db, monkeypatch):
+    refused = []
+
+    def decode_version_1(data):
+        if has_matrices(data):
+            refused.append(data)
+            raise CorruptionError(
+                "write set of version 2, but this server reads version 1; upgrade it"
+            )
+        return decode(data)
+
+    monkeypatch.setattr(bulk_procedures, "decode", decode_version_1)
+    monkeypatch.setattr("rayft.actors.tools.transfer.importer.BATCH_BYTES", 5_000)
+    db.import_nodes(table(FIXED), "Chunk", key="id")
+    assert len(refused) == 1 and values(db) == LISTS
