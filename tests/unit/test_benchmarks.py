@@ -42,6 +42,7 @@ WITH_SERVERS = {
     "branches",
     "bulk_import",
     "databases",
+    "embeddings",
     "expiry",
     "failover",
     "groups",
