@@ -136,7 +136,8 @@ def _use(step: p.Plan) -> _Use:
 
 
 def _names(names: Iterable[str | None]) -> Names:
-    return frozenset([name for name in names if name is not None])
+    found = frozenset(names)
+    return cast(Names, found - {None} if None in found else found)
 
 
 def bound_by(step: p.Plan) -> Names:
@@ -167,6 +168,8 @@ def columns_of(plan: p.Plan) -> Names:
 
 def narrowed(step: _Node, needed: Names) -> _Node | None:
     """The step without the columns that it need not make; None if it then does nothing."""
+    if type(step) not in _ON_DEMAND and type(step) is not p.BuildPath:
+        return step
     is_path = isinstance(step, p.StepNodes) or (isinstance(step, p.BuildPath) and not step.acyclic)
     if is_path and needed.isdisjoint(bound_by(step)):
         return None
@@ -209,6 +212,8 @@ def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
     needed = frozenset(asked)
     if isinstance(step, p.Prune):
         return needed.intersection(step.names)
+    if isinstance(step, p.Filter):
+        return needed | free_variables(step.predicate).difference(p.STEP_COLUMNS)
     if (narrow := narrowed(step, needed)) is None:
         return needed
     step = narrow

@@ -56,8 +56,6 @@ class Canonicalizer:
     def of(self, node: s.Expression) -> s.Expression:
         """The canonical form of a node whose children are canonical."""
         match node:
-            case s.Property():
-                return node
             case s.Binary():
                 return _as_existence(self._ordered(node))
             case s.Unary("NOT", operand):

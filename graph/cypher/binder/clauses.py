@@ -192,7 +192,8 @@ class _QueryBinder(ExpressionBinder):
     def _projection(self, clause: s.With | s.Return) -> s.Clause:
         shape, before = clause.projection, self.scope
         written = (*self._starred(clause), *shape.items)
-        columns, items = NameScope(), []
+        columns: NameScope = {}
+        items = []
         for item in written:
             value = self.expression(item.expression)
             columns[item.name] = identity = self._column(item, value, clause)

@@ -70,6 +70,9 @@ class ExpressionBinder(ABC):
             return node if identity == node.name else s.Variable(identity)
         if type(node) is s.Parameter or type(node) is s.Literal:
             return node
+        if type(node) is s.Property:
+            subject = self.expression(node.subject)
+            return node if subject is node.subject else s.Property(subject, node.key)
         if type(node) is s.Binary and node.operator in JUNCTIONS:
             operands = [*map(self.expression, junction_operands(node, node.operator))]
             return self.canonical.junction(node.operator, operands)
@@ -130,6 +133,8 @@ class ExpressionBinder(ABC):
 
     def matched(self, path: s.PathPattern) -> s.PathPattern:
         """Bind a pattern to be matched, whose variables are declared already."""
+        if not any(step.hops for step in path.relationships):
+            return self._identified(self.within(path))
         return unrolled(self._identified(self._expressions_of(path)))
 
     def created(self, path: s.PathPattern) -> s.PathPattern:
@@ -160,7 +165,7 @@ class ExpressionBinder(ABC):
 
     def _identified(self, path: s.PathPattern) -> s.PathPattern:
         """Replace the names that a path gives to itself and its parts by identities."""
-        if all(self.scope[name] == name for name in pattern_types((path,))):
+        if not self.variables.has_suffixes:
             return path
         nodes = tuple([self._renamed(node) for node in path.nodes])
         steps = tuple(map(self._identified_step, path.relationships))

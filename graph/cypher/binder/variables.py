@@ -6,7 +6,6 @@ column. One variable of each name has that name as its identity, and the others 
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping
 
 from rayft.graph.cypher.syntax.kinds import ANY, ENTITIES, PATH
@@ -30,14 +29,19 @@ class VariableTable:
         self.types: dict[str, str] = {}
         self.surviving_types: dict[str, str] = {}
         self._unsuffixed = unsuffixed
-        self._suffixes = Counter[str]()
+        self._suffixes: dict[str, int] = {}
         self._entities: list[str] = []
+
+    @property
+    def has_suffixes(self) -> bool:
+        """Whether any identity so far differs from its variable's name."""
+        return bool(self._suffixes)
 
     def declare(self, name: str, kind: str) -> str:
         """Add a variable, and return its identity."""
         identity, number = name, len(self.numbers)
         while identity in self.numbers or self._unsuffixed.get(identity, number) != number:
-            self._suffixes[name] += 1
+            self._suffixes[name] = self._suffixes.get(name, 0) + 1
             identity = numbered_name(name, self._suffixes[name])
         self.numbers[identity] = number
         self.set_kind(identity, kind)

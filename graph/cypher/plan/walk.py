@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
@@ -63,13 +62,14 @@ def stacked(steps: Iterable[Plan], plan: Plan) -> Plan:
     """``plan`` with steps on top of it, the lowest first."""
     for step in steps:
         assert isinstance(step, Step), "a leaf cannot stand on a plan"
-        plan = step if step.input is plan else replace(step, input=plan)
+        plan = step if step.input is plan else with_fields(step, {"input": plan})
     return plan
 
 
 def inner_plans(step: Plan) -> tuple[Plan, ...]:
     """The plans of a step but for its input."""
-    return children(step)[isinstance(step, Step) :]
+    skipped = isinstance(step, Step)
+    return children(step)[skipped:] if len(plan_fields(type(step))) > skipped else ()
 
 
 def is_recheck(step: Plan) -> bool:
@@ -84,7 +84,8 @@ def own_parts(step: Plan) -> tuple[object, ...]:
 
 def with_inner_plans(step: _Node, change: Callable[[Plan], Plan]) -> _Node:
     """The step with each of its plans changed but for its input."""
-    return with_children(step, change, isinstance(step, Step))
+    skipped = isinstance(step, Step)
+    return with_children(step, change, skipped) if len(plan_fields(type(step))) > skipped else step
 
 
 def with_children(plan: _Node, change: Callable[[Plan], Plan], skipped: int = 0) -> _Node:
@@ -100,7 +101,7 @@ def with_children(plan: _Node, change: Callable[[Plan], Plan], skipped: int = 0)
             parts = tuple(change(part) for part in value)
             if any(a is not b for a, b in zip(parts, value, strict=True)):
                 changes[name] = parts
-    return with_fields(plan, changes)
+    return with_fields(plan, changes) if changes else plan
 
 
 def bottom_up(plan: Plan, rule: Callable[[Plan], Plan]) -> Plan:

@@ -338,6 +338,8 @@ def is_plain(expression: s.Expression, scope: Scope) -> bool:
         return True
     if isinstance(expression, s.Variable):
         return scope.get(expression.name) is PLAIN
+    if isinstance(expression, (s.Literal, s.Parameter)):
+        return True
     if has_pattern(expression):
         return False
     if isinstance(expression, (s.ListComprehension, s.Quantifier, s.Reduce)):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 from dataclasses import replace
+from functools import cache
 
 from rayft.graph.cypher.planner.context import IndexUse, Statistics, Way
 from rayft.graph.cypher.planner.probes import (
@@ -57,6 +58,7 @@ def statistics_of(root: GraphReads, measure: Measure = not_measured) -> Statisti
     """Counts and indexes of a root at this moment."""
     counts = counts_of(root)
 
+    @cache
     def indexes(entity: str, label: str) -> tuple[IndexUse, ...]:
         return tuple(
             IndexUse(

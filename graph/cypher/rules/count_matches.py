@@ -276,7 +276,8 @@ class _Rewriter:
                 nulls = (*step.nulls, (inner.weight, int(Kind.INT)))
                 times = s.FunctionCall("coalesce", (s.Variable(inner.weight), s.Literal(1)))
                 return self._times(rows, replace(step, input=rows.plan, nulls=nulls), times)
-        return rows._replace(plan=_passing(replace(step, input=rows.plan), rows.weight))
+        on_top = step if step.input is rows.plan else replace(step, input=rows.plan)
+        return rows._replace(plan=_passing(on_top, rows.weight))
 
     def _times(self, rows: _Rows, plan: p.Plan, factor: s.Expression) -> _Rows:
         """A plan on top of ``rows``, whose weights are multiplied by ``factor``."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import fields, is_dataclass, replace
-from typing import Any, TypeVar, cast
+from dataclasses import fields, is_dataclass
+from typing import TypeVar
 
 __all__ = ["TREE_FIELDS", "field_names", "with_fields"]
 
@@ -26,7 +26,12 @@ def field_names(kind: type) -> tuple[str, ...] | None:
 
 def with_fields(node: _Node, changes: Mapping[str, object]) -> _Node:
     """A dataclass with other values in fields that are chosen at run time; itself for none."""
-    return cast(_Node, replace(cast(Any, node), **changes)) if changes else node
+    if not changes:
+        return node
+    # Rewrites copy many nodes, and ``dataclasses.replace`` inspects the class for each of them.
+    values = {name: getattr(node, name) for name in field_names(type(node)) or ()}
+    values.update(changes)
+    return type(node)(**values)
 
 
 class _TreeFields(dict[type, tuple[str, ...] | None]):

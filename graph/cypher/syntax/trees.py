@@ -238,7 +238,15 @@ def is_aggregate(expression: Expression) -> bool:
 
 def aggregates(expression: Expression) -> bool:
     """Whether an aggregate stands anywhere in an expression."""
-    return any(map(is_aggregate, walk(expression)))
+    pending = [expression]
+    for node in pending:
+        if type(node) is syntax.Property:
+            pending.append(node.subject)
+        elif is_aggregate(node):
+            return True
+        elif type(node) is not syntax.Variable:
+            pending.extend(children(node))
+    return False
 
 
 def bound_variables(expression: Expression) -> tuple[str, ...]:

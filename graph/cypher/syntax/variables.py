@@ -81,11 +81,13 @@ def nodes_below(node: Any) -> list[Any]:
 def _gather(node: Any, found: list[Any]) -> None:
     is_tuple = type(node) is tuple
     for each in node if is_tuple else TREE_FIELDS[type(node)] or ():
-        value = each if is_tuple else getattr(node, each)
-        if TREE_FIELDS[type(value)] is not None:
+        if (value := each if is_tuple else getattr(node, each)) is None:
+            continue
+        if (kind := type(value)) is tuple:
+            if value:
+                _gather(value, found)
+        elif TREE_FIELDS[kind] is not None:
             found.append(value)
-        elif type(value) is tuple and value:
-            _gather(value, found)
 
 
 def descendants(tree: Any) -> list[Any]:
@@ -142,7 +144,7 @@ def free_variables(node: Any) -> frozenset[str]:
             found.add(each.name)
         elif kind in _BINDING_TYPES:
             found |= _free_around(each)
-        else:
+        elif TREE_FIELDS[kind] != ():
             if (kind is NodePattern or kind is RelationshipPattern) and each.variable is not None:
                 found.add(each.variable)
             _gather(each, nodes)

@@ -94,8 +94,13 @@ class AccessPath:
 
 def index_paths(wanted: Conditions, label: str, statistics: Statistics) -> Iterator[AccessPath]:
     """All access paths through the indexes on one label or relationship type."""
+    if all(isinstance(test, s.HasLabels) for test in wanted.tests):
+        return
     indexes = statistics.indexes(wanted.entity, label)
+    compared = {each.key for each in wanted.comparisons}
     for index in indexes:
+        if index.kind != "point" and index.keys[0] not in compared:
+            continue
         lookup = _Lookup(wanted, label, index, indexes, statistics)
         yield from lookup.by_range() if index.kind == "range" else lookup.by_search()
 

@@ -42,12 +42,14 @@ def pipeline_of(
 
     ``imported`` are those of them that come from around a subquery.
     """
-    bound, operators, columns = set(given), list[LogicalOperator](), None
+    operators: list[LogicalOperator] = []
+    bound, columns = set(given), None
     for clause in clauses:
         match clause:
             case s.Match(patterns, where, optional):
                 new = frozenset(pattern_types(patterns)) - bound
                 operators.append(join_with(patterns, (*conjuncts(where),), new, optional=optional))
+                bound |= new
             case s.With(shape, where):
                 operators += _projection(shape, where, imported, fresh)
             case s.Return(shape):
@@ -70,8 +72,9 @@ def pipeline_of(
 
 
 def _declared_by(clause: s.Clause) -> Iterable[str]:
+    """The variables that a clause other than MATCH binds."""
     match clause:
-        case s.Match(patterns) | s.Create(patterns):
+        case s.Create(patterns):
             return pattern_types(patterns)
         case s.Merge(pattern):
             return pattern_types((pattern,))

@@ -183,6 +183,8 @@ def _merged(lower: Projecting, upper: LogicalOperator, types: Types) -> LogicalO
     values = computed(lower.items)
     if not values and isinstance(upper, (Grouping, Projecting)):
         return upper
+    if isinstance(upper, Grouping) and all(type(v) is s.Variable for v in values.values()):
+        return inlined(upper, values)
     if isinstance(upper, Projecting) and _is_plain(lower, types) and _is_plain(upper, types):
         items = dict(inlined(upper.items, values) or ())
         return Projecting(tuple((items | values).items()))

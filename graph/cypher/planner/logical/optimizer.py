@@ -6,12 +6,20 @@ from collections.abc import Sequence
 
 from rayft.graph.cypher.algebra.types import Types
 from rayft.graph.cypher.planner.logical.joins import (
+    equated,
     inline_constants,
     join_across_projections,
     unify_nodes,
     unnest_subqueries,
 )
-from rayft.graph.cypher.planner.logical.operators import DependentJoin, LogicalOperator, PatternJoin
+from rayft.graph.cypher.planner.logical.operators import (
+    DependentJoin,
+    Grouping,
+    LogicalOperator,
+    Mutation,
+    PatternJoin,
+    Projecting,
+)
 from rayft.graph.cypher.planner.logical.pruning import prune
 from rayft.graph.cypher.planner.logical.pushdown import push_down_predicates
 from rayft.graph.cypher.syntax.variables import Names, has_pattern
@@ -20,6 +28,8 @@ __all__ = ["optimized"]
 
 # A longer pipeline is a script. It gets only the pushdown, so that planning takes linear time.
 _OPERATORS_MAX = 192
+# What follows the one MATCH of most small statements. They have nothing to rewrite.
+_PLAIN_RESULTS = ([Projecting], [Grouping], [Mutation], [Mutation, Projecting])
 
 
 def optimized(
@@ -27,7 +37,7 @@ def optimized(
 ) -> list[LogicalOperator]:
     """Operators with the same effects and the same values of the variables ``needed``."""
     plan = [*operators]
-    if not _may_gain(plan):
+    if not _may_gain(plan, needed):
         return plan
     if len(plan) > _OPERATORS_MAX:
         return push_down_predicates(plan, types)
@@ -39,8 +49,19 @@ def optimized(
     return plan if plan == pruned else prune(plan, needed, types)
 
 
-def _may_gain(plan: list[LogicalOperator]) -> bool:
-    if len(plan) == 1:  # a single subquery may be the body of IN TRANSACTIONS, and must stay one
-        return not isinstance(plan[0], DependentJoin)
+def _has_unread_items(last: LogicalOperator, needed: Names) -> bool:
+    match last:
+        case Projecting(items) | Grouping(_, items):
+            return not needed.issuperset(dict(items))
+    return False
+
+
+def _may_gain(plan: list[LogicalOperator], needed: Names) -> bool:
+    if len(plan) <= 1:  # a single subquery may be the body of IN TRANSACTIONS, and must stay one
+        return DependentJoin not in map(type, plan)
+    if type(first := plan[0]) is PatternJoin and not any(map(equated, first.predicates)):
+        rest = [type(operator) for operator in plan[1:]]
+        if rest in _PLAIN_RESULTS and not _has_unread_items(plan[-1], needed):
+            return False
     has_join = any(isinstance(operator, (DependentJoin, PatternJoin)) for operator in plan)
     return has_join or has_pattern(tuple(each for each in plan if not each.has_effects))

@@ -136,7 +136,7 @@ class PatternSolver:
     def _add(self, patterns: tuple[s.PathPattern, ...], where: s.Expression | None) -> None:
         """Add the patterns and the predicate of a MATCH to the pattern graph."""
         self.clauses += 1
-        for name in free_variables((patterns, where)):
+        for name in free_variables((patterns, where)) if self.outer else ():
             if name in self.outer:
                 self.graph.labels.setdefault(name, set(self.context.labels.get(name, ())))
         for pattern in patterns:
@@ -310,6 +310,8 @@ class PatternSolver:
             self.plan = self.rechecks.filter(self.plan, test, self.scope, rows)
 
     def _build_paths(self) -> None:
+        if not self.graph.paths and not self.graph.lists:
+            return
         self.graph.paths = [step for step in self.graph.paths if not self._put_if_ready(step)]
         self.graph.lists = [step for step in self.graph.lists if not self._put_if_ready(step)]
 
