@@ -22,6 +22,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf
@@ -36,7 +37,7 @@ from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.runs import Runner, applied
 from rayft.actors.database.state_machine.commit.triggers import Supervision
 from rayft.actors.database.state_machine.commit.write import Part, Write
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.gds.writing import is_blind, without_deleted_nodes
 from rayft.graph.read_set import ReadSet, read_set_of
 from rayft.graph.storage.store import Root
@@ -269,6 +270,9 @@ class LongWrites:
                 part.encoded = encode(part.write_set, matrices=matrices)
                 attempt.work = inf if part.write_set.has_schema else _work(part.write_set)
                 # The head is not compacted meanwhile, and the next long write may begin at once.
+                if (packer := write.context.database.packer) is not None:
+                    with suppress(CorruptionError):  # the store has reported it
+                        packer.pack(root)
                 if write.context.database.gains_by_compacting(root):
                     compact(root)
                 attempt.fork = WriteFork(root, part.write_set)
