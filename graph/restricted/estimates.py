@@ -122,7 +122,7 @@ class _Estimates:
         if total <= _SAMPLE_ROWS or (type is not None and not view._visible.types((type,))):
             ids = view.scan_relationships(type, 0, _SAMPLE_ROWS)[0]
             return ids, len(ids)
-        starts = range(0, root.next_relationship_id, root.next_relationship_id // _PLACES)
+        starts = {0, *root.some_relationships(1, _PLACES, 1).tolist()}
         found = [root.scan_relationships(type, at, _SAMPLE_ROWS // _PLACES)[0] for at in starts]
         sample = distinct(np.concatenate(found))
         ids = sample[view.relationships_alive(sample)]

@@ -192,6 +192,10 @@ class RestrictedReads(CheckedWrites):
                 return [*granted]
         return [label]
 
+    def some_relationships(self, step_min: int, runs_max: int, run_ids: int) -> IntArray:
+        ids = self._root.some_relationships(step_min, runs_max, run_ids)
+        return ids[self.relationships_alive(ids)]
+
     def some_nodes(self, label: str | None, limit: int) -> IntArray:
         sources = self._sources(label)
         found = [self._root.some_nodes(source, limit) for source in sources]

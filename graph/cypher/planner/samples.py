@@ -163,11 +163,7 @@ class Sample:
         count = sum(map(counts.type_count, types))
         if count < max(_ENDS_MIN, counts.relationship_count // _RUNS):
             return np.zeros(0, np.int64)
-        end = root.next_relationship_id
-        step = max(count // _RUNS_WANTED, end // _RUNS, _RUN_IDS)
-        ids = (np.arange(0, end, step)[:, None] + np.arange(_RUN_IDS)).ravel()
-        ids = ids[ids < end]
-        ids = ids[root.relationships_alive(ids)]
+        ids = root.some_relationships(count // _RUNS_WANTED, _RUNS, _RUN_IDS)
         wanted = [root.type_names.ids.get(name, -1) for name in types]
         return ids[np.isin(root.relationship_types(ids), wanted)]
 

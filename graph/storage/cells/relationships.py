@@ -6,7 +6,15 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.cells.bitmaps import scan_chunks
-from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
+from rayft.graph.storage.cells.chunked import (
+    CHUNK_BITS,
+    CHUNK_IDS,
+    CHUNK_MASK,
+    Chunked,
+    Epoch,
+    Layout,
+    Piece,
+)
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["DEAD", "RelationshipTable"]
@@ -93,6 +101,19 @@ class RelationshipTable(Chunked):
             self.count -= count
             if not types.any():
                 self.drop(number)
+
+    def sample(self, step_min: int, runs_max: int, run_slots: int) -> IntArray:
+        """The relationships in short runs of slots, evenly spaced over the chunks that exist."""
+        order = np.array(self.order(), dtype=np.int64)
+        if not len(order):
+            return order
+        last = self.chunks[order.item(-1)].first_array.nonzero()[0]
+        end = (len(order) - 1) * CHUNK_IDS + int(last.max(initial=0)) + 1
+        starts = np.arange(0, end, max(step_min, end // runs_max, run_slots))
+        positions = (starts[:, None] + np.arange(run_slots)).ravel()
+        positions = positions[positions < end]
+        slots = order[positions >> CHUNK_BITS] << CHUNK_BITS | positions & CHUNK_MASK
+        return self.packing.ids(slots[self._gather_pieces(slots)[0] != DEAD])
 
     def scan(
         self, start: int, limit: int, type_id: int | None = None

@@ -150,6 +150,10 @@ class Reads(RootState):
         number = self.label_names.ids.get(label)
         return _EMPTY if number is None else self.labels_members[number].spread(limit)
 
+    def some_relationships(self, step_min: int, runs_max: int, run_ids: int) -> IntArray:
+        """A sample in runs of up to ``run_ids`` relationships, at least ``step_min`` apart."""
+        return self.table.sample(step_min, runs_max, run_ids)
+
     def scan_relationships(
         self, type: str | None, start: int, limit: int
     ) -> tuple[IntArray, int | None]:
