@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix reference test macos slow libraries conformance differential regression restricted both-ways referee fuzz fuzz-bolt simulate life mutations nemesis soak bad-neighbours hosts screenshots bench stored
+.PHONY: verify fix reference test macos slow libraries conformance differential regression restricted both-ways referee fuzz fuzz-bolt simulate life mutations nemesis soak churn aged bad-neighbours hosts screenshots bench stored
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -91,6 +91,11 @@ stored:
 	$(PYTHON) -m pytest -q -p tests.sparse_cells \
 	    $(patsubst %,tests/unit/graph/engine/test_engine_%.py,writes procedures labels fulltext vector_indexes constraints)
 
+# The engine's tests and the TCK on packed roots whose ids lie far apart, beyond 2^40.
+aged:
+	$(PYTHON) -m pytest -q -p tests.aged_roots tests/unit/graph/engine
+	$(PYTHON) -m tests.aged_roots
+
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.
 NEO4J ?=
 # VALUES: how many statements of a few hundred texts, with parameters; STATEMENTS: how many others.
@@ -135,8 +140,12 @@ nemesis:
 
 # One cluster at work for hours: does it keep what it holds within bounds?
 HOURS ?= 7
-soak:
+soak: churn
 	$(PYTHON) -m tests.nemesis.soak --hours $(HOURS)
+
+# Everything that can be replaced is, at a constant size: does a cluster grow or slow down with age?
+churn:
+	$(PYTHON) -m tests.nemesis.churn --hours $(HOURS)
 
 # Small clients beside clients that ask too much, under a cap on memory: does any server suffer?
 NODES ?= 1000000

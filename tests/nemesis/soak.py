@@ -54,11 +54,12 @@ class Sample:
 def sample(deployment: Deployment) -> list[Sample]:
     """The servers and gateways of a deployment, as they are now."""
     found = []
-    for server in deployment.members:
-        process = server_pid(deployment.place.data, server)
-        if process is not None:
-            disk = _size_mb(deployment.place.data / f"server_{server}")
-            found.append(Sample(f"server {server}", {**_held(process), "disk_mb": disk}))
+    data = deployment.place.data
+    for group, directory in enumerate([data, *sorted(data.glob("group_*"))]):
+        for server in deployment.members:
+            if (process := server_pid(directory, server)) is not None:
+                figures = {**_held(process), "disk_mb": _size_mb(directory / f"server_{server}")}
+                found.append(Sample(f"server {server} of group {group}", figures))
     words = deployment.place.processes()
     gateways = sorted(process for process, line in words.items() if "GatewayActor" in line)
     return found + [Sample(f"gateway {p}", _held(p)) for p in gateways]
@@ -85,8 +86,10 @@ def _size_mb(directory: Path) -> float:
     return sum(sizes) / 2**20
 
 
-def growth(samples: Sequence[Sequence[Sample]]) -> list[str]:
-    """What has grown beyond its bound, from one pair's samples after the other."""
+def growth(
+    samples: Sequence[Sequence[Sample]], parts: int = 4, growth_max: float = GROWTH_MAX
+) -> list[str]:
+    """The figures that have grown too much from the second of ``parts`` to the last one."""
     if len(samples) < SAMPLES_MIN:
         return []
     series: dict[tuple[str, str], list[float]] = defaultdict(list)
@@ -96,12 +99,12 @@ def growth(samples: Sequence[Sequence[Sample]]) -> list[str]:
                 series[one.who, figure].append(value)
     found = []
     for (who, figure), values in sorted(series.items()):
-        quarter = len(values) // 4
-        if quarter == 0:
+        length = len(values) // parts
+        if length == 0:
             continue  # it was there for a short time only
-        before = statistics.median(values[quarter : 2 * quarter])
-        after = statistics.median(values[-quarter:])
-        if after > before * GROWTH_MAX + ALLOWANCE[figure]:
+        before = statistics.median(values[length : 2 * length])
+        after = statistics.median(values[-length:])
+        if after > before * growth_max + ALLOWANCE.get(figure, 0.0):
             found.append(f"{figure} of {who} grew from {before:.1f} to {after:.1f}")
     return found
 
