@@ -294,7 +294,7 @@ class _Writer:
             "WITH a, b WHERE NOT all(b IN [(a)-[:KNOWS]-(c) | c.age] WHERE b < 38)",
             "WITH a.score AS a, b MATCH (c:Person {id: a}) WITH c AS a, b",
             "CALL (b) { MATCH (b)<-[:KNOWS]-(a) RETURN a AS c } WITH a, c AS b",
-            "WITH DISTINCT b WHERE EXISTS { (b)-->(a:Order) } MATCH (b)-[:KNOWS]-(a)",
+            "WITH DISTINCT b WITH b WHERE EXISTS { (b)-->(a:Order) } MATCH (b)-[:KNOWS]-(a)",
             "WITH a, b, reduce(a = a.age, b IN [b.age, 1] | a + b) AS n WHERE n % 2 = 0 WITH a, b",
         ]
         start = f"MATCH (a:Person){self.link()}(b:Person) WHERE {self.few('a')}"

@@ -685,7 +685,8 @@ class PatternSolver:
         if own_keys:
             return alone
         # A product tests the other predicates of the node once, and not for each row.
-        return alone if self.plan.rows > 1 and self._kept(start) < start.rows else set()
+        is_filtered = bool(start.implied) or self._kept(start) < start.rows
+        return alone if self.plan.rows > 1 and is_filtered else set()
 
     def _cheaper_joined(self, lookup: AccessPath) -> bool:
         """Whether a lookup for each row finds so much more than a hash join would give."""

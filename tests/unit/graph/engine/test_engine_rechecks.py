@@ -8,6 +8,7 @@ from engine_support import Graph
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
+from tests.differential.divided import ShuffledWorkers
 
 
 @pytest.fixture(scope="module")
@@ -111,3 +112,12 @@ def test_an_aggregate_neither_counts_nor_hides_a_failed_row(graph, step, result)
     assert graph.value(text, no=False) == 38 * 3
     with pytest.raises(GraphError, match="zero"):
         graph.run(text, no=True)
+
+
+def test_a_worker_hands_back_a_part_with_a_failed_row(shop):
+    graph, workers = shop.fork(), ShuffledWorkers(shop.root, fates=("sent",))
+    text = "MATCH (o:Order)-->(p) WHERE p.ok AND 4 / o.items > 1 AND o.id < 9 RETURN count(*)"
+    transaction = graph.transaction(limits=workers.within(graph.limits), read_only=True)
+    prepared = graph.engine.prepare(f"CYPHER runtime=parallel {text}")
+    assert transaction.run(prepared, {}).rows() == [(7 * 3,)]
+    assert workers.done.count("failed") == 1

@@ -315,3 +315,14 @@ def test_the_threads_of_a_statement_have_its_share_of_the_cache():
         for expected in True, False:
             PartThreads(1).submit(lambda: answers.put(DECODED.admits(cache, 100, 100)))
             assert answers.get(timeout=60) == expected
+
+
+@pytest.mark.parametrize("keys", ["b.k = a.k * a.k / a.k", "a.k = b.k * b.k / b.k"])
+def test_a_spilled_join_keeps_the_rows_whose_key_fails(keys):
+    files, graph = Files(), Graph("UNWIND range(0, 9999) AS i CREATE (:A {k: i})")
+    graph = limited(graph, files)
+    text = f"MATCH (a:A WHERE a.k < 2000) WITH a SKIP 0 MATCH (b:A) WHERE a.k * b.k > $k AND {keys}"
+    assert graph.value(f"{text} RETURN count(*)", k=0) == 1_999
+    assert files.count
+    with pytest.raises(GraphError, match="zero"):
+        graph.run(f"{text} RETURN count(*)", k=-1)
