@@ -15,6 +15,8 @@ from contextlib import ExitStack, contextmanager
 from random import Random
 from unittest.mock import patch
 
+from msgspec.structs import replace
+
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.operators.paths import blocks, reach
 from rayft.graph.cypher.operators.paths.methods import (
@@ -28,10 +30,13 @@ from rayft.graph.cypher.operators.paths.methods import (
 )
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.cypher.rules.paths import methods
+from rayft.graph.cypher.rules.paths import summaries as planned_summaries
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
+from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.traversal import components, summaries, waves
 from tests.differential.compare import always_counting, always_memoizing
+from tests.differential.divided import PARALLEL, ShuffledWorkers
 from tests.unit.graph.engine.engine_support import Graph, plain
 
 WEIGHTS = {
@@ -214,6 +219,7 @@ def drawn_graph(rng):
         " CREATE (a)-[r:$(l[2])]->(b) SET r = l[3]",
         links=links,
     )
+    graph.run("MATCH (n:N {id: 3}) SET n:Secret")
     return graph
 
 
@@ -270,8 +276,9 @@ def eager_methods(seed, answered):
             (cycles, "_ROW_WORK", seed % 2 << 40),
             (cycles, "_ROWS_MIN", 2),
             (best, "_RADII", (1, 2)),
-            (nearby, "_NODE_WORK", seed % 5 // 3 << 40),
+            (nearby, "_NODE_WORK", bool(seed % 3) << 40),
             (waves, "_WAVE_MOVES_MIN", seed % 3 // 2 * 128),
+            (planned_summaries, "_PATHS_MIN", 0),
             (methods, "_MANY_ROWS", 0),
             (summary, "_NODES_PER_END", 2),
             (summary, "_SHARING_ROWS_MIN", 1),
@@ -281,7 +288,11 @@ def eager_methods(seed, answered):
         yield
 
 
-def _answers(graph, questions, policy):
+def _answers(graph, questions, policy, seed):
+    if seed % 5 == 4:  # a user who sees neither one node nor the type S
+        denied = privileges("TRAVERSE", labels=["Secret"], types=["S"], denied=True)
+        restrictions = restrictions_of(privileges("ALL") | denied)
+        graph.limits = replace(graph.limits, restrictions=restrictions)
     graph.engine = Engine()
     graph.engine.code_generation = policy
     for text, parameters in questions:
@@ -308,10 +319,13 @@ def differences(seed, count, answered):
     graph, questions = drawn_graph(rng), [drawn_question(rng) for _ in range(count)]
     without_corridor = patch.object(blocks, "_MANY_TRAILS", 1 << 62)
     with patch.dict(rewrite.RULES, path_methods=lambda plan, _: plan), without_corridor:
-        listed = [*_answers(graph, questions, NEVER)]
+        listed = [*_answers(graph, questions, NEVER, seed)]
     with eager_methods(seed, answered):
         graph = graph.fork(3 if seed % 3 == 2 else 2048)
-        answers = _answers(graph, questions, ALWAYS if seed % 7 == 6 else NEVER)
+        if seed % 5 == 1:
+            graph.limits = ShuffledWorkers(graph.root, seed=seed).within(graph.limits)
+            questions = [(PARALLEL + text, parameters) for text, parameters in questions]
+        answers = _answers(graph, questions, ALWAYS if seed % 7 == 6 else NEVER, seed)
         for question, expected in zip(questions, listed, strict=True):
             try:
                 found = next(answers)

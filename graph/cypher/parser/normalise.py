@@ -153,10 +153,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             if lifts and not _shapes_plan(written, text, match.start(group)):
                 value = _string(written) if group == "string" else _number(written, before)
             else:
-                is_count = before in _COUNTS and depth == floor
-                value = (
-                    _integer(written) if is_count and (before, written) != ("LIMIT", "1") else None
-                )
+                value = _row_count(written, before) if depth == floor else None
             if value is None:
                 before = "bound" if before == "{" else group
                 continue
@@ -178,6 +175,11 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
         return text, literals
     pieces += (text[copied:], "\n//", *[_TYPES[type(value)] for value in literals.values()])
     return "".join(pieces), literals
+
+
+def _row_count(written: str, before: str) -> int | None:
+    """The number after SKIP or LIMIT, if it is to be lifted."""
+    return _integer(written) if before in _COUNTS and (before, written) != ("LIMIT", "1") else None
 
 
 def _word(word: str, before: str) -> str:

@@ -29,11 +29,18 @@ from rayft.graph.cypher.syntax.trees import substitute
 
 __all__ = ["fused", "summarised"]
 
+# Up to this length the estimate is trusted. With fewer paths for each row, as in a forest, the rule
+# for counting does better with the plain expansion.
+_SHALLOW_HOPS, _PATHS_MIN = 10, 64
+
 
 def summarised(
     step: p.VariableExpand, readers: list[p.Plan], fresh: Callable[[str], str], *, is_search: bool
 ) -> tuple[p.PathSummary, list[p.Plan]] | None:
     """A ``PathSummary``, if it can help. ``is_search``: a search for each row would do, too."""
+    is_shallow = step.maximum is not None and step.maximum <= _SHALLOW_HOPS
+    if is_shallow and not step.into and step.rows < _PATHS_MIN * step.input.rows:
+        return None
     if step.into and step.reverse and not is_search:
         step = turned(step)  # floats are then added in the written order
     tests, readers = _tests_of_target(step, readers)

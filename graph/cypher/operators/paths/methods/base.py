@@ -50,6 +50,8 @@ _FEW_PATHS = 1 << 13
 MANY_PATHS, _TRIAL_PATH_BYTES = 1 << 19, 512
 # Paths of up to this many relationships are seldom far more than the relationships that they reach.
 _SHALLOW_HOPS = 6
+# Many rows with this few paths each, as in a forest, gain nothing by sharing a pass.
+_FOREST_ROWS_MIN, _FOREST_PATHS = 256, 8
 _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WALK: "nothing"}
 
 # Gives the output for a group. It does all that may fail before it returns.
@@ -99,10 +101,10 @@ class MethodParts:
 class PathMethodOperator(Operator):
     """Base of the operators that answer for the paths of a group of rows at once."""
 
-    __slots__ = ("parts",)
+    __slots__ = ("input", "parts")
 
     def __init__(self, parts: MethodParts) -> None:
-        self.parts = parts
+        self.input, self.parts = parts.input, parts
 
     @abstractmethod
     def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
@@ -120,7 +122,7 @@ class PathMethodOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         step = self.parts.expansion
         names = (step.source, step.target) if step.into else (step.source,)
-        for chunk in gathered(self.parts.input.stream(execution), execution):
+        for chunk in gathered(self.input.stream(execution), execution):
             if (chunk := rows_with_nodes(execution, chunk, names)).length:
                 yield from self.rows_for(execution, chunk)
 
@@ -141,6 +143,8 @@ class PathMethodOperator(Operator):
         while start < count:
             stop = min(start + batch, count)
             paths_max = MANY_PATHS if is_shallow else _FEW_PATHS * (stop - start) * (count > 1)
+            if (rows := cuts[stop] - cuts[start]) >= _FOREST_ROWS_MIN:
+                paths_max = max(paths_max, _FOREST_PATHS * rows)
             paths_max //= self.row_cost
             if (few := self.listed_if_few(execution, rows_of(start, stop), paths_max)) is not None:
                 listed = 0
@@ -223,8 +227,8 @@ class PathMethodOperator(Operator):
         maximum = min((n for n in (steps.maximum, within) if isinstance(n, int)), default=None)
         if not isinstance(subgraph := within, Subgraph):
             # Outside cycles, an earlier summary leaves no relationship to avoid.
-            first = group.slice(0, 1).columns
-            avoided = tuple(name for name in steps.distinct_from if first[name].to_list() != [[]])
+            own = group.slice(0, 1).columns
+            avoided = tuple(name for name in steps.distinct_from if own[name].to_list() != [[]])
             network = replace(steps, distinct_from=avoided).network(
                 execution, group, 0, step.reverse
             )
