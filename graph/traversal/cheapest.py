@@ -175,7 +175,7 @@ class _Dijkstra:
                 if total <= cost_max and (end not in labels or total < labels[end][0]):
                     labels[end] = total, node, relationship
                     heappush(queue, (total, 0 if end in targets else len(labels), end))
-        network.count_narrow_step(3 * _NODES_AT_A_TIME, 8 * entries)
+        network.count_narrow_step(_NODES_AT_A_TIME, 16 * entries)
         self._held.add(_NODE_BYTES * (len(labels) - known))
 
     def tree(self) -> SearchTree:

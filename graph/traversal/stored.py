@@ -38,7 +38,7 @@ __all__ = ["StepRules", "StoredNetwork", "expand_pieces"]
 
 # The work of building a subgraph: at least, for each of its entries, and for each relationship of
 # any type that the scan passes. Then the work of evaluating the rules for an entry.
-_BUILD_WORK_MIN, _BUILD_WORK, _SCAN_WORK, _RULE_WORK = 500_000, 30, 1, 12
+_BUILD_WORK_MIN, _BUILD_WORK, _SCAN_WORK, _RULE_WORK = 500_000, 45, 1, 20
 # The work of earlier statements counts for this fraction towards a subgraph.
 _DEBT_SHARE = 1 / 4
 # The memory that an entry takes while a subgraph is built, and the most entries of one.

@@ -29,8 +29,8 @@ Positions = npt.NDArray[np.signedinteger[Any]]
 NO_IDS: IntArray = np.zeros(0, dtype=np.int64)
 # SciPy's searches hold the interpreter lock. With this many nodes and entries, a call ends within
 # about a tenth of a second. A search by weight takes several times as long for each.
-_CALL_SIZE_MAX = 6_000_000
-_WEIGHTED_CALL_SIZE_MAX = 1_500_000
+_CALL_SIZE_MAX = 2_500_000
+_WEIGHTED_CALL_SIZE_MAX = 600_000
 _PAGE_ENTRIES = 1 << 15
 
 
