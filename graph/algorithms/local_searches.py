@@ -86,7 +86,12 @@ def _search(call: Call, options: Options) -> CheapestPaths:
 
     key, rules = str(weight), None
     if labels is not None:
-        rules = StepRules(allowed, None if weight is None else weights)
+        rules = StepRules(
+            allowed,
+            None if weight is None else weights,
+            key=("algo", weight, labels),
+            reads_nodes=True,
+        )
     elif weight is not None:
         rules = StepRules(None, weights, key=("algo", key))
     network = StoredNetwork(root, call.budget, (way,), rules)

@@ -2,7 +2,8 @@
 
 A layout is kept under the version of its types (``GraphReads.topology_version``). So a write of
 those types ends it, also one of the reader's own transaction, and no other write does. A layout
-with a filter or weights also ends when a property of any relationship is written.
+with a filter or weights also ends when a property of any relationship is written. If those read
+nodes, it ends when a label or a property of any node is written, too.
 
 The layout of a restricted user is read through that user's view. It is kept under the restrictions,
 until any label changes, and only if labels, types and keys alone decide what the view shows.
@@ -62,7 +63,9 @@ class Layout:
 _LAYOUTS: WeakKeyDictionary[object, dict[Hashable, Layout]] = WeakKeyDictionary()
 
 
-def layout_of(root: GraphReads, ways: tuple[Way, ...], variant: Hashable = None) -> Layout:
+def layout_of(
+    root: GraphReads, ways: tuple[Way, ...], variant: Hashable = None, *, reads_nodes: bool = False
+) -> Layout:
     """The cache's entry for some ways. ``variant`` identifies a filter and weights."""
     names = tuple([name for way in ways for name in way.types or ()])
     stored, restrictions = stored_root(root), root.restrictions
@@ -70,7 +73,8 @@ def layout_of(root: GraphReads, ways: tuple[Way, ...], variant: Hashable = None)
         return Layout()
     epochs = (
         None if variant is None else stored.relationship_columns.epoch,
-        None if restrictions is None else stored.labels_members.epoch,
+        stored.labels_members.epoch if reads_nodes or restrictions is not None else None,
+        stored.node_columns.epoch if reads_nodes else None,
     )
     version = stored.topology_version(None if any(way.types is None for way in ways) else names)
     if version is None or stored.epoch in epochs:  # in its own epoch, a root writes in place

@@ -75,7 +75,7 @@ class NodeNumbers:
         places: IntArray = (table.take(nodes) == 0).nonzero()[0]
         new = nodes.take(places)
         table.put(new[::-1], places[::-1])  # of several writes to a cell, the last one stays
-        places = places[table.take(new) == places]
+        places = places.compress(table.take(new) == places)
         table.put(nodes.take(places), np.arange(self.count + 1, self.count + 1 + len(places)))
         self.count += len(places)
         return places

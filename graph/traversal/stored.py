@@ -60,13 +60,15 @@ class StepRules:
     They may raise ``GraphError`` or ``ValueError``.
     ``is_plain``: they are cheap and deterministic, so they may be evaluated ahead of the search.
     ``key``: if not None, they read only the relationships' properties, and rules with an equal key
-    give equal results. Their results are then cached between statements.
+    give equal results. Their results are then cached between statements. With ``reads_nodes``, they
+    may also read the labels and properties of a step's two nodes.
     """
 
     allowed: Callable[[IntArray, IntArray, IntArray], BoolArray | None] | None = None
     weights: Callable[[IntArray, IntArray, IntArray], FloatArray] | None = None
     is_plain: bool = True
     key: Hashable = None
+    reads_nodes: bool = False
 
 
 class StoredNetwork(Network):
@@ -279,7 +281,10 @@ class StoredNetwork(Network):
         root, rules = self.root, self.rules
         plain = ruled = layout_of(root, self.ways)
         if rules is not None:
-            ruled = Layout() if rules.key is None else layout_of(root, self.ways, rules.key)
+            ruled = Layout()
+            if rules.key is not None:
+                variant = rules.key, self.backwards and rules.reads_nodes
+                ruled = layout_of(root, self.ways, variant, reads_nodes=rules.reads_nodes)
         if ruled.subgraph is None:
             entries = self._entries_max()
             price = _BUILD_WORK_MIN + (0 if rules is None else _RULE_WORK * entries)

@@ -23,6 +23,7 @@ from rayft.graph.cypher.operators.profile import Profile
 from rayft.graph.cypher.statements.prepared import Shape
 from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
 from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.traversal import layouts
 from rayft.graph.values.vector import Chunk, Vector
 
 __all__ = ["Database", "TooMuchWork"]
@@ -88,8 +89,8 @@ def _metered(meter: _Meter) -> Iterator[None]:
         # What it takes to apply a write and keep indexes up to date is no matter of the plan.
         stack.enter_context(patch.object(Root, "apply", meter.uncounted(Root.apply)))
         stack.enter_context(patch.object(Shape, "explained", meter.uncounted(Shape.explained)))
-        # Searches would read cached subgraphs, and single nodes, without asking the root.
-        stack.enter_context(patch.object(Root, "topology_version", lambda *_: None))
+        # Searches would read the subgraphs of earlier runs, and single nodes, uncounted.
+        stack.enter_context(patch.object(layouts, "_LAYOUTS", {}))
         expander = Root.expander
         stack.enter_context(patch.object(Root, "expander", lambda *a: meter.counted(expander(*a))))
         stack.enter_context(patch.object(expand, "_FEW_ROWS", _FEW_ROWS))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.functions.registry import known_names
-from rayft.graph.cypher.plan import EDGE
+from rayft.graph.cypher.plan import EDGE, FROM, STEP
 from rayft.graph.cypher.syntax.variables import descendants, free_variables, has_pattern
 
 __all__ = ["step_traits"]
 
 _SUBQUERIES = (s.ExistsSubquery, s.CountSubquery, s.CollectSubquery)
-# These depend on nothing but their arguments, and lead from a relationship to no other entity.
+# These depend on nothing but their arguments, and lead from an entity to no other entity.
 _PURE_FUNCTIONS = frozenset(
     ["abs", "ceil", "coalesce", "exp", "floor", "log", "round", "sqrt", "tofloat", "tointeger"]
 )
@@ -19,12 +19,12 @@ _PURE_FUNCTIONS = frozenset(
 def step_traits(expression: s.Expression) -> tuple[bool, str | None]:
     """Whether an expression is cheap, and a text that identifies it if it can be cached.
 
-    It can be cached if its value follows from parameters and the relationship's own properties.
+    It can be cached if its value follows from parameters and the step's relationship and nodes.
     """
     parts = descendants(expression)
     if has_pattern(expression) or any(isinstance(part, _SUBQUERIES) for part in parts):
         return False, None
     functions = {part.name.lower() for part in parts if isinstance(part, s.FunctionCall)}
     if functions <= _PURE_FUNCTIONS:
-        return True, repr(expression) if free_variables(expression) <= {EDGE} else None
+        return True, repr(expression) if free_variables(expression) <= {EDGE, FROM, STEP} else None
     return "range" not in functions and functions <= known_names(False), None

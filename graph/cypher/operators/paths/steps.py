@@ -103,6 +103,7 @@ class Steps:
                 None if steps.weight is None else weights,
                 all(value.is_cheap and not value.expression.volatile for value in values),
                 None if None in keys or steps.distinct_from else tuple(keys),
+                reads_nodes=any(value.uses & {FROM, STEP} for value in values),
             )
         root, ways = execution.context.root, (Way(DIRECTIONS[self.direction], self.types),)
         return StoredNetwork(root, execution.budget, ways, rules, backwards=reverse)

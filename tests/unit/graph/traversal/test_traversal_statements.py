@@ -155,6 +155,18 @@ def test_a_cached_subgraph_shows_a_write_to_its_transaction_alone(write):
         assert ask(graph, SEARCHES) == before
 
 
+@pytest.mark.parametrize("write", ["SET n.closed = true", "SET n:Stop"])
+def test_a_cached_filter_of_nodes_follows_writes_and_the_direction(write):
+    step = "-[:R *BFS (r, n | NOT n:Stop AND n.closed IS NULL)]-"
+    texts = [f"MATCH (a){step}(x) RETURN count(x)", f"MATCH (x){step}(a) RETURN count(x)"]
+    graph = chain(12).fork()
+    with forced("scipy"):
+        for closed in 9, 4:
+            graph.run(f"MATCH (n:N {{i: $i}}) {write}", i=closed)
+            graph = graph.fork()
+            assert ask(graph, texts) == [[[closed - 1]], [[closed]]]
+
+
 def test_a_cached_filter_belongs_to_its_parameters(method):
     text = "MATCH (a)-[:R* {w: $w}]->(x) RETURN count(DISTINCT x)"
     for value, expected in (1, 12), (2, 0), (True, 0), (1.0, 12), ("1", 0):
