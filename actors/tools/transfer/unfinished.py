@@ -34,7 +34,10 @@ DELETE_NODES: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i DETACH DELETE 
 DELETE_RELATIONSHIPS: Final = "UNWIND $ids AS i MATCH ()-[r]->() WHERE id(r) = i DELETE r"
 _DELETE: Final = {1: DELETE_NODES, 2: DELETE_RELATIONSHIPS}
 _START: Final = "MATCH (p:RayftImport {import: $import, phase: 0}) RETURN id(p)"
-_FIRST_IMPORTED: Final = "MATCH (p:RayftImport {phase: 1}) WHERE p.made > 0 RETURN min(p.first)"
+_FIRST_IMPORTED: Final = """
+MATCH (p:RayftImport {phase: $phase}) WHERE p.made > 0 AND (p.phase = 1 OR p.merged)
+RETURN min(p.first)
+"""
 _FORGET: Final = "MATCH (p:RayftImport {import: $import}) DELETE p"
 _FORGET_ALL: Final = "MATCH (p:RayftImport) DELETE p"
 _FORGET_UNDONE: Final = "MATCH (p:RayftImport) WHERE p.phase <> 3 OR p.done = 0 DELETE p"
@@ -59,12 +62,13 @@ def id_at_start(cluster: Database, name: str) -> int:
     return int(cluster.run(_START, {"import": name})[0][0])
 
 
-def first_imported_id(cluster: Database) -> int:
+def first_imported_id(cluster: Database, *, of_nodes: bool = True) -> int:
     """The lowest id of a node that an interrupted import has created; without one, above all ids.
 
     A proposal ignores such nodes, so that the next run of that import gets the same mapping.
+    Relationships have a recorded id only if they may lie between older nodes.
     """
-    ((first,),) = cluster.run(_FIRST_IMPORTED, {})
+    ((first,),) = cluster.run(_FIRST_IMPORTED, {"phase": 1 if of_nodes else 2})
     return 2**62 if first is None else int(first)
 
 

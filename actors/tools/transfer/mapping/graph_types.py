@@ -34,9 +34,12 @@ _COLUMN_TYPES: Final = {
     "ZONED DATETIME": "datetime",
     "ZONED TIME": "time",
 }
+# What an interrupted import has created must not change the mapping of its next run.
+_NODES: Final = "(x:{}) WHERE id(x) < $node"
+_RELATIONSHIPS: Final = "(a)-[x:{}]->(b) WHERE id(a) < $node AND id(b) < $node AND id(x) < $link"
 # SKIP 0 keeps an index, which is ordered by type, from choosing the sample.
 _SAMPLE: Final = """
-MATCH {pattern} WHERE id(x) < $first WITH x.{name} AS v SKIP 0
+MATCH {pattern} WITH x.{name} AS v SKIP 0
 WITH v WHERE v IS NOT NULL WITH v LIMIT 1000
 RETURN valueType(v), count(*),
     collect(CASE WHEN v IS :: STRING THEN left(v, 40) WHEN v IS :: FLOAT THEN v END)
@@ -66,8 +69,9 @@ class GraphTypes:
         return {name for (name,) in rows} | {c.owner for c in self.constraints if not c.of_nodes}
 
     @cached_property
-    def _first_imported_id(self) -> int:
-        return first_imported_id(self._database)
+    def _first_imported_ids(self) -> dict[str, int]:
+        link = first_imported_id(self._database, of_nodes=False)
+        return {"node": first_imported_id(self._database), "link": link}
 
     def type_of(self, owner: str, name: str, *, of_nodes: bool) -> str:
         """The type of the property ``name`` of a label or type; empty if the graph has none."""
@@ -82,10 +86,9 @@ class GraphTypes:
             is_meant = (one.owner, one.properties, one.of_nodes) == (owner, (name,), of_nodes)
             if is_meant and one.types in _COLUMN_TYPES:
                 return _COLUMN_TYPES[one.types]
-        pattern = f"(x:{quoted_name(owner)})" if of_nodes else f"()-[x:{quoted_name(owner)}]->()"
+        pattern = (_NODES if of_nodes else _RELATIONSHIPS).format(quoted_name(owner))
         query = _SAMPLE.format(pattern=pattern, name=quoted_name(name))
-        first = self._first_imported_id if of_nodes else 2**62
-        return _prevailing_type(self._database.run(query, {"first": first}))
+        return _prevailing_type(self._database.run(query, self._first_imported_ids))
 
 
 def _prevailing_type(sample: Iterable[list[Any]]) -> str:

@@ -37,6 +37,7 @@ class Downloads:
         self.close = weakref.finalize(self, shutil.rmtree, self._folder, ignore_errors=True)
         self._buckets = self._folder / "s3"
         self._addresses = {f"{self._buckets}/": "s3://"}  # by the local path that stands for each
+        self._listed: set[Path] = set()
         self._pending: set[Path] = set()
 
     def shown(self, text: str) -> str:
@@ -80,7 +81,10 @@ class Downloads:
         for path in paths:
             if not path.exists():  # an empty object may mark a folder
                 path.touch()
+                self._listed.add(path)
                 self._pending.add(path)
+            elif path.is_file() and path not in self._listed:  # as on macOS
+                raise FileProblem(f"{path} differs from another name only in case; rename one")
         self.fetch(self._path_of(top).glob("*.cypher"))  # the schema of an export of Kuzu
         return self._path_of(top)
 

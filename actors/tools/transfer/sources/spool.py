@@ -102,18 +102,20 @@ class SpooledTable(Table):
 
     def _in_blocks(self, pieces: Iterable[Any]) -> Iterator[Any]:
         """Cut and join pieces of any size to blocks, each of which becomes one write."""
-        arrow, size = needed("pyarrow"), 0
-        waiting: Any = ()
+        joined = partial(needed("pyarrow").concat_tables, promote_options="permissive")
+        waiting: list[Any] = []
+        size = rows = size_bytes = 0
         for piece in filter(len, pieces):
             size = size or block_rows(self._first_numbers(piece))
-            if len(waiting):
-                piece = arrow.concat_tables([waiting, piece], promote_options="permissive")
-            while len(piece) >= size or (len(piece) and piece.nbytes >= _BLOCK_BYTES):
-                yield piece.slice(0, size)
-                piece = piece.slice(min(size, len(piece)))
-            waiting = piece
-        if len(waiting):
-            yield waiting
+            waiting.append(piece)
+            rows, size_bytes = rows + len(piece), size_bytes + piece.nbytes
+            while rows >= size or (rows and size_bytes >= _BLOCK_BYTES):
+                table = joined(waiting)
+                yield table.slice(0, size)
+                rest = table.slice(min(size, rows))
+                waiting, rows, size_bytes = [rest], len(rest), rest.nbytes
+        if rows:
+            yield joined(waiting)
 
     def _first_numbers(self, piece: Any) -> list[Any]:
         """The cells of the first row, without any conversion that could cause a note."""

@@ -94,6 +94,14 @@ def test_edge_lists_keep_their_types(db):
     assert found == [[1, 2, "1.10"], [3, "x", "2"], ["y", 4, "3"]]
 
 
+def test_an_interrupted_import_takes_no_types_from_its_own_rows(db, monkeypatch):
+    rows = '{"source":1,"target":2,"v":1} {"source":2,"target":1,"v":"x"}'
+    with monkeypatch.context() as patch:
+        patch.setattr("rayft.actors.tools.transfer.importer.Importer.forget", lambda self: None)
+        db.import_files(write(rows, "edges.jsonl"))
+    assert "imported before" in str(db.import_files("edges.jsonl"))
+
+
 @pytest.mark.parametrize("key", ["name", "name,town"])
 def test_a_refresh_takes_its_key_from_a_constraint(db, key):
     db.query("CREATE CONSTRAINT FOR (n:Item) REQUIRE n.mail IS UNIQUE")

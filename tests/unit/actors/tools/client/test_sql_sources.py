@@ -178,6 +178,16 @@ def test_failures_name_no_password(db, source):
         db.import_files(source.public.replace("@", f":{PASSWORD}@"), table="x")
 
 
+@both
+def test_a_table_of_several_blocks_that_differ_in_their_types(db, source):
+    is_mysql = source.address.startswith("mysql")
+    numbers = "seq_1_to_21000" if is_mysql else "generate_series(1, 21000) AS seq"
+    late = "CASE WHEN seq > 15500 THEN 1.5 END AS v, repeat('x', 60) AS w"
+    source.run(f"CREATE TABLE items AS SELECT seq AS id, {late} FROM {numbers}")
+    db.import_files(source.address)
+    assert rows(db, "MATCH (n) RETURN sum(n.id), sum(n.v)") == [[21000 * 21001 // 2, 8250.0]]
+
+
 @only_postgresql
 def test_the_mapping_in_the_manual(db, source):
     source.run(SHOP)
