@@ -84,7 +84,6 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/cells/value_codes.py:threading": "roots in several threads share one numbering",
     "graph/engine.py:threading": "threads share the caches of prepared statements",
     "graph/storage/index/entries.py:threading": "roots used by several threads share indexes",
-    "graph/storage/index/vectors.py:threading": "roots used by several threads share indexes",
     "graph/storage/writes/index_upkeep.py:threading": "large indexes are filled beside the writes",
     "graph/values/values.py:uuid": "a UUID is a value; none is drawn there",
     "graph/storage/adjacency/matrices.py:threading": "several threads may need one matrix at once",

@@ -28,7 +28,7 @@ def heap_matrix(heap: Heap, numbers: IntArray) -> Array | None:
     numbers = np.ascontiguousarray(numbers) if order is None else numbers[order]
     pages, first_object, objects = heap.parts()
     start, stored_count = 0, int(numbers.searchsorted(first_object))
-    pieces: list[Array | array[float]] = []
+    pieces: list[memoryview] = []
     forms: set[tuple[str, int]] = set()  # the type code, and the bytes of a list
     while start < stored_count:
         page = pages[bisect_right(pages, numbers.item(start), key=_FIRST) - 1]
@@ -37,7 +37,7 @@ def heap_matrix(heap: Heap, numbers: IntArray) -> Array | None:
             return None
         typecode, rows = found
         forms.add((typecode, rows.shape[1]))
-        pieces.append(rows.take(numbers[start:stop] - page.first, axis=0))
+        pieces.append(rows.take(numbers[start:stop] - page.first, axis=0).data)
         start = stop
     newest = objects[numbers[stored_count:] - first_object].tolist()
     if set(map(type, newest)) - {array}:

@@ -90,7 +90,8 @@ def _count_bits_by_arithmetic(words: Codes) -> Codes:
     pairs = ones * np.uint64(0x33)
     words = (words & pairs) + (words >> np.uint64(2) & pairs)
     words = (words + (words >> np.uint64(4))) & ones * np.uint64(0x0F)
-    return words * ones >> np.uint64(56)
+    counts: Codes = words * ones >> np.uint64(56)
+    return counts
 
 
 _count_bits = getattr(np, "bitwise_count", _count_bits_by_arithmetic)

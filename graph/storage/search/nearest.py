@@ -115,7 +115,8 @@ class _Bounds:
             cosines = coarse_cosines(codes, self._codes[:, number], self._margin)
             bounds = _distances_by_angle(radii[places], self._radii[number], cosines)
         elif self._index.cosine:
-            bounds = (2 - 2 * _ROUNDING) - 2 * (segment_of(part).plain()[places] @ self._vector)
+            cosines = segment_of(part).plain()[places] @ self._vector
+            bounds = (2 - 2 * _ROUNDING - 2 * cosines).astype(np.float32, copy=False)
         else:
             bounds = _distances(segment_of(part).plain()[places], self._vector) * (1 - _ROUNDING)
         if part.live is not None and self._places is None:
@@ -200,7 +201,7 @@ class _Search:
             self._ids, self._distances = self._ids[:0], self._distances[:0]
         if self._index.cosine:
             return self._ids, (1 - self._distances / 4).astype(np.float32)
-        return self._ids, 1 / (1 + self._distances.astype(np.float32))
+        return self._ids, (1 / (1 + self._distances.astype(np.float32))).astype(np.float32)
 
     def _search_index(self, among: IntArray | None) -> None:
         all_parts = self._root.search_parts(self._index)
@@ -221,7 +222,7 @@ class _Search:
         order = np.argsort(bounds)
         ids, bounds = ids[order], bounds[order]
         start, size = 0, self._count + _SPARE_ROWS
-        while start < (stop := min(start + size, np.count_nonzero(bounds <= self._reach))):
+        while start < (stop := min(start + size, int((bounds <= self._reach).sum()))):
             self._score(np.sort(ids[start:stop]))
             start, size = stop, max(size, min(2 * size, _SCORED_ROWS_MAX))
 
