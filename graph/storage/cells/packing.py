@@ -118,6 +118,7 @@ class Packing:
         "_bounds",
         "_debt",
         "_hashed",
+        "_last",
         "_ordered",
         "packs",
         "size",
@@ -135,6 +136,7 @@ class Packing:
         self.stop = self._bounds[-1] if self._bounds else 0
         self.size = sum([pack.size for pack in self._ordered])
         self._debt = 0
+        self._last = NO_SLOT, NO_SLOT  # an id and its slot; one tuple, since threads share it
         self._hashed: tuple[Numbering, IntArray] | None = None
 
     def covering(self, id: int) -> Pack | None:
@@ -144,8 +146,14 @@ class Packing:
 
     def slot(self, id: int) -> int:
         """The slot of an id, or ``NO_SLOT``."""
-        place = bisect_right(self._bounds, id)
-        return self._ordered[place >> 1].slot(id) if place & 1 else id
+        last_id, slot = self._last
+        if id != last_id:  # a statement often reads several things of one entity in a row
+            place = bisect_right(self._bounds, id)
+            if not place & 1:
+                return id
+            slot = self._ordered[place >> 1].slot(id)
+            self._last = id, slot
+        return slot
 
     def slots(self, ids: IntArray) -> IntArray:
         """The ``slot`` of each of ``ids``. The result may be ``ids`` itself."""
