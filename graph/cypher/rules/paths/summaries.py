@@ -31,7 +31,7 @@ __all__ = ["fused", "summarised"]
 
 # Up to this length the estimate is trusted. With fewer paths for each row, as in a forest, the rule
 # for counting does better with the plain expansion.
-_SHALLOW_HOPS, _PATHS_MIN = 10, 64
+_SHALLOW_HOPS, _PATHS_MIN = 10, 256
 
 
 def summarised(
