@@ -77,22 +77,39 @@ class ProjectedColumns:
     def _or_column(
         self, written: s.Expression, names: list[str], column: s.Variable
     ) -> s.Case | None:
-        """Bind a part that reads properties of ``names``, whose new values may have none.
+        """Bind a part that reads members of ``names``, whose new values may have none.
 
         An example is the ``n.name`` in ``RETURN n.name AS n ORDER BY toLower(n.name)``. Released
         versions read the column there. That stays so where the alternative is a type error.
         """
         binder, tests = self._binder, []
         types = binder.variables.types
-        subjects = [node.subject for node in descendants(written) if isinstance(node, s.Property)]
         for name in names:
             new, was_entity = self._columns[name], types[self._before[name]] in ENTITIES
-            if types[new] not in (*ENTITIES, MAP) and (was_entity or s.Variable(name) in subjects):
-                allowed = map(s.TypeName, _WITH_KEYS if was_entity else _WITH_MEMBERS)
-                tests.append(s.IsTyped(s.Variable(new), s.ValueType(tuple(allowed)), False))
-        if (has_properties := all_of(tests)) is None:
+            allowed = _WITH_KEYS if was_entity else _types_required(written, s.Variable(name))
+            if allowed and types[new] not in (*ENTITIES, MAP):
+                wanted = s.ValueType(tuple(map(_type_name, allowed)))
+                tests.append(s.IsTyped(s.Variable(new), wanted, False))
+        if (has_members := all_of(tests)) is None:
             return None
         binder.find_column = None
         of_new_values = binder.expression(written)
         binder.find_column = self.of_part
-        return s.Case(None, ((has_properties, of_new_values),), column)
+        return s.Case(None, ((has_members, of_new_values),), column)
+
+
+def _types_required(written: s.Expression, variable: s.Variable) -> tuple[str, ...]:
+    """The types that a variable must have if an expression reads its members; otherwise none."""
+    for node in descendants(written):
+        match node:
+            case s.Property(subject) if subject == variable:
+                return _WITH_MEMBERS
+            case s.Index(subject) if subject == variable:
+                return (*_WITH_KEYS, "LIST")
+            case s.FunctionCall("head" | "last", (subject,)) if subject == variable:
+                return ("LIST",)
+    return ()
+
+
+def _type_name(name: str) -> s.TypeName:
+    return s.TypeName(name, s.ValueType((s.TypeName("ANY"),)) if name == "LIST" else None)

@@ -67,6 +67,8 @@ _LARGE = "size(l) AS total, [x IN l WHERE x > 5] AS l"
         ("UNWIND [1, 2] AS x RETURN -x AS x ORDER BY -x", [-2, -1]),
         ("MATCH (u) WITH u.team AS t, count(u) AS u ORDER BY count(u) + 1 RETURN t", [2, 1]),
         ("MATCH (u) RETURN u.id AS u ORDER BY -u.id", [3, 2, 1]),
+        ("MATCH (u) WITH [u.id] AS l WITH DISTINCT l[0] AS l WHERE l[0] > 2 RETURN l", [3]),
+        ("MATCH (u) WITH [[u.id]] AS l WITH head(l) AS l WHERE head(l) > 2 RETURN l", [[3]]),
         ("MATCH (u) WITH u.team AS t, sum(u.id) AS u WHERE u.team > 1 RETURN u", [3]),
         ("MATCH (u) WITH coalesce(u.x, u.id) AS u WHERE coalesce(u.x, u.id) > 2 RETURN u", [3]),
     ],
