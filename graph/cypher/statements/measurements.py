@@ -19,12 +19,13 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.expressions.expressions import compile_expression, true_rows
 from rayft.graph.cypher.planner.probes import SAMPLED_VALUE, IndexProbe, Probe, SampleProbe
 from rayft.graph.cypher.planner.samples import Sample
-from rayft.graph.cypher.runtime.evaluation import Context, Moment, Scope
+from rayft.graph.cypher.runtime.evaluation import Context, Scope
 from rayft.graph.cypher.syntax.trees import walk
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE
+from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
@@ -39,12 +40,9 @@ _CHEAP_PARTS = (
     s.Property,
     s.Unary,
 )
-_CHEAP_FUNCTIONS = frozenset(
-    (
-        *("date", "datetime", "duration", "localdatetime", "localtime", "time", "timestamp"),
-        *("abs", "coalesce", "size", "tofloat", "tointeger", "tolower", "tostring", "toupper"),
-    )
-)
+_CHEAP_FUNCTIONS = {"abs", "coalesce", "size", "timestamp"}
+_CHEAP_FUNCTIONS |= {"date", "datetime", "duration", "localdatetime", "localtime", "time"}
+_CHEAP_FUNCTIONS |= {"tofloat", "tointeger", "tolower", "tostring", "toupper"}
 _PARTS_MAX = 24
 # The characters of a small string, and the members of a small list or map.
 _CHARS_MAX, _MEMBERS_MAX = 256, 16

@@ -686,7 +686,8 @@ class PatternSolver:
             return alone
         # A product tests the other predicates of the node once, and not for each row.
         is_filtered = bool(start.implied) or self._kept(start) < start.rows
-        return alone if self.plan.rows > 1 and is_filtered else set()
+        is_range = isinstance(start.leaf, p.IndexRange)  # it would give a small chunk for each row
+        return alone if self.plan.rows > 1 and (is_filtered or is_range) else set()
 
     def _cheaper_joined(self, lookup: AccessPath) -> bool:
         """Whether a lookup for each row finds so much more than a hash join would give."""
