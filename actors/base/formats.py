@@ -140,7 +140,7 @@ GROUPS = 7
 # From here on checkpoints have text, point and full-text indexes, and the marks of vectors.
 STORED_SEARCHES = 7
 
-# From here on a lost group can be given up, a further group can add a server with any id, and
+# From here on a lost group can be given up, a group can add a server with any id, and
 # servers tell gateways their catalog's version and their free space (``groups/DESIGN.md``).
 LOST_GROUPS = 8
 # From here on a write set in the log may have embeddings as matrices of 32-bit floats.

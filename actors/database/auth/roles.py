@@ -110,13 +110,15 @@ class Role:
         return found
 
     @cached_property
+    def conditions(self) -> frozenset[PropertyCondition]:
+        """The conditions of the privileges FOR a pattern."""
+        texts = {each.condition for each in self.privileges if each.condition}
+        return frozenset(map(PropertyCondition.decode, texts))
+
+    @cached_property
     def personal_operands(self) -> frozenset[str]:
         """Which of ``username()`` and ``roles()`` the conditions of the privileges use."""
-        texts = {each.condition for each in self.privileges if each.condition}
-        return frozenset(PropertyCondition.decode(text).operand for text in texts) & {
-            USERNAME,
-            ROLES,
-        }
+        return frozenset(each.operand for each in self.conditions) & {USERNAME, ROLES}
 
     def for_user(self, name: str, roles: Sequence[str]) -> Role:
         """The role with one user's values in place of ``username()`` and ``roles()``."""

@@ -271,6 +271,11 @@ class Users:
         return found
 
     @cached_property
+    def condition_keys(self) -> frozenset[str]:
+        """The properties whose values decide what some user sees."""
+        return frozenset(each.key for role in self.roles.values() for each in role.conditions)
+
+    @cached_property
     def _personal_operands(self) -> frozenset[str]:
         return frozenset(each for role in self.roles.values() for each in role.personal_operands)
 

@@ -484,6 +484,7 @@ class ReadCopy(StateRequest, kw_only=True, tag=62):
 
     target: int
     since: int
+    target_format: int = 0  # of that group's log; release 0.6.0 does not say it
 
 
 class TakeCopy(Request, kw_only=True, tag=63):

@@ -476,8 +476,13 @@ class Dispatcher:
 
     def _read_copy(self, context: RequestContext) -> None:
         def answer() -> None:
-            copy = self._machine.commands.sharing.copy_for(context.request_as(requests.ReadCopy))
-            self._executor.reply(context, _packed(context, copy.encode()))
+            request = context.request_as(requests.ReadCopy)
+            try:
+                copy = self._machine.commands.sharing.copy_for(request)
+            except GraphError as error:
+                self._executor.fail(context, error)
+            else:
+                self._executor.reply(context, _packed(context, copy.encode()))
 
         self._read(context, lambda *_: self._machine.host.submit(answer))
 

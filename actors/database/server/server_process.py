@@ -313,7 +313,9 @@ class ServerProcess:
             return
         if sender.is_outdated(newcomer.format):
             text = outdated_text(newcomer.format, sender.format_in_force)
-            self._refuse(newcomer, OUTDATED, text)
+            # A refusal ends the whole host, whose own groups may still have the older format.
+            if self._settings.group or not self._is_only_in_further_groups(server_id):
+                self._refuse(newcomer, OUTDATED, text)
             return
         incarnation, directory = newcomer.incarnation, newcomer.directory
         objection = sender.objection(server_id, incarnation, directory, newcomer.cluster_id)
@@ -329,6 +331,11 @@ class ServerProcess:
             self._refuse(newcomer, LOST, lost_directory_text(server_id))
         elif newcomer.cluster_id not in ("", sender.cluster_id):
             self._refuse(newcomer, FOREIGN, objection)
+
+    def _is_only_in_further_groups(self, host: int) -> bool:
+        catalog = self._catalog_file.catalog
+        is_member = self._assembly.core.membership.get(host) is not None
+        return not is_member and any(host in group.servers for group in catalog.further)
 
     def _refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
         self._transport.refuse(newcomer, kind, reason)

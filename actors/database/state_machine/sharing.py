@@ -58,8 +58,15 @@ class Sharing:
         return Members(addresses, found.witnesses, found.last_used_id)
 
     def copy_for(self, request: requests.ReadCopy) -> Copy:
-        """What a further group lacks of the shared state."""
+        """What a further group lacks of the shared state. Raises ``GraphError``."""
         state, known = self._replica.shared, self._copied.get(request.since)
+        if request.target_format < formats.PROPERTY_RULES and state.users.condition_keys:
+            # Release 0.6.0 would drop a grant's condition for good, and so allow more.
+            raise GraphError(
+                f"Group {request.target} cannot take privileges FOR a pattern, because a host runs "
+                "an older version. Upgrade all hosts, or revoke those privileges.",
+                code=codes.DATABASE_UNAVAILABLE,
+            )
         self._copied[state.directory.catalog.version] = state
         if len(self._copied) > _STATES_KEPT:
             del self._copied[next(iter(self._copied))]

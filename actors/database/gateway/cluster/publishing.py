@@ -128,7 +128,8 @@ async def _bring_up(caller: Caller, group: int, wanted: Catalog) -> GroupStatus:
     while (has := (status := await read_status(target)).catalog).version < wanted.version:
         # After a recovery, which changes the id, versions are given out for a second time.
         since = has.version if has.cluster_id == wanted.cluster_id else 0
-        copy = await first.read(requests.ReadCopy(target=group, since=since))
+        request = requests.ReadCopy(target=group, since=since, target_format=status.format)
+        copy = await first.read(request)
         if not (await target.write(requests.TakeCopy(copy=copy))).body:
             target.view.is_blank = False
             return status

@@ -6,9 +6,10 @@ from typing import Any, Final
 
 from rayft.actors.base import formats
 from rayft.actors.database.auth.roles import Privilege
+from rayft.actors.database.gateway.cluster.group_survey import serving_groups
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.tables import run_engine
-from rayft.graph.cypher.syntax.commands import WrittenCondition
+from rayft.graph.cypher.syntax.commands import ChangePrivileges
 from rayft.graph.cypher.syntax.literals import cypher_name, literal
 from rayft.graph.cypher.syntax.privileges import NODE
 from rayft.graph.errors import CypherArgumentError
@@ -26,11 +27,16 @@ _TEXTS: Final = {
 _NEGATED_TEXTS: Final = {"IS NULL": "{property} IS NOT NULL", "=": "{property} <> {value}"}
 
 
-async def stored_condition(context: Context, written: WrittenCondition) -> str:
-    """Evaluate and check a condition's operand. Raises ``GraphError``."""
-    view = context.caller.view
+async def stored_condition(context: Context, action: ChangePrivileges) -> str:
+    """Evaluate and check the operand of a change's condition, if any. Raises ``GraphError``."""
+    if (written := action.condition) is None:
+        return ""
+    caller, view, what = context.caller, context.caller.view, "A privilege FOR a pattern"
     if view.serving_leader and not view.has_format(view.serving_leader, formats.PROPERTY_RULES):
-        formats.require(formats.PROPERTY_RULES, 0, "A privilege FOR a pattern")
+        formats.require(formats.PROPERTY_RULES, 0, what)
+    if caller.router.locator.has_groups and not action.verb.startswith("REVOKE"):
+        for status in (await serving_groups(caller)).values():  # each has a format of its own
+            formats.require(formats.PROPERTY_RULES, status.format, what)
     operand = written.operand
     if operand in (USERNAME, ROLES):
         _check(written.operator, [] if operand == ROLES else "")

@@ -136,7 +136,7 @@ async def _role_change(context: Context, action: c.Action) -> Change:
         to_users=action.to_users,
         of_memgraph=action.of_memgraph and is_known,
         is_label_set=action.is_label_set and knows_sets,
-        condition=await stored_condition(context, action.condition) if action.condition else "",
+        condition=await stored_condition(context, action),
     )
 
 

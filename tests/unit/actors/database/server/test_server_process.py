@@ -7,6 +7,10 @@ from typing import Any, cast
 
 import pytest
 
+from rayft.actors.base import formats
+from rayft.actors.database.databases.catalog import Catalog, GroupRecord
+from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.server_process import ServerProcess
 
 
@@ -26,3 +30,21 @@ def test_a_server_that_is_told_to_stop_shortens_its_next_start(hand_over: bool) 
     server._hand_over = lambda: done.append("hand over")  # type: ignore[method-assign]
     server.stop(hand_over)
     assert done == ["hand over", "snapshot", "end", "close"][not hand_over :]
+
+
+@pytest.mark.parametrize(("group", "expected"), [(0, [2, 4]), (1, [2, 3, 4])])
+def test_the_first_groups_upgrade_does_not_end_the_hosts_of_other_groups(group, expected):
+    server, refused = ServerProcess(SimpleNamespace(server_id=1, group=group)), []
+    sender = Sender(1, 1, "")
+    sender.format_in_force = formats.NEWEST
+    server._assembly = SimpleNamespace(
+        sender=sender,
+        server=SimpleNamespace(was_removed=lambda _: False),
+        core=SimpleNamespace(membership={1: "voter", 2: "witness"}),
+    )
+    catalog = Catalog().with_group(GroupRecord(1, servers=(1, 2, 3)))
+    server._catalog_file = SimpleNamespace(catalog=catalog)
+    server._refuse = lambda newcomer, *_: refused.append(newcomer.server_id)
+    old = {"format": formats.NEWEST - 1, "group": group}
+    server.introduce([Introduction("server", host, 1, None, **old) for host in (2, 3, 4)])
+    assert refused == expected
