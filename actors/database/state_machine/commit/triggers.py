@@ -467,6 +467,8 @@ class Firer:
                 prepared = engine.prepare(body_of(trigger.definition).text)
                 found = found.joined(read_set_of(prepared))
                 found.given |= not knows_entities
+                # The trigger may run for another user, whose privileges test these properties.
+                found.keys |= self._executor.guard.users.condition_keys
         return found
 
 

@@ -10,6 +10,7 @@ from rayft.actors.base import formats
 from rayft.actors.database.auth.roles import Privilege, Role
 from rayft.actors.database.auth.saved_access import decode_access, encode_access
 from rayft.actors.database.auth.users import Users
+from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.property_conditions import USERNAME, PropertyCondition
 from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, started_site
@@ -118,6 +119,56 @@ def test_a_change_of_the_value_counts_from_the_next_transaction(site):
     user = new_user(site, "TRAVERSE ON GRAPH *", "WRITE ON GRAPH *", readable)
     assert site.ask(user, "MATCH (n:Note) SET n.open = true RETURN n.secret") == [[None]]
     assert site.ask(user, "MATCH (n:Note) RETURN n.secret") == [[1]]
+
+
+def test_a_diff_has_the_relationships_of_a_node_that_a_value_hides(site):
+    site.ask("ada", "CREATE (:Page {open: true})-[:LINK]->(:Page {open: true, last: true})")
+    rules = "MATCH {*} ON GRAPH * FOR (:Page {open: true})", "TRAVERSE ON GRAPH * RELATIONSHIPS *"
+    user = new_user(site, *rules, "BRANCH ON DATABASE neo4j")
+    site.ask(user, "CREATE BRANCH closing FROM neo4j")
+    site.ask("ada", "MATCH (p:Page {last: true}) SET p.open = false, p.pin = 1", "neo4j@closing")
+    rows = site.ask(user, "CALL rayft.branch.diff() YIELD change, entity, after", "neo4j@closing")
+    assert rows == [["deleted", "node", None], ["deleted", "relationship", None]]
+
+
+def test_repeated_reads_follow_the_values_and_the_user(site):
+    chain = "UNWIND range(0, 598) AS i WITH s[i] AS a, s[i + 1] AS b CREATE (a)-[:NEXT]->(b)"
+    stops = "UNWIND range(0, 599) AS i CREATE (s:Stop {i: i, level: 0, at: [1.0, i]})"
+    site.ask("ada", f"{stops} WITH collect(s) AS s {chain}")
+    site.ask("ada", "CREATE VECTOR INDEX stops FOR (s:Stop) ON s.at")
+    rule, edges = "MATCH {*} ON GRAPH * FOR (s:Stop)", "TRAVERSE ON GRAPH * RELATIONSHIPS *"
+    low, high = (new_user(site, f"{rule} WHERE s.level <= {n}", edges) for n in (0, 1))
+    questions = [
+        "MATCH (:Stop {i: 0})-[:NEXT*0..]->(s) RETURN count(DISTINCT s)",
+        "MATCH (:Stop)-[:NEXT]->()-[:NEXT]->() RETURN count(*) + 2",
+        "CYPHER runtime=parallel MATCH (s:Stop) RETURN max(s.i) + 1",
+        "MATCH (s) SEARCH s IN (VECTOR INDEX stops FOR [0, 1] LIMIT 600) RETURN count(s)",
+        "CALL algo.pageRank({labels: ['Stop']}) YIELD node RETURN count(node)",
+    ]
+    for shown in (600, 10):
+        site.ask("ada", "MATCH (s:Stop) WHERE s.i >= $shown SET s.level = 1", shown=shown)
+        for question in questions * 3:
+            counts = [site.ask(user, question)[0][0] for user in ("ada", high, low)]
+            assert counts == [600, 600, shown], question
+
+
+@pytest.mark.parametrize("by_trigger", [False, True])
+def test_a_long_write_depends_on_the_tested_property(site, monkeypatch, by_trigger):
+    rights = "ALL ON DATABASE shop", "TRIGGER ON DATABASE shop", "ALL ON GRAPH shop"
+    user, count = new_user(site, *rights), "MATCH (s:Secret) WITH count(s) AS n CREATE ({n: n})"
+    if by_trigger:
+        site.ask(user, f"CREATE TRIGGER tally ON () CREATE BEFORE COMMIT EXECUTE {count}", "shop")
+    site.ask("ada", f"DENY TRAVERSE ON GRAPH shop FOR (:Secret {{sealed: true}}) TO {user}")
+    execute, keys = LongWrites._execute, set()
+
+    def watched(self, write, attempt):
+        keys.update(write.read_set.keys)
+        execute(self, write, attempt)
+
+    monkeypatch.setattr(LongWrites, "expects_long", lambda *_: True)
+    monkeypatch.setattr(LongWrites, "_execute", watched)
+    site.ask(*(("ada", "CREATE ()") if by_trigger else (user, count)), "shop")
+    assert "sealed" in keys
 
 
 def test_an_own_branch_reveals_nothing(site):
