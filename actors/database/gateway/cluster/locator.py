@@ -102,10 +102,25 @@ class Locator:
                 return self._remember(client, name, reply.index, version)
             if reply.status is Status.DONE:
                 return self._remember(client, name, delivery.group, version)
-            is_final = delivery.group == 0 and delivery.view.serving_leader
-            if reply.status is Status.FAILED and (is_final or reply.head != _NOT_FOUND):
+            if reply.status is Status.FAILED and reply.head != _NOT_FOUND:
                 return delivery
+            if reply.status is Status.FAILED and not delivery.group and first.serving_leader:
+                return (yield from self._find_forgotten(client, name))
         return hinted
+
+    def _find_forgotten(self, client: Client, name: str) -> Steps[Delivery]:
+        """The group of a database that the first group has lost in a recovery, or else the first.
+
+        An operator must be able to reach such a database, in order to save it.
+        """
+        first, catalog = self.deliveries[FIRST_GROUP], self.catalog
+        cluster_id = first.view.servers[first.view.leader].introduction.cluster_id
+        if catalog.recovered or cluster_id not in ("", catalog.cluster_id):
+            for delivery in [one for one in self.by_health() if one.group and one.view.is_serving]:
+                reply = yield from _find(delivery, client, name.partition(SEPARATOR)[0])
+                if reply.status is Status.DONE:
+                    return self._remember(client, name, delivery.group, catalog.version)
+        return first
 
     def redirect(
         self, client: Client, name: str, asked: Delivery, reply: Reply, count: int
