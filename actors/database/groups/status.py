@@ -26,6 +26,7 @@ class GroupStatus(Struct, frozen=True):
     sizes: dict[int, int] = {}  # the estimated bytes of the databases that were asked for
     arrived_bytes: int = 0  # of the database that is moving to this group
     log_index: int = 0  # of the last applied command
+    last_write_index: int = 0  # no later entry has written to a graph
     archived_index: int = 0  # the last entry that `backup --every` has; 0 if there is no archive
     archive_has_stopped: bool = False
 

@@ -25,6 +25,7 @@ def group_status(request: ReadCatalog, machine: StateMachine) -> GroupStatus:
         sizes={one.record.number: estimated_bytes(replica, one) for one in asked},
         arrived_bytes=replica.arrivals.received_bytes,
         log_index=replica.command_index,
+        last_write_index=replica.last_write_index,
         archived_index=archiving.archived_index,
         archive_has_stopped=archiving.has_stopped,
     )

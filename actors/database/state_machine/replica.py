@@ -142,6 +142,7 @@ class Replica:
         self._led: dict[Database, None] = {}  # those that this leader has used in its term
         self._restored_at = 0  # the index of the snapshot that it has begun with
         self._written_at: dict[int, int] = {}  # by database: the index of its last write since
+        self.last_write_index = 0  # no graph was written after this, not even one that is gone
         self._fragments: list[bytes] = []
         # The caller applies the entries up to this index in a row, and reads no graph between
         # them, except after a command that is no transaction.
@@ -266,7 +267,7 @@ class Replica:
         self._end_fragments()
         speculation = self.pending.popleft()
         for database, (root, version) in speculation.views.items():
-            self._written_at[database.record.number] = entry.index
+            self._note_write(database)
             database.set_view(root, version, entry.index, entry.term)
             self.databases.written(database, root)
         self.outcomes.record(speculation.ids, entry.index)
@@ -336,7 +337,7 @@ class Replica:
                 return
             except DamageError:
                 self.databases.suspend(database)
-        self._written_at[database.record.number] = self.applied_index
+        self._note_write(database)
         for encoded in write_sets if database.parent is not None else ():
             database.skip(decode_logged(encoded))
 
@@ -348,9 +349,12 @@ class Replica:
         except DamageError:
             self.databases.suspend(database)
 
+    def _note_write(self, database: Database) -> None:
+        self._written_at[database.record.number] = self.last_write_index = self.applied_index
+
     def _show_head(self, database: Database) -> None:
         """Make a database's head its committed graph, after an entry of another leader."""
-        self._written_at[database.record.number] = self.applied_index
+        self._note_write(database)
         database.set_view_to_head()
         self.databases.written(database, database.head)
 
@@ -368,6 +372,7 @@ class Replica:
             if command.capture or not ours:
                 self._end_restore(command)
             self.databases.restored_count += 1
+            self.last_write_index = index
             self._begin_past(command.database)  # the ids of the backup mean other things
             if command.branches is not None:
                 self._restore_branches(self._numbered(command.database), command.branches)
@@ -765,7 +770,7 @@ class Replica:
         self.arrivals.restore(roots)
         transit = meta.databases[0].get("transit") if meta.databases else None
         self.databases.transit = transit and convert(transit, Transit)
-        self.applied_index = self._restored_at = meta.index
+        self.applied_index = self._restored_at = self.last_write_index = meta.index
         self._written_at = {}
         self.applied_term = meta.term
         self.cluster_id = meta.cluster_id

@@ -55,14 +55,19 @@ async def _drop(context: Context, action: c.DropGroup) -> Table | None:
 
 
 async def _await_archive(group: Caller) -> None:
-    """Wait until ``backup --every`` has a group's whole log, if that is archived at all."""
+    """Wait until ``backup --every`` has a group's whole log, if that is archived at all.
+
+    If the archive does not catch up, the drop is refused only if that would lose a write.
+    """
     status, clock = await read_status(group), group.view.clock
     last_index, deadline = status.log_index, clock() + ARCHIVE_SECONDS
     while 0 < status.archived_index < last_index:
         if status.archive_has_stopped or clock() > deadline:
+            if status.last_write_index <= status.archived_index:
+                return
             raise refused(
                 f"The end of the log of group {group.group} is not archived yet, so its last "
-                "moments could never be restored. Let `rayft backup --every` run, and try again. "
+                "writes could never be restored. Let `rayft backup --every` run, and try again. "
                 f"To discard that log, run: DROP GROUP {group.group} FORCE"
             )
         await asyncio.sleep(_POLL_SECONDS)

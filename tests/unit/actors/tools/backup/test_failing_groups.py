@@ -6,25 +6,31 @@ import asyncio
 import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from neo4j.exceptions import Neo4jError
 from test_tools_on_groups import FIRST_TEXTS, NEW_USER, Groups, logins, other, scheduled, site  # noqa: F401
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.cli.backup_commands import backup, restore
-from rayft.actors.database.gateway.cluster import publishing
+from rayft.actors.database.gateway.cluster import locator, publishing
 from rayft.actors.database.gateway.cluster.moving import MoveDriver
 from rayft.actors.database.moves.protocol import Stage
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.state_machine.moving import export
+from rayft.actors.database.state_machine.recovery import Recovery
+from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.tools.backup import log_archive, lost_group
 from rayft.actors.tools.backup.group_logs import with_log_of
 from rayft.actors.tools.backup.listing import log_heads
 from rayft.actors.tools.backup.locations import location_of
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.graph.cypher.syntax.commands import TransferTo
+from rayft.graph.errors import GraphError
 from tests.cluster.running import eventually
 
 # ruff: noqa: F811  # the fixtures
@@ -289,11 +295,110 @@ def test_a_group_is_dropped_only_when_its_log_is_archived(site, tmp_path, monkey
         assert max(head.last for head in heads.values()) >= last_index
 
     scheduled(site, tmp_path, day)
+    site.write("two", "not archived")
     site.run("DROP DATABASE two")
     with pytest.raises(Neo4jError, match="group 2 is not archived yet"):
         site.run("DROP GROUP 2")
     site.run("DROP GROUP 2 FORCE")
     assert site.run("SHOW GROUPS YIELD group") == [[0]]
+
+
+def test_a_stopped_archive_that_has_all_writes_does_not_keep_a_group(site, tmp_path):
+    scheduled(site, tmp_path, lambda _: site.write("one", "archived"))
+    site.run("DEALLOCATE DATABASES FROM GROUP 1")
+    site.run("DROP GROUP 1")
+    assert site.read("one") == ["of one", "archived"]
+
+
+# --- A recovery has lost changes ------------------------------------------------------------------
+
+
+def copy_directory(site, group, folder):
+    """Keep the directory of a group's server, as that of a follower that is cut off from now on."""
+    server = site.groups[group].servers[1]
+    files = site.do(server.disk.copy).files | {"identity.json": server.directory.identity.encode()}
+    (folder / "snapshots").mkdir(parents=True)
+    for name, data in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(data)
+    return folder
+
+
+def recover_from(site, group, folder):
+    with closing(Recovery(folder, 1)) as recovery:
+        cluster_id = recovery.run("now")
+
+    def restart():
+        server, router = site.groups[group].servers[1], site.routers[1]
+        life = router.in_group(group).view.servers[1].introduction
+        server.die()
+        router.lose(life)
+        server.disk, server.identity = FileDisk(folder), DataDirectory.inspect(folder, 1)
+        router.meet(replace(life, incarnation=server.start().lives, cluster_id=cluster_id))
+
+    site.do(restart)
+    site.leader_of(group)
+
+
+@pytest.mark.parametrize("recovered", [1, 2], ids=["source", "target"])
+def test_a_database_whose_move_a_group_has_lost_is_restored(site, tmp_path, monkeypatch, recovered):
+    save = [f"{tmp_path}/one", "--database=one", site.flag]
+    site.run(NEW_USER)
+    folder = copy_directory(site, recovered, tmp_path / "server_1")
+    site.move("one", 2)
+    write_fifty(site)
+    if recovered == 2:  # no group will serve it
+        assert backup(save) == 0
+    recover_from(site, recovered, folder)
+    with pytest.raises(Neo4jError, match=f"Group {recovered} has lost the move"):
+        site.run("DROP USER bob")
+    assert site.run("SHOW GROUPS YIELD status")[recovered] == ["behind"]
+    if recovered == 1:
+        assert backup(save) == 0
+    monkeypatch.setattr(locator, "REDIRECTS_MAX", 3)  # each group may name the other
+    site.run("DROP DATABASE one")
+    assert restore([save[0], site.flag]) == 0
+    assert site.texts() == {**FIRST_TEXTS, "one": FIFTY}
+    assert site.run("SHOW GROUPS YIELD status") == [["online"]] * 3
+
+
+@pytest.mark.parametrize("lost", ["database", "move"])
+def test_all_is_saved_after_the_first_group_has_lost_a_change(site, other, tmp_path, lost):
+    site.run(NEW_USER)
+    folder = copy_directory(site, 0, tmp_path / "server_1")
+    if lost == "move":
+        site.move("one", 2)
+    else:
+        site.run("CREATE DATABASE three OPTIONS {group: 1}")
+        site.write("three", "of three")
+    write_fifty(site)
+    expected = site.texts()
+    recover_from(site, 0, folder)
+    site.routers[1].locator._hints.clear()  # the host's gateway has started anew, too
+    if lost == "database":
+        with pytest.raises(Neo4jError, match="the first group has lost"):
+            site.run("DROP USER bob")
+    for name in expected:
+        assert backup([f"{tmp_path}/{name}", f"--database={name}", site.flag]) == 0
+        assert restore([f"{tmp_path}/{name}", other.flag]) == 0
+    assert other.texts() == expected
+
+
+# --- A group is not upgraded yet ------------------------------------------------------------------
+
+
+def test_a_group_of_the_last_release_never_gets_a_conditional_grant(other):
+    rule = "MATCH {*} ON GRAPH * FOR ({team: 'a'})"
+    other.run("CREATE ROLE staff")
+    other.run(f"GRANT {rule} TO staff")
+    other._settings["newest_format"] = formats.PROPERTY_RULES - 1
+    with pytest.raises(GraphError, match="Group 1 cannot take privileges FOR a pattern"):
+        other.add_group()
+    other.run(f"REVOKE {rule} FROM staff")
+    assert other.run("SHOW GROUPS YIELD status") == [["online"]] * 2
+    with pytest.raises(Neo4jError, match="older version"):
+        other.run(f"GRANT {rule} TO staff")
+    assert other.run("SHOW ROLE staff PRIVILEGES") == []
 
 
 # --- A group is full ------------------------------------------------------------------------------
