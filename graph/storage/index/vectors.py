@@ -139,6 +139,10 @@ class VectorIndex(SearchIndex):
     def _new_parts(self, root: Contents, ids: IntArray) -> Parts:
         """Make parts of the vectors that some ascending ids have in ``root``."""
         centres, builders = self._centres(root, ids), dict[int, SegmentBuilder]()
+        for length in centres:
+            if len(ids) > (rows := segment_rows_max(length, is_coded=True)):
+                # A shared centre would keep numbers of a vector that is erased in another segment.
+                return self._new_parts(root, ids[:rows]) + self._new_parts(root, ids[rows:])
         for start in range(0, len(ids), BATCH_ROWS):
             for owners, vectors in self.read(root, ids[start : start + BATCH_ROWS]):
                 if (length := vectors.shape[1]) not in builders:

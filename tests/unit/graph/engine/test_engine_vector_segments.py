@@ -186,14 +186,14 @@ def test_a_vector_index_does_without_any_of_its_blocks():
         store.blocks[name] = held
 
 
-@pytest.mark.parametrize("rows", [12, 100])
+@pytest.mark.parametrize("rows", [12, 100, 550])  # 550: a second segment, without a deleted vector
 def test_an_erased_index_does_not_depend_on_the_deleted_vectors(rows):
     before, after = [], []
     for secret in (-9, 9):
         data, store = normal(rows), BlockStore()
-        data[::3] = secret
+        data[:500:3] = secret
         graph = indexed(data)
-        graph.run("MATCH (n) WHERE id(n) % 3 = 0 DELETE n")
+        graph.run("MATCH (n) WHERE id(n) < 500 AND id(n) % 3 = 0 DELETE n")
         before.append(index_blocks(top := store.write(graph.root), store))
         steps = purge_root(top, store)
         with pytest.raises(StopIteration) as end:
