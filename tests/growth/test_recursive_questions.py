@@ -120,3 +120,19 @@ def test_a_listing_that_has_ended_is_not_blamed():
     text += " UNWIND l AS x UNWIND l AS y RETURN max(x = y)"
     with pytest.raises(LimitError, match="Raise the timeout"):
         answer(text, 200)
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("MATCH p = (:N {id: 3})<-[:R*]-(x) RETURN DISTINCT x.id, length(p)", [2, 1, 1, 2, 0, 3]),
+        ("MATCH (:N {id: 3})<-[:R*]-(x) RETURN collect(DISTINCT x.id), count(*)", [[2, 1, 0], 14]),
+        (
+            "UNWIND [7, 3, 9] AS i MATCH p = (:N {id: i})-[:R*]->(x)"
+            " RETURN i, count(DISTINCT x) + max(length(p))",
+            [7, 66, 3, 74, 9, 62],
+        ),
+    ],
+)
+def test_rows_come_in_the_order_of_the_input_and_then_the_nearest_first(text, expected):
+    assert answer(text) == expected

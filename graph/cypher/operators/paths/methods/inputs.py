@@ -60,14 +60,18 @@ def rows_with_nodes(execution: Execution, chunk: Chunk, names: Iterable[str]) ->
 def groups_of(chunk: Chunk, names: Iterable[str]) -> IntArray:
     """Number the rows from 0, so that rows with one number have the same values in some columns.
 
-    Rows with equal lists or maps may get different numbers.
+    Rows with equal lists or maps may get different numbers. The numbers follow the order in which
+    the groups first appear, so that results keep the order of the input.
     """
     groups = np.zeros(chunk.length, dtype=np.int64)
     for name in sorted({*names}) if chunk.length > 1 else ():
         vector = chunk.columns[name]
         codes = np.where(vector.null_mask(), 0, 1 + numbered(_identities(vector))[1])
         _, groups = numbered(groups * (chunk.length + 1) + codes)
-    return groups
+    if (groups[1:] >= groups[:-1]).all():
+        return groups
+    _, firsts = np.unique(groups, return_index=True)
+    return numbered(firsts.take(groups))[1]
 
 
 def _identities(vector: Vector) -> IntArray:

@@ -26,7 +26,7 @@ from rayft.graph.cypher.operators.paths.methods.base import (
 from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
 from rayft.graph.cypher.syntax import Direction, PathMode
 from rayft.graph.storage.base.distinct import among, distinct, numbered
-from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet
+from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet, least_hops
 from rayft.graph.traversal.summaries import (
     Request,
     Summary,
@@ -177,15 +177,30 @@ class PathSummaryOperator(PathMethodOperator):
                 sizes, Vector(Kind.RELATIONSHIP, ids)
             )
         key = step.source if way is _Sharing.BACKWARDS else step.target if step.into else None
+        found = Chunk(columns, len(nodes))
         if key is None:
-            columns[step.target] = Vector(Kind.NODE, nodes)
+            found = found.with_columns({step.target: Vector(Kind.NODE, nodes)})
+            if found.length > 1:
+                found = self._nearest_first(found, paths, summary.positions)
         group = group.slice(0, 1) if way is _Sharing.POOLED else group
         on = (
             None
             if key is None
             else (paths.subgraph.positions(group.columns[key].data), summary.positions)
         )
-        return self._joined(execution, group, paths, Chunk(columns, len(nodes)), on)
+        return self._joined(execution, group, paths, found, on)
+
+    def _nearest_first(self, found: Chunk, paths: PathSet, positions: IntArray) -> Chunk:
+        """Sort rows by their distance, as a listing does. Programs rely on that along a chain."""
+        plan, subgraph = self.plan, paths.subgraph
+        apart = [each for each in plan.measures if each.wanted is p.Wanted.EACH]
+        if lengths := [each.name for each in apart if each.fold == p.PATH_LENGTH]:
+            distances = found.columns[lengths[0]].data
+        elif self.parts.expansion.target in plan.kept:
+            distances = least_hops(subgraph, paths.sources, paths.budget).take(positions)
+        else:
+            return found
+        return pick(found, distances.argsort(kind="stable"), {})
 
     def _steps(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
         """Rows that each have one step of a path, or only its source."""
