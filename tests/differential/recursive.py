@@ -275,6 +275,7 @@ def eager_methods(seed, answered):
             (reach, "_SHARED_END_ROWS_MIN", 1),
             (cycles, "_ROW_WORK", seed % 2 << 40),
             (cycles, "_ROWS_MIN", 2),
+            (meetings, "_FEW_PATHS", 0 if seed % 4 else 64),
             (best, "_RADII", (1, 2)),
             (nearby, "_NODE_WORK", bool(seed % 3) << 40),
             (waves, "_WAVE_MOVES_MIN", seed % 3 // 2 * 128),

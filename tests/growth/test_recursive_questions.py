@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from functools import cache
 from itertools import count
+from unittest.mock import patch
 
 import pytest
 
+from rayft.graph.cypher.operators.paths.methods import cycles
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import CypherArgumentError, LimitError
-from tests.unit.graph.engine.engine_support import Graph
+from tests.unit.graph.engine.engine_support import Graph, plain
 
 # A run may look at its deadline this often. A listing does so for every few thousand paths.
 CHECKS_MAX = 1_500
@@ -136,3 +138,23 @@ def test_a_listing_that_has_ended_is_not_blamed():
 )
 def test_rows_come_in_the_order_of_the_input_and_then_the_nearest_first(text, expected):
     assert answer(text) == expected
+
+
+def test_many_pairs_with_few_paths_find_their_common_ends_together():
+    text = "UNWIND range(1, 500) AS i MATCH (a:N {id: 37 + i % 2}), (b:N {id: 36}) WITH * SKIP 0"
+    text += " MATCH (a)-[:R*]->(x)<-[:R*]-(b) RETURN count(DISTINCT [i, x])"
+    assert answer(text, 400) == [1250]
+
+
+def test_a_search_for_short_cycles_stays_near_its_rows():
+    graph = Graph(
+        "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE",
+        "UNWIND range(0, 500) AS i CREATE (:N {id: i})",
+        "MATCH (a:N) UNWIND [1, -3] AS d MATCH (b:N {id: a.id + d}) CREATE (a)-[:R]->(b)",
+    )
+    text = (
+        "MATCH (a:N) WHERE a.id % 1000 < 20 WITH a SKIP 0 MATCH (a)-[:R*..4]->(a) RETURN count(*)"
+    )
+    with patch.object(cycles, "strong_components", wraps=cycles.strong_components) as components:
+        assert plain(graph.run(text)) == [[74]]
+    assert len(components.call_args.args[0].nodes) == 24

@@ -125,7 +125,7 @@ class OnCycle(Step):
     """Drops the rows whose two nodes, which may be the same, lie on no directed closed walk.
 
     Where components do not pay or do not fit, the expansion ``search`` decides. If that is None,
-    the rows stay, and the expansion above decides.
+    the rows stay, and the expansion above decides. Walks longer than ``maximum`` need not count.
     """
 
     source: str
@@ -135,6 +135,7 @@ class OnCycle(Step):
     reverse: bool
     test: Expression | None
     search: Plan | None = None
+    maximum: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,11 +74,18 @@ def on_cycles(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.VariableEx
         return step
     before, _ = below_run(step.input, p.Filter)
     after = next((e for e in readers if not isinstance(e, (p.BuildPath, p.Filter))), None)
-    closes = step.source == step.target and step.minimum > 0
+    # For each cycle that the pattern closes, the greatest length of its other part.
+    rests: list[int | None] = [0] if step.source == step.target and step.minimum > 0 else []
     for other in (_as_link(before), after):
         if isinstance(other, _Link) and _along(step, other) == (step.target, step.source):
-            closes |= not isinstance(other, p.VariableExpand) or step.minimum + other.minimum > 0
-    return replace(step, input=cycle_test(step, step.input)) if closes else step
+            if not isinstance(other, p.VariableExpand):
+                rests.append(1)
+            elif step.minimum + other.minimum > 0:
+                rests.append(other.maximum)
+    if not rests:
+        return step
+    maximum = None if step.maximum is None or rests[0] is None else step.maximum + rests[0]
+    return replace(step, input=replace(cycle_test(step, step.input), maximum=maximum))
 
 
 def cycle_test(step: p.VariableExpand, below: p.Plan) -> p.OnCycle:

@@ -55,7 +55,7 @@ class OnCycleOperator(Operator):
         if whole is not None and 0 < len(whole.subgraph.nodes) < _NODES_PER_ROW * chunk.length:
             subgraph = whole.subgraph
         else:
-            subgraph = reached_subgraph(network, distinct(sources))
+            subgraph = reached_subgraph(network, distinct(sources), plan.maximum)
         components = strong_components(subgraph, execution.budget)
         left = components.take(subgraph.sources())
         has_cycle = np.zeros(len(components), dtype=np.bool_)

@@ -13,8 +13,9 @@ from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.traversal.breadth import reached_subgraph
 from rayft.graph.traversal.meetings import meeting_nodes
-from rayft.graph.traversal.path_sets import least_hops
+from rayft.graph.traversal.path_sets import PathSet, least_hops
 from rayft.graph.traversal.subgraph import Subgraph
+from rayft.graph.traversal.summaries import Request, summarise
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ROW", "CommonEndsOperator"]
@@ -22,6 +23,8 @@ __all__ = ["ROW", "CommonEndsOperator"]
 # The column that numbers the argument of the listing.
 ROW = f"{p.HIDDEN}row of common ends"
 _ELEMENT_BYTES = 200
+# This many paths are listed and tested in the time that the method takes for one row.
+_FEW_PATHS = 64
 
 
 class CommonEndsOperator(Operator):
@@ -35,7 +38,7 @@ class CommonEndsOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in self.input.stream(execution):
             chunk = rows_with_nodes(execution, chunk, self.plan.sources)
-            if chunk.length > 1 and self._has_single_paths(execution, chunk):
+            if chunk.length > 1 and self._has_few_paths(execution, chunk):
                 yield from self._listed(execution, chunk)
                 continue
             for row in slices(chunk, 1):
@@ -57,11 +60,20 @@ class CommonEndsOperator(Operator):
         steps = Steps(self.plan.types or None, self.plan.direction, 0, None, None)
         return reached_subgraph(steps.network(execution, chunk, 0), sources)
 
-    def _has_single_paths(self, execution: Execution, chunk: Chunk) -> bool:
-        """Whether the first paths never branch, as on the way up a tree. Listing is then faster."""
-        with Attempt(execution.budget):
-            subgraph = self._reached(execution, chunk, chunk.columns[self.plan.sources[0]].data)
-            return bool(np.diff(subgraph.offsets).max() <= 1)
+    def _has_few_paths(self, execution: Execution, chunk: Chunk) -> bool:
+        """Whether the first paths are few, or never branch. Listing is then faster."""
+        sources, budget = chunk.columns[self.plan.sources[0]].data, execution.budget
+        with Attempt(budget):
+            subgraph = self._reached(execution, chunk, sources)
+            if np.diff(subgraph.offsets).max() <= 1:
+                return True
+            paths_max = _FEW_PATHS * chunk.length
+            if len(subgraph.targets) > paths_max:
+                return False
+            starts, ends = subgraph.positions(sources), np.ones(len(subgraph.nodes), dtype=np.bool_)
+            paths = PathSet(subgraph, starts, ends, 0, None, "relationships", False, budget)
+            (summary,) = summarise(paths, Request((), counts=True, trails=False, by_source=False))
+            return bool(summary.counts.min() > 0 and summary.counts.sum(dtype=float) <= paths_max)
         return False
 
     def _ends(self, execution: Execution, row: Chunk) -> IntArray | None:
