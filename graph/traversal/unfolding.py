@@ -17,6 +17,7 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct, spans
 from rayft.graph.traversal.components import strong_components
+from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX, UFUNCS, Fold, MustListError, PathSet
 from rayft.graph.traversal.propagation import Moves, propagate_best
 from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, stable_order
@@ -125,7 +126,7 @@ def _inner_states(
     if len(inner.tails) > _INNER_MOVES_MAX:
         raise MustListError
     steps = _marked_steps(inner, components, by_node=paths.unique == "nodes")
-    count, size_bytes = len(components), 0
+    count, held, size_bytes = len(components), HeldMemory(paths.budget), 0
     numbers: dict[tuple[int, int], int] = {}  # by the node, and the bits of what has been used
     trails: list[tuple[int, ...]] = [()]
     moves: list[int] = []
@@ -135,7 +136,8 @@ def _inner_states(
             raise MustListError
         if not done % _STATES_PER_CHECK:
             paths.budget.check()
-            paths.budget.expect(size_bytes)
+            held.add(size_bytes)
+            size_bytes = 0
         for entry, head, needed, marked in steps.get(node, ()):
             if bits & needed or len(trail) == paths.maximum:
                 continue
@@ -185,12 +187,13 @@ def _by_length(
     offsets, terms = graph.offsets(), [_as_keys(fold) for fold in apart]
     states, values = graph.starts, [fold.first.astype(np.float64) for fold in apart]
     levels, parts, count, moves_count = [states], list[Moves](), len(states), 0
+    held = HeldMemory(paths.budget)
     while len(states) and len(parts) != maximum:
         degrees = offsets[1:].take(states) - offsets.take(states)
         if (moves_count := moves_count + int(degrees.sum())) > _MOVES_MAX:
             raise MustListError
         paths.budget.check()
-        paths.budget.expect(_MOVE_BYTES * moves_count)
+        held.add(_MOVE_BYTES * int(degrees.sum()))
         taken = graph.moves.take(spans(offsets.take(states), degrees))
         tails = np.arange(count - len(states), count).repeat(degrees)
         if is_open and len(levels) == paths.minimum:

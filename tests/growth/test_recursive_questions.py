@@ -9,6 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from rayft.graph.cypher.operators.paths.methods import cycles
+from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import CypherArgumentError, LimitError
 from tests.unit.graph.engine.engine_support import Graph, plain
@@ -158,3 +159,12 @@ def test_a_search_for_short_cycles_stays_near_its_rows():
     with patch.object(cycles, "strong_components", wraps=cycles.strong_components) as components:
         assert plain(graph.run(text)) == [[74]]
     assert len(components.call_args.args[0].nodes) == 24
+
+
+def test_the_states_of_a_summary_stay_charged_while_they_grow():
+    """A server that is short of memory stops the statement that has charged the most."""
+    charged = []
+    text = "MATCH p = (A)-[:R*]->() RETURN count(DISTINCT COST)"
+    with patch.object(Budget, "check", lambda budget: charged.append(budget.used_bytes)):
+        assert answer(text) == [80]
+    assert max(charged) > 100_000
