@@ -96,6 +96,18 @@ def answer(text, checks_max=CHECKS_MAX, **limits):
             " MATCH p = (a)-[:R*]->(Z) RETURN min(COST)",
             [30],
         ),
+        ("MATCH p = (A)-[:R*]->(Z) RETURN count(DISTINCT p)", [2**40]),
+        ("UNWIND [1, 2] AS i MATCH p = (:N {id: 38})-[:R*]->(Z) RETURN count(DISTINCT p)", [4]),
+        ("MATCH (A)-[:R*]->(x) WHERE COUNT { (x)-[:R]->() } > 2 RETURN x LIMIT 1", []),
+        ("MATCH (A)-[:R*]->(x) WHERE NOT (x)-->() RETURN x.id LIMIT 1", [40]),
+        (
+            "MATCH (A)-[q:R*]->(Z) RETURN round(sum(reduce(s = 1.0, r IN q | s * r.w / 3)), 9)",
+            [1.0],
+        ),
+        (  # a single path is rounded as it is written
+            "MATCH (:N {id: 38})-[q:R* {w: 1}]->(Z) RETURN sum(reduce(s = 1.0, r IN q | s * r.w / 10))",
+            [0.01],
+        ),
         ("MATCH (A)-[:R*]->(x) WITH DISTINCT x SET x.seen = true RETURN count(*)", [40]),
     ],
 )

@@ -40,11 +40,17 @@ from rayft.graph.cypher.rules.paths.needs import PathNeeds, needs_of
 from rayft.graph.cypher.rules.paths.ranking import ranked
 from rayft.graph.cypher.rules.paths.readers import (
     Exit,
+    counting_paths_once,
     outer_rows,
     until_consumer,
     until_reduced,
 )
-from rayft.graph.cypher.rules.paths.searches import needs_only_ends, searched, searches_each_row
+from rayft.graph.cypher.rules.paths.searches import (
+    first_match,
+    needs_only_ends,
+    searched,
+    searches_each_row,
+)
 from rayft.graph.cypher.rules.paths.shapes import common_ends, follows_paths, on_cycles
 from rayft.graph.cypher.rules.paths.summaries import fused, summarised
 from rayft.graph.cypher.rules.paths.uses import PathUses
@@ -107,6 +113,9 @@ class _MethodChooser:
             return step, readers
         if step.is_short:
             return self._reduced(step, readers, is_many=False) or (step, readers)
+        if (search := first_match(step, readers)) is not None:
+            return search, readers
+        readers = counting_paths_once(step, readers)
         best = ranked(step, readers, self._fresh)
         if best is None or not isinstance(consumer, p.Top):
             found = self._reduced(step, readers, is_many=is_many) or common_ends(step, readers)

@@ -8,19 +8,21 @@ does not take each row by itself. It decides whether duplicates matter.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import prod
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.aggregates import heeds_duplicates
 from rayft.graph.cypher.algebra.columns import bound_by, read_for, wanted_inside
 from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
+from rayft.graph.cypher.algebra.properties import is_single
 from rayft.graph.cypher.rules.top import rows_wanted
 from rayft.graph.cypher.syntax import Literal, Variable
 from rayft.graph.cypher.syntax.variables import Names
 
 __all__ = [
     "Exit",
+    "counting_paths_once",
     "ignores_duplicates",
     "needed_below",
     "outer_rows",
@@ -80,6 +82,25 @@ def until_reduced(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | Non
         item = p.AggregateItem(first, "max" if descending else "min", (Variable(first),), False)
     keys = tuple((name, Variable(name)) for name in sorted(names - {item.name}))
     return passed, p.Aggregation(p.Argument(), keys, (item,))
+
+
+def counting_paths_once(step: p.VariableExpand, readers: list[p.Plan]) -> list[p.Plan]:
+    """The readers with ``count(p)`` for ``count(DISTINCT p)``, if no path can come twice."""
+    passed, consumer = until_consumer(readers)
+    if not isinstance(consumer, p.Aggregation) or any(type(each) is Exit for each in readers):
+        return readers
+    keeps_rows = all(isinstance(each, (p.BuildPath, p.Filter, p.SemiApply)) for each in passed)
+    if not keeps_rows or not is_single(step.input):
+        return readers
+    builders = [each for each in passed if isinstance(each, p.BuildPath)]
+    paths = [(Variable(e.variable),) for e in builders if step.relationship in e.relationships]
+    items = tuple(
+        replace(item, distinct=False)
+        if item.function == "count" and item.arguments in paths
+        else item
+        for item in consumer.aggregates
+    )
+    return [*passed, replace(consumer, aggregates=items), *readers[len(passed) + 1 :]]
 
 
 def _as_consumer(owner: p.Plan, outer: Sequence[p.Plan]) -> p.Plan | None:

@@ -14,13 +14,15 @@ from rayft.graph.cypher.plan.walk import (
 )
 from rayft.graph.cypher.rules.paths.needs import PathNeeds
 from rayft.graph.cypher.rules.paths.readers import (
+    Exit,
     ignores_duplicates,
     needed_below,
+    until_consumer,
     until_reduced,
 )
 from rayft.graph.cypher.rules.paths.shapes import cycle_test, follows_paths, is_alike
 
-__all__ = ["needs_only_ends", "searched", "searches_each_row"]
+__all__ = ["first_match", "needs_only_ends", "searched", "searches_each_row"]
 
 # The search for trails that reach the lower bound recurses once for each of its relationships.
 _MINIMUM_MAX = 16
@@ -42,6 +44,21 @@ def searched(step: p.VariableExpand, needs: PathNeeds, readers: list[p.Plan]) ->
     return replace(
         step, pooled=pooled and (step.input.rows > 1 or follows_paths(step)) and not shows_order
     )
+
+
+def first_match(step: p.VariableExpand, readers: list[p.Plan]) -> p.Plan | None:
+    """A search below LIMIT 1, which cannot tell how many paths lead to an end."""
+    _, limit = until_consumer(readers)
+    if not isinstance(limit, p.Limit) or limit.limit != s.Literal(1) or limit.skip is not None:
+        return None
+    if not step.ends_like_walks or not _search_pays(step):
+        return None
+    ends = [at for at, each in enumerate(readers) if isinstance(each, (Exit, p.Project))]
+    if not ends or not isinstance(last := readers[ends[0]], p.Project):
+        return None
+    if step.relationship in needed_below(readers[: ends[0] + 1], frozenset(dict(last.items))):
+        return None
+    return replace(step, relationship=None, end_test=None, reach=True)
 
 
 def _search_pays(step: p.VariableExpand) -> bool:

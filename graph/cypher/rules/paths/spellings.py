@@ -97,6 +97,7 @@ class PathScope:
             case s.Reduce(total, initial, name, source, body) if listed := self.list_of(source):
                 body = substitute(body, {s.Variable(name): listed.value})
                 update = _update_of(body, s.Variable(total))
+                update = update or _scaled_product(body, s.Variable(total), initial)
                 return self._fold(listed, initial, update) if update else None
             case s.Binary("+" | "*" as operator, left, right):
                 for whole, operand in ((left, right), (right, left)):
@@ -191,6 +192,18 @@ def _update_of(body: s.Expression, total: s.Variable) -> _Update | None:
         case s.Case(None, ((test, then),), s.Expression() as otherwise):
             if total in (then, otherwise):
                 return _conditional_update(test, then, otherwise, total)
+    return None
+
+
+def _scaled_product(body: s.Expression, total: s.Variable, initial: s.Expression) -> _Update | None:
+    """The update by ``share * r.percent / 100``, if that is sure to divide floats."""
+    match body:
+        case s.Binary("/", product, s.Literal(divisor)) if type(divisor) in (int, float):
+            begins_as_float = isinstance(initial, s.Literal) and type(initial.value) is float
+            inner = _update_of(product, total)
+            if inner and inner.operator == "*" and (begins_as_float or type(divisor) is float):
+                factor = s.Binary("/", inner.operand, s.Literal(float(divisor)))
+                return _Update("*", factor, in_order=False)
     return None
 
 

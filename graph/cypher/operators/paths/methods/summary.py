@@ -51,6 +51,8 @@ _NODES_PER_END = 16
 _CONTINUED_ROW_COST = 64
 # A larger total might overflow in a later product, where the value of each path would not.
 _LARGE_TOTAL = 1 << 40
+# A total of floats that a summary would round differently is listed up to this many paths.
+_EXACT_TOTAL_PATHS = 1 << 13
 
 
 class _Sharing(Enum):
@@ -137,8 +139,11 @@ class PathSummaryOperator(PathMethodOperator):
         if plan.added and not route and _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
         folds = [self.fold_of(execution, group, paths, at) for at in range(len(plan.measures))]
-        if any(map(partial(_may_round_otherwise, way=way), plan.measures, folds)):
-            listed = self.listed_if_few(execution, group, MANY_PATHS)
+        pairs = zip(plan.measures, folds, strict=True)
+        if inexact := [each for each, fold in pairs if _may_round_otherwise(each, fold, way)]:
+            # The order of a sum over many rows is not defined anyway.
+            paths_max = _EXACT_TOTAL_PATHS if all(each.is_total for each in inexact) else MANY_PATHS
+            listed = self.listed_if_few(execution, group, paths_max)
             if listed is not None:
                 return listed
         measures = [*zip(folds, map(_wanted, plan.measures, folds), strict=True)]
@@ -270,8 +275,8 @@ def _wanted(measure: p.PathMeasure, fold: Fold) -> str:
 
 def _may_round_otherwise(measure: p.PathMeasure, fold: Fold, way: _Sharing) -> bool:
     """Whether a path's value may differ in its last digits from the value as it is written."""
-    if measure.is_total or fold.operator in ("max", "min"):
-        return False  # the order of a sum over rows is not defined, and comparisons are exact
+    if fold.operator in ("max", "min"):
+        return False  # comparisons are exact
     return (way is _Sharing.BACKWARDS or not measure.fold.in_order) and fold.has_fractions
 
 
