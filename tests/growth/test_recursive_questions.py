@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
+import rayft
 from rayft.graph.cypher.operators.paths.methods import cycles
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import QueryLimits
@@ -105,7 +106,8 @@ def answer(text, checks_max=CHECKS_MAX, **limits):
             [1.0],
         ),
         (  # a single path is rounded as it is written
-            "MATCH (:N {id: 38})-[q:R* {w: 1}]->(Z) RETURN sum(reduce(s = 1.0, r IN q | s * r.w / 10))",
+            "MATCH (:N {id: 38})-[q:R* {w: 1}]->(Z)"
+            " RETURN sum(reduce(s = 1.0, r IN q | s * r.w / 10))",
             [0.01],
         ),
         ("MATCH (A)-[:R*]->(x) WITH DISTINCT x SET x.seen = true RETURN count(*)", [40]),
@@ -180,3 +182,15 @@ def test_the_states_of_a_summary_stay_charged_while_they_grow():
     with patch.object(Budget, "check", lambda budget: charged.append(budget.used_bytes)):
         assert answer(text) == [80]
     assert max(charged) > 100_000
+
+
+@pytest.mark.extended
+def test_paths_that_come_once_for_each_row_of_earlier_transactions():
+    start = "UNWIND [1, 2] AS i CALL (i) { CREATE () } IN TRANSACTIONS"
+    start += " MATCH p = (:N {id: 0})-[:R*]->()"
+    totals = "UNWIND relationships(p) AS r WITH p, sum(r.w) AS c RETURN min(c)"
+    with rayft.open() as db:
+        db.query("CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE")
+        db.query("CREATE (:N {id: 0})-[:R {w: 1}]->()-[:R {w: 1}]->()")
+        assert db.query(f"{start} RETURN count(DISTINCT p)").single()[0] == 2
+        assert db.query(f"{start} {totals}").single()[0] == 2

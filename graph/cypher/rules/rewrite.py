@@ -76,7 +76,10 @@ RULES: dict[str, _Rule] = {
     "top_below_joins": _after_one_row(top_below_joins, p.Limit),
     "separate_aggregates": _at_each_node(separate_aggregates, p.Aggregation),
     "path_methods": _with_any(
-        lambda plan, _: path_methods(plan), p.Repeat, p.ShortestPath, p.VariableExpand
+        lambda plan, given: path_methods(plan, given.one_row),
+        p.Repeat,
+        p.ShortestPath,
+        p.VariableExpand,
     ),
     "prune_columns": lambda plan, given: prune_columns(plan, given.names),
     "unread_optionals": _with_any(lambda plan, _: unread_optionals(plan), p.Optional),

@@ -28,6 +28,7 @@ from itertools import count
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.properties import is_single
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan.walk import (
     chain_of,
@@ -66,13 +67,17 @@ _MANY_ROWS = 16
 _Rewritten = tuple[p.Plan, list[p.Plan]]
 
 
-def path_methods(plan: p.Plan) -> p.Plan:
-    """The plan with the cheapest method for each expansion of variable length."""
-    return _MethodChooser().visit(plan, [])[0]
+def path_methods(plan: p.Plan, one_row: bool) -> p.Plan:
+    """The plan with the cheapest method for each expansion of variable length.
+
+    ``one_row`` says whether the plan begins with a single row.
+    """
+    return _MethodChooser(one_row).visit(plan, [])[0]
 
 
 class _MethodChooser:
-    def __init__(self) -> None:
+    def __init__(self, one_row: bool) -> None:
+        self._one_row = one_row
         self._numbers = count(1)
 
     def _fresh(self, prefix: str) -> str:
@@ -115,8 +120,9 @@ class _MethodChooser:
             return self._reduced(step, readers, is_many=False) or (step, readers)
         if (search := first_match(step, readers)) is not None:
             return search, readers
-        readers = counting_paths_once(step, readers)
-        best = ranked(step, readers, self._fresh)
+        runs_once = self._one_row and is_single(step.input)
+        readers = counting_paths_once(step, readers) if runs_once else readers
+        best = ranked(step, readers, self._fresh, runs_once=runs_once)
         if best is None or not isinstance(consumer, p.Top):
             found = self._reduced(step, readers, is_many=is_many) or common_ends(step, readers)
             if found is not None:

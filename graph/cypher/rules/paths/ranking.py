@@ -14,7 +14,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import PROJECTIONS, bound_by, read_for
 from rayft.graph.cypher.algebra.effects import asserts, is_random_step
-from rayft.graph.cypher.algebra.properties import drops_no_rows, is_single
+from rayft.graph.cypher.algebra.properties import drops_no_rows
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan.walk import own_parts, stacked
 from rayft.graph.cypher.rules.paths.needs import wanted_of
@@ -29,10 +29,14 @@ _FILTERS = (p.Filter, p.SemiApply)
 
 
 def ranked(
-    step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
+    step: p.VariableExpand,
+    readers: Sequence[p.Plan],
+    fresh: Callable[[str], str],
+    *,
+    runs_once: bool,
 ) -> p.Plan | None:
     """A step that gives the best paths in place of an expansion, if its readers need no others."""
-    passed, top = until_consumer(_without_regrouping(step, readers))
+    passed, top = until_consumer(_without_regrouping(step, readers) if runs_once else readers)
     match top:
         case p.Aggregation(_, (), (p.AggregateItem(name, "max" | "min" as function, (value,)),)):
             passed.append(p.Extend(p.Argument(), ((name, value),)))
@@ -131,7 +135,7 @@ def _without_regrouping(step: p.VariableExpand, readers: Sequence[p.Plan]) -> Se
             whole = s.Variable(path.variable)
             lists = call("nodes", whole), call("relationships", whole)
             parts = {whole, *map(s.Variable, path.nodes)}
-            is_once = is_single(step.input) and all(type(e) in _FILTERS for e in earlier)
+            is_once = all(type(e) in _FILTERS for e in earlier)
             if (
                 is_once
                 and step.minimum

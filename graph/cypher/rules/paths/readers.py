@@ -15,7 +15,6 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.aggregates import heeds_duplicates
 from rayft.graph.cypher.algebra.columns import bound_by, read_for, wanted_inside
 from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
-from rayft.graph.cypher.algebra.properties import is_single
 from rayft.graph.cypher.rules.top import rows_wanted
 from rayft.graph.cypher.syntax import Literal, Variable
 from rayft.graph.cypher.syntax.variables import Names
@@ -85,12 +84,15 @@ def until_reduced(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | Non
 
 
 def counting_paths_once(step: p.VariableExpand, readers: list[p.Plan]) -> list[p.Plan]:
-    """The readers with ``count(p)`` for ``count(DISTINCT p)``, if no path can come twice."""
+    """The readers with ``count(p)`` for ``count(DISTINCT p)``, if none repeats a row.
+
+    The expansion must have a single input row.
+    """
     passed, consumer = until_consumer(readers)
     if not isinstance(consumer, p.Aggregation) or any(type(each) is Exit for each in readers):
         return readers
     keeps_rows = all(isinstance(each, (p.BuildPath, p.Filter, p.SemiApply)) for each in passed)
-    if not keeps_rows or not is_single(step.input):
+    if not keeps_rows:
         return readers
     builders = [each for each in passed if isinstance(each, p.BuildPath)]
     paths = [(Variable(e.variable),) for e in builders if step.relationship in e.relationships]
