@@ -28,6 +28,7 @@ from rayft.actors.tools.transfer.sources.address import (
     PASSWORD_VARIABLE,
     SourceAddress,
     SourceLogin,
+    has_password,
     is_address,
 )
 
@@ -59,6 +60,8 @@ class FileOrAddress(click.Path):
 
     def convert(self, value: Any, param: Any, ctx: Any) -> Any:
         if not isinstance(value, str) or "://" not in value:
+            if has_password(str(value)) and not os.path.exists(value):
+                self.fail("name a database by an address, such as postgresql://USER@HOST/NAME")
             return super().convert(value, param, ctx)
         if is_address(value) and value.partition("://")[0] not in SCHEMES:
             try:

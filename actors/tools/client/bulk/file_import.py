@@ -39,6 +39,7 @@ from rayft.actors.tools.transfer.sources.address import (
     PASSWORD_VARIABLE,
     SourceAddress,
     SourceLogin,
+    has_password,
     is_address,
 )
 from rayft.actors.tools.transfer.sources.external import ExternalSources
@@ -148,7 +149,7 @@ def _location(given: str | os.PathLike[str]) -> Location:
     path = Path(given).expanduser()
     if path.exists():
         return path
-    if re.search(r"\w:/", str(path)):  # the message must not repeat a password
+    if re.search(r"\w:/", str(path)) or has_password(str(path)):  # no message repeats a password
         raise FrameError(
             "pass an address as a string that begins with its scheme. Nothing was written."
         )

@@ -22,6 +22,7 @@ __all__ = [
     "PASSWORD_VARIABLE",
     "SourceAddress",
     "SourceLogin",
+    "has_password",
     "is_address",
     "library",
     "reading",
@@ -46,6 +47,7 @@ _OF_WEB: Final = re.compile(
 )
 _OF_STORE: Final = re.compile(r"(?P<host>[\w.-]+)(?P<path>/.*)?", re.DOTALL)
 _SECRET_NAME: Final = re.compile(r"passw|pwd|secret|token|scram", re.IGNORECASE)
+_PASSWORD_SETTING: Final = re.compile(r"(?:password|pwd) *=", re.IGNORECASE)
 _HIDDEN: Final = "***"
 
 
@@ -84,6 +86,10 @@ class SourceAddress:
         parts = found.groupdict("")
         user, _, password = map(unquote, parts.get("login", "").partition(":"))
         address = cls(scheme, parts["host"], parts["path"], parts.get("query", ""), user, password)
+        if address.is_database and has_password(unquote(str(address))):
+            raise FileProblem(
+                "the address is not valid. Put ? before its first parameter, and & before the next"
+            )
         if _HIDDEN in (address.user, address.query):
             raise FileProblem(
                 f"a mapping does not save the login or query of {address}, which may be secret. "
@@ -129,6 +135,11 @@ class SourceAddress:
 def is_address(text: object) -> bool:
     """Whether an argument is an address, and not the name of a local file."""
     return isinstance(text, str) and _SCHEME.match(text) is not None
+
+
+def has_password(text: str) -> bool:
+    """Whether a text sets a password, as the connection strings of libpq and ODBC do."""
+    return _PASSWORD_SETTING.search(text) is not None
 
 
 def library(module: str, purpose: str, packages: str) -> ModuleType:

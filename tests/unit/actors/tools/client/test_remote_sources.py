@@ -133,7 +133,13 @@ def test_an_address_shows_no_secret(text, shown, password):
 
 @pytest.mark.parametrize(
     "text",
-    ["oracle://a:secret@h", "s3://a:secret@b/c", "mysql://a:secret", Path("mysql://a:secret@h")],
+    [
+        "oracle://a:secret@h",
+        "s3://a:secret@b/c",
+        "mysql://a:secret",
+        Path("mysql://a:secret@h"),
+        "dbname=shop password=secret",
+    ],
 )
 def test_a_wrong_address_is_not_repeated(db, text):
     with pytest.raises(rayft.FrameError) as raised:
@@ -157,6 +163,12 @@ def test_a_missing_library_is_named(db, web, monkeypatch, source, module, packag
     monkeypatch.setitem(sys.modules, module, None)
     with pytest.raises(rayft.FrameError, match=f"pip install {package}"):
         db.import_files(source.format(f"127.0.0.1:{web.server_port}"))
+
+
+@pytest.mark.parametrize("rest", ["&password=secret", ";pwd=secret", "?user=a?password=secret"])
+def test_a_misplaced_password_is_refused(rest):
+    with pytest.raises(FileProblem, match="before its first parameter"):
+        SourceAddress.parse(f"postgresql://host/db{rest}")
 
 
 def test_an_upload_does_not_follow_the_metadata_of_a_lake(tmp_path):
