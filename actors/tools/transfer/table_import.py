@@ -18,7 +18,14 @@ from rayft.actors.tools.transfer.mapping.model import TableMapping
 from rayft.actors.tools.transfer.tables.table import Table
 from rayft.graph.cypher.syntax.literals import quoted_name, shown
 
-__all__ = ["constrain_keys", "import_tables", "repeated_keys", "sources_of", "unique_keys"]
+__all__ = [
+    "constrain_keys",
+    "has_range_index",
+    "import_tables",
+    "repeated_keys",
+    "sources_of",
+    "unique_keys",
+]
 
 _INDEXES: Final = "SHOW RANGE INDEXES YIELD labelsOrTypes, properties"
 
@@ -92,6 +99,10 @@ def unique_keys(database: Database) -> list[Key]:
     return [(one.owner, one.properties) for one in constraints if one.of_nodes and one.is_unique]
 
 
+def has_range_index(database: Database, label: str, key: Sequence[str]) -> bool:
+    return [[label], list(key)] in rows_if_allowed(database, _INDEXES)
+
+
 def _unconstrained_keys(database: Database, tables: Sequence[MappedTable]) -> list[Key]:
     keys: dict[Key, None] = {}
     for mapping in (table.mapping for table in tables):
@@ -106,7 +117,7 @@ def _unconstrained_keys(database: Database, tables: Sequence[MappedTable]) -> li
 def repeated_keys(database: Database, tables: Sequence[MappedTable]) -> Iterator[str]:
     """For a dry run, yield a line for each key that ``constrain_keys`` would fail on."""
     for label, key in _unconstrained_keys(database, tables):
-        if [[label], list(key)] in rows_if_allowed(database, _INDEXES):
+        if has_range_index(database, label, key):
             continue
         values = [f"n.{quoted_name(name)}" for name in key]
         query = (

@@ -1,18 +1,20 @@
 """The types that properties have in the graph, so that a later delivery of a table keeps them.
 
 A type constraint decides. Without one, the oldest values of a property do. They may be mixed,
-because a cell that did not fit has kept its own type: such a value says nothing about the column.
+because a cell that did not fit has kept its own type: such a value only counts if the very oldest
+value has that type, too.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Sequence
 from functools import cached_property
-from typing import Any, Final
+from typing import Final
 
 from rayft.actors.tools.transfer.cluster import Database, rows_if_allowed
 from rayft.actors.tools.transfer.constraints import Constraint, read_constraints
+from rayft.actors.tools.transfer.table_import import has_range_index
 from rayft.actors.tools.transfer.tables.cell_forms import types_of_text
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING
 from rayft.actors.tools.transfer.unfinished import first_imported_id
@@ -41,8 +43,8 @@ _RELATIONSHIPS: Final = "(a)-[x:{}]->(b) WHERE id(a) < $node AND id(b) < $node A
 _SAMPLE: Final = """
 MATCH {pattern} WITH x.{name} AS v SKIP 0
 WITH v WHERE v IS NOT NULL WITH v LIMIT 1000
-RETURN valueType(v), count(*),
-    collect(CASE WHEN v IS :: STRING THEN left(v, 40) WHEN v IS :: FLOAT THEN v END)
+RETURN collect(valueType(v)),
+    collect(CASE WHEN v IS :: STRING THEN left(v, 40) WHEN v IS :: FLOAT THEN v ELSE 0 END)
 """
 
 
@@ -73,6 +75,9 @@ class GraphTypes:
         link = first_imported_id(self._database, of_nodes=False)
         return {"node": first_imported_id(self._database), "link": link}
 
+    def is_indexed(self, label: str, name: str) -> bool:
+        return has_range_index(self._database, label, (name,))
+
     def type_of(self, owner: str, name: str, *, of_nodes: bool) -> str:
         """The type of the property ``name`` of a label or type; empty if the graph has none."""
         if not name or owner not in (self.labels if of_nodes else self.relationship_types):
@@ -88,17 +93,20 @@ class GraphTypes:
                 return _COLUMN_TYPES[one.types]
         pattern = (_NODES if of_nodes else _RELATIONSHIPS).format(quoted_name(owner))
         query = _SAMPLE.format(pattern=pattern, name=quoted_name(name))
-        return _prevailing_type(self._database.run(query, self._first_imported_ids))
+        return _prevailing_type(*self._database.run(query, self._first_imported_ids)[0])
 
 
-def _prevailing_type(sample: Iterable[list[Any]]) -> str:
-    """The column type that explains most values, from each type's name, count and values."""
+def _prevailing_type(type_names: Sequence[str], values: Sequence[str | float]) -> str:
+    """The column type that explains most values of a sample, which begins with the oldest."""
     votes: Counter[str] = Counter()
-    for name, count, values in sorted(sample, key=lambda row: row[0]):
+    for name, value in zip(type_names, values, strict=True):
         kind = _COLUMN_TYPES.get(name.removesuffix(" NOT NULL"), "")
-        if kind == "string":  # "x5" is text in any column, but "5" only in a column of text
-            count = sum(bool(types_of_text(text, DEFAULT_READING)) for text in values)
-        elif kind == "double":  # likewise 2.5 and 2.0
-            count = sum(number.is_integer() for number in values)
-        votes[kind] += count
+        votes[kind] += name == type_names[0] or not _may_be_misfit(value)
     return max(votes, key=lambda kind: (votes[kind], kind != "string"), default="")
+
+
+def _may_be_misfit(value: str | float) -> bool:
+    """Whether a column of integers could have given a text or float: x5 and 2.5, but not 2.0."""
+    if isinstance(value, str):
+        return not types_of_text(value, DEFAULT_READING)
+    return not float(value).is_integer()

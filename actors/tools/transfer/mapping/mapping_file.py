@@ -25,7 +25,7 @@ from rayft.actors.tools.transfer.sources.external import ExternalSources
 from rayft.actors.tools.transfer.sources.sql_tables import TableRequest
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column, is_type
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
-from rayft.actors.tools.transfer.tables.table import Table
+from rayft.actors.tools.transfer.tables.table import RAY_PART, Table
 from rayft.actors.tools.transfer.tables.type_guess import DATABASE_NULLS
 from rayft.actors.tools.transfer.typed_text import UNKNOWN_DECIMAL, Reading
 
@@ -151,6 +151,24 @@ class MappingFile:
             group = [SourceAddress.parse(n) if is_address(n) else folder / n for n in names]
             yield group, [entry for entry in self._entries if entry.files == names]
 
+    def _tables_of(self, entry: _Entry, tables: Sequence[Table]) -> list[Table]:
+        """The tables with an entry's name. Its files decide between several."""
+        file_names = [Path(name).name for name in entry.files]
+
+        def has_file_names(table: Table) -> bool:
+            groups = filter(None, (table.sources, table.paths))
+            return any([Path(one).name for one in group] == file_names for group in groups)
+
+        named = [table for table in tables if table.name == entry.table]
+        named = named or [table for table in tables if table.part == entry.table]
+        if not named and re.fullmatch(RAY_PART, entry.table):  # as 0.6.0 named files of Ray Data
+            named = list(filter(has_file_names, tables))
+        named = [table for table in named if table.query == entry.query]
+        named = list(filter(has_file_names, named)) or named
+        own = _absolute([n if is_address(n) else self._path.parent / n for n in entry.files])
+        exact = [t for t in named if own and own in (_absolute(t.sources), _absolute(t.paths))]
+        return exact or named
+
     def mappings(self, tables: Sequence[Table]) -> list[tuple[Table, TableMapping]]:
         """Pair each mapping with its table.
 
@@ -158,17 +176,12 @@ class MappingFile:
         """
         found = []
         for entry in self._entries:
-            named = [table for table in tables if table.name == entry.table]
-            named = named or [table for table in tables if table.part == entry.table]
-            named = [table for table in named if table.query == entry.query]
+            named = self._tables_of(entry, tables)
             if entry.query and not named:
                 raise FileProblem(
                     f"{self._path}: the query of {entry.table!r} needs PostgreSQL, MySQL or SQLite "
                     "as its source, and a name that no other query has"
                 )
-            own = [Path(name).name for name in entry.files]
-            named = [t for t in named if [Path(one).name for one in t.sources] == own] or named
-            named = [table for table in named if tuple(table.sources) == entry.files] or named
             if len(named) != 1:
                 there = ", ".join(table.name for table in tables) or "none"
                 raise FileProblem(
@@ -274,6 +287,11 @@ def save_mapping(
         document, sort_keys=False, allow_unicode=True, default_flow_style=None, width=100
     )
     path.write_text(text, "utf-8")
+
+
+def _absolute(sources: Sequence[Path | str]) -> list[str]:
+    """Paths and addresses in a form in which they can be compared."""
+    return [one if isinstance(one, str) else os.path.abspath(one) for one in sources]
 
 
 def _conventions(columns: Mapping[str, Column]) -> tuple[str, str]:

@@ -286,10 +286,18 @@ class _Proposer:
             if one.is_unique and one.of_nodes and (one.owner,) == draft.labels[:1]
             if columns.keys() >= set(one.properties)
         ]
-        ids = [(name,) for name in draft.own_ids(self._others(draft))]
+        others = self._others(draft)
+        ids = [(name,) for name in draft.own_ids(others)]
+        if keys and ids and ids[0] not in keys:
+            # An import gives its key no constraint if an index is there already.
+            (name,) = ids[0]
+            is_unique = profile.distinct_share(name) == 1
+            if is_unique and self._types.is_indexed(draft.labels[0], profile.columns[name].name):
+                return ids[0]
         # A unique property may be optional, as an email address is. Then it identifies no row.
         keys = [key for key in keys if key in ids[:1] or all(map(profile.is_filled, key))]
-        return next((key for key in (*ids, *keys) if key in keys), ())
+        referred_to = [(draft.natural_key(others),)] if others else []
+        return next((key for key in (*ids, *referred_to, *keys) if key in keys), ())
 
     def _ask_about_columns(self, draft: Draft) -> None:
         profile, table = draft.profile, draft.profile.table.name

@@ -1,6 +1,6 @@
 """Writes a ``Difference`` to the graph, in batches, with deletions last.
 
-Only an entity whose unique value another one takes over is deleted earlier, just before that.
+Only an entity whose unique value another one takes over is deleted earlier, before the updates.
 
 Each batch has an idempotency key. No progress is recorded in the graph, where triggers and the
 change stream would see it: a refresh that was cut off finds a smaller difference the next time.

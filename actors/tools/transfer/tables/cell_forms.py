@@ -7,7 +7,7 @@ from typing import Final
 
 from rayft.actors.tools.transfer.typed_text import MONTH_NAMES, Reading
 
-__all__ = ["PATTERNS", "Form", "types_of_text"]
+__all__ = ["PATTERNS", "TEXT_NAMES", "Form", "types_of_text"]
 
 _DAY: Final = r"(?:0?[1-9]|[12]\d|3[01])"
 _MONTH: Final = r"(?:0?[1-9]|1[0-2])"
@@ -42,6 +42,11 @@ _FORMS: Final[dict[Form, str]] = {
     ("localdatetime", "mdy"): rf"{_MONTH}([/-]){_DAY}\1\d{{4}}(?:{_CLOCK}(?: [AP]M)?)?",
 }
 PATTERNS: Final = {form: re.compile(text, re.ASCII) for form, text in _FORMS.items()}
+# Columns of text that can look like numbers or truth values: version 1.10, code 1E5, sex f.
+TEXT_NAMES: Final = {
+    "double": re.compile(r"(version|release|code|sku)$", re.IGNORECASE),
+    "boolean": re.compile(r"(sex|gender)$", re.IGNORECASE),
+}
 
 
 def types_of_text(text: str, reading: Reading) -> list[str]:

@@ -20,7 +20,7 @@ from neo4j.time import Date, DateTime, Time
 
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, types_of_text
+from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, types_of_text
 from rayft.actors.tools.transfer.tables.csv_blocks import joined
 from rayft.actors.tools.transfer.tables.native_values import native_value
 from rayft.actors.tools.transfer.tables.spreadsheets import unguarded
@@ -180,6 +180,8 @@ class Column:
 
     def _text_value(self, cell: str) -> Any:
         kinds = types_of_text(cell, self.reading)
+        if kinds == ["double"] and self.type != "double" and self._is_code(cell):
+            return cell
         # The parsers of numbers and dates also take what is not meant as one, such as 007 or 2024.
         is_date = self.type in kinds or (not kinds and _ISO_DAY.match(cell))
         if self.type not in _NUMBERS and (is_date or self.type not in _DATED):
@@ -188,6 +190,12 @@ class Column:
             with suppress(ValueError):
                 return parse_scalar(cell, kind, self.reading)
         return cell
+
+    def _is_code(self, cell: str) -> bool:
+        """Whether a cell only looks like a float, as the id 12E3 and the version 1.10 do."""
+        if TEXT_NAMES["double"].search(self.name):
+            return not cell.removesuffix(".0").isdigit()  # pandas writes 12.0 beside a gap
+        return _HEXADECIMAL.fullmatch(cell) is not None
 
     def _native(self, cell: Any, nested: bool) -> Any:
         """Convert a cell that has a type already, as those of Parquet files do."""
@@ -221,6 +229,7 @@ _DATED: Final = {
     "datetime": TemporalType.ZONED_DATETIME,
 }
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
+_HEXADECIMAL: Final = re.compile(r"\d+[eE]\d+")
 _EXACT_FLOAT_MAX: Final = 2**53
 # The same days recur in every block of a table.
 _parse_recurring: Final = lru_cache(maxsize=50_000)(parse_scalar)

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from neo4j.time import Date, DateTime
 
-from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, Form
+from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
 from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.actors.tools.transfer.tables.table import Table
@@ -52,15 +52,11 @@ NULL_MARKS: Final = DATABASE_NULLS | {
 }
 
 _AMOUNT: Final = re.compile(r"[$€£¥] ?-?[\d.,]+|-?[\d.,]+ ?(?:[$€£¥%]|[A-Z]{3}|[kcm]?[gml])")
-# Columns of text that can look like numbers or truth values: version 1.10, code 1E5, sex f.
-_TEXT_NAMES: Final = {
-    "double": re.compile(r"(version|release|code|sku)$", re.IGNORECASE),
-    "boolean": re.compile(r"(sex|gender)$", re.IGNORECASE),
-}
 _DATE_NAME: Final = re.compile(r"date|born|birth|datum", re.IGNORECASE)
 _NUMBERS: Final = frozenset({int, float, Decimal})
 _SEPARATED: Final = re.compile(r"\d[.,/-]\d")
 _SAMPLE: Final = 1_000
+_SAMPLE_CHARS: Final = 100
 _DECIMALS: Final = frozenset(".,")
 _FAMILIES: Final = (
     ("long", "double"),
@@ -92,6 +88,7 @@ class TypeGuess:
         self._marks: set[str] = set()
         self._natives: set[type] = set()
         self._seen = 0  # cells of text
+        self._sample: list[str] = []  # the beginnings of the first of them
         self._separated = ""  # the first cell with a separator between digits
         self._first: Any = None  # the first cell that has a value
         # Of the first cells: how many have each form, and the first one that has not.
@@ -117,6 +114,7 @@ class TypeGuess:
             self._marks.add(mark)
             del texts[mark]
         for cell in list(texts)[: max(_SAMPLE - self._seen, 0)]:
+            self._sample.append(cell[:_SAMPLE_CHARS])
             for form in self._fitting:
                 self._fitting[form] += bool(PATTERNS[form].fullmatch(cell))
             if not self._separated and _SEPARATED.search(cell):
@@ -166,7 +164,7 @@ class TypeGuess:
         if way is None:
             return self._open(column, self.conventions)
         kind = self._type(next((kind for kind, how in self._forms if how == way), ""))
-        if not self._natives and kind in _TEXT_NAMES and _TEXT_NAMES[kind].search(column.name):
+        if not self._natives and kind in TEXT_NAMES and TEXT_NAMES[kind].search(column.name):
             kind = kind if self._has_only_whole_numbers else ""
         found = self._typed(column, kind, way)
         return Guessed(found, self._note(found, bool(kind)))
@@ -187,7 +185,16 @@ class TypeGuess:
         way = self._way(ways, column, settled)
         if way is None:
             return self._open(column, ways)
-        return Guessed(replace(self._typed(column, kind, way), keeps_misfits=True))
+        adopted = replace(self._typed(column, kind, way), keeps_misfits=True)
+        is_mixed = self._natives and self._seen and guessed.column.type == NATIVE
+        # If a typed file has "7" beside 7, the first import has kept each as it was.
+        return guessed if is_mixed and self._may_change_text(adopted) else Guessed(adopted)
+
+    def _may_change_text(self, column: Column) -> bool:
+        """Whether reading the cells as ``column`` may turn a text into another value or null."""
+        if self._seen > _SAMPLE or (self._marks and self._given_nulls is None):
+            return True
+        return any(type(column.value(text)) is not str for text in self._sample)
 
     def _likely_ways(self, kind: str) -> set[str]:
         """The ways of writing a type that fit most cells; none if the way does not matter."""

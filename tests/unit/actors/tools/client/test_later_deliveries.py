@@ -53,6 +53,7 @@ def values(db, expression="n.v", pattern="(n:Item)"):
         ("1.10 2.0-rc", "1.10 2.5", ["1.10", "2.5"]),
         ("01067 10115", "20095 10115", ["20095", "10115"]),
         ("1 2", "1 x5 007 2.5 3.0", [1, "x5", "007", 2.5, 3]),
+        ("1 2", "1 12E3 1e999 1e+05", [1, "12E3", "1e999", 100000]),
         ("1,5 2", "1 2", [1.0, 2.0]),
         ("1,5 2", "1,5 open", [1.5, "open"]),
         ("true false", "true maybe", [True, "maybe"]),
@@ -65,6 +66,39 @@ def test_a_refresh_keeps_the_types_of_the_graph(db, first, second, expected):
     db.refresh_files(column(second))
     assert repr(values(db)) == repr(expected)
     assert db.refresh_files("items.csv").unchanged == len(expected)
+
+
+@pytest.mark.parametrize("cells", ['1 2 3 "7" "1.10"', '1 "x" "NA"', 'true false "yes"'])
+def test_a_refresh_from_the_same_typed_file_changes_nothing(db, cells):
+    rows = " ".join(f'{{"id":{n},"v":{cell}}}' for n, cell in enumerate(cells.split()))
+    db.import_files(write(rows, "items.jsonl"))
+    assert db.refresh_files("items.jsonl").changed == 0
+
+
+@pytest.mark.parametrize(
+    ("first", "expected"), [("a b c", ["1.10", "2", "3"]), ("0,5 1,5 2,5", [1.1, 2.0, 3.0])]
+)
+def test_one_stray_integer_does_not_decide_the_type(db, first, expected):
+    db.import_files(column(first))
+    db.query("MATCH (n {id: 3}) SET n.v = 0")
+    db.refresh_files(column("1.10 2 3"))
+    assert repr(values(db)) == repr(expected)
+
+
+def test_a_version_among_integers_keeps_its_digits(db):
+    db.import_files(write("id,version 1,1"))
+    db.import_files(write("id,version 2,1.10 3,2"))
+    assert values(db, "n.version") == [1, "1.10", 2]
+
+
+@pytest.mark.parametrize("key", ["id", "name"])
+def test_another_unique_property_does_not_replace_the_key(db, key):
+    db.query("CREATE INDEX FOR (n:Item) ON (n.id)")
+    db.query("CREATE CONSTRAINT FOR (n:Item) REQUIRE n.mail IS UNIQUE")
+    write("id,item 1,Ada 2,Bob 3,Bob", "sales.csv")
+    db.import_files(write(f"{key},mail Ada,a Bob,b"), "sales.csv")
+    done = db.refresh_files(write(f"{key},mail Ada,c Bob,b"), "sales.csv")
+    assert (done.added, done.changed, done.removed) == (0, 1, 0)
 
 
 def test_a_second_import_and_a_type_constraint_keep_types(db):
@@ -135,6 +169,23 @@ def test_a_mapping_without_a_decimal_separator_does_not_guess_one(db):
     Path("m.yaml").write_text(mapping % "{type: double, decimal: ','}")
     db.refresh_files("items.csv", mapping="m.yaml")
     assert values(db) == [2000]
+
+
+@pytest.mark.parametrize(
+    ("table", "file"), [("data", "part-0"), (f"3_{'9f' * 16}_000000_000000",) * 2]
+)
+def test_old_and_new_mappings_tell_data_sets_of_one_name_apart(db, table, file):
+    entries = []
+    for label in "AB":
+        Path(label, "data").mkdir(parents=True)
+        pq.write_table(pa.table({"id": [label]}), path := f"{label}/data/{file}.parquet")
+        entry = {"table": table, "files": [path], "labels": [label], "columns": {"id": "string"}}
+        entries.append(entry)
+    Path("old.yaml").write_text(str({"tables": entries}))  # 0.6.0 named the parts
+    db.import_files(mapping="old.yaml")
+    assert values(db, "labels(n)[0] + n.id", "(n)") == ["AA", "BB"]
+    db.import_files(nodes={"A": "A/data", "B": "B/data"}, save_mapping="new.yaml")
+    assert db.refresh_files(mapping="new.yaml").unchanged == 2
 
 
 def test_a_mapping_names_a_data_set_and_not_its_parts(db, address):
