@@ -28,6 +28,7 @@ def filled(kind, **given):
     for number, field in enumerate(structs.fields(kind), 1):
         other = {bool: True, int: number + 10, bytes: b"\xa0", str: field.name, list[str]: ["a"]}
         other |= {list[str] | None: ["b"], TokenUser | None: TokenUser("ada", ("reader",))}
+        other[list[int]] = [number]
         values[field.name] = other.get(field.type, STATEMENT)
     return kind(**{**values, **given})
 
