@@ -37,6 +37,9 @@ _DETAILS: dict[type, tuple[str, ...]] = {
 def operand_key(value: s.Expression, numbers: Mapping[str, int]) -> tuple[bool, int, _Structure]:
     """The sort key of a side of a comparison, sum or product."""
     nodes = descendants(value)
+    if isinstance(value, s.FunctionCall) and value.name == "elementid":
+        # Only on the left side does it also equal an id in the form of older versions.
+        return False, 0, _structure(nodes, numbers)
     reads_row = any(isinstance(node, (s.Variable, s.CaseSubject, *PATTERNS)) for node in nodes)
     rank = _OPERAND_RANKS.get(type(value), _COMPUTED_RANK)
     return not reads_row, rank, _structure(nodes, numbers)
