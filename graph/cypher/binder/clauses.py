@@ -25,9 +25,9 @@ from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher.runtime.procedure import Procedures, find_procedure
 from rayft.graph.cypher.syntax.kinds import ANY, MAP, common, element
 from rayft.graph.cypher.syntax.trees import aggregates, declared_anew
-from rayft.graph.cypher.syntax.variables import with_children
+from rayft.graph.cypher.syntax.variables import descendants, with_children
 
-__all__ = ["BoundQuery", "bind"]
+__all__ = ["BoundQuery", "bind", "may_delete"]
 
 _Tree = TypeVar("_Tree")
 
@@ -49,6 +49,16 @@ def bind(query: s.SingleQuery, procedures: Procedures) -> BoundQuery:
         variables = VariableTable({name: variables.numbers[each] for name, each in columns.items()})
         clauses, _ = _QueryBinder(variables, procedures).branch(written)
     return BoundQuery(clauses, variables.types, variables.surviving_types)
+
+
+def may_delete(tree: object, procedures: Procedures) -> bool:
+    """Whether entities may be deleted while a clause runs, also by others between its batches."""
+    return any(
+        find_procedure(procedures, node.name).writes
+        if isinstance(node, s.CallProcedure)
+        else isinstance(node, (s.Delete, s.InTransactions))
+        for node in descendants(tree)
+    )
 
 
 def _with_result(clauses: tuple[s.Clause, ...], procedures: Procedures) -> tuple[s.Clause, ...]:
@@ -153,6 +163,8 @@ class _QueryBinder(ExpressionBinder):
         source, outer = self.expression(clause.source), self.scope
         self.scope, not_hidden, body = dict(outer), set(outer), []
         variable = self.declare(clause.variable, element(self.kind_of(source)))
+        if may_delete(clause, self._procedures):  # each run follows the deletions of earlier ones
+            self.variables.note_deletion()
         for inner in clause.clauses:
             for name in declared_anew(inner) & not_hidden:
                 del self.scope[name]
@@ -175,13 +187,13 @@ class _QueryBinder(ExpressionBinder):
     def _call_subquery(self, call: s.CallSubquery) -> s.CallSubquery:
         names = self.scope if call.everything else [each.name for each in call.imports or ()]
         imported, by_with = {name: self.scope[name] for name in names}, NameScope()
-        if batches := call.transactions:  # other clients write between the batches
+        if may_delete(call, self._procedures):  # each run follows the deletions of earlier ones
             self.variables.note_deletion()
         query, columns = self.subquery(
             call.query, imported, by_with if call.imports is None else None
         )
         self.scope.update(columns)
-        if batches:
+        if batches := call.transactions:
             self.variables.note_deletion()
             batches = replace(batches, status=batches.status and self.declare(batches.status, MAP))
         imports = tuple(map(s.Variable, (imported | by_with).values()))

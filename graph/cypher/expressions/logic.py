@@ -14,6 +14,7 @@ import numpy as np
 from rayft.graph.cypher.expressions.comparison import compare_vectors
 from rayft.graph.cypher.runtime.evaluation import (
     CASE_COLUMN,
+    ENTITY_NOT_FOUND,
     BinaryNode,
     Compiled,
     Context,
@@ -21,7 +22,7 @@ from rayft.graph.cypher.runtime.evaluation import (
     narrow,
     scatter,
 )
-from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.values import semantics
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
@@ -35,6 +36,7 @@ __all__ = [
     "TryNode",
     "XorNode",
     "as_bools",
+    "is_value_error",
     "true_rows",
 ]
 
@@ -66,6 +68,12 @@ def true_rows(vector: Vector) -> BoolArray:
         CypherTypeError: an element is neither a boolean nor null.
     """
     return as_bools(vector)[0]
+
+
+def is_value_error(error: GraphError) -> bool:
+    """Whether a row's values have caused an error. Limits and refusals end a statement at once."""
+    is_deleted = error.code == ENTITY_NOT_FOUND
+    return is_deleted or isinstance(error, (CypherArgumentError, CypherTypeError))
 
 
 class JunctionNode(Compiled):
@@ -186,7 +194,9 @@ class TryNode(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         try:
             return Vector(Kind.BOOL, *as_bools(self.test.evaluate(chunk, context)))
-        except (CypherArgumentError, CypherTypeError):
+        except GraphError as error:
+            if not is_value_error(error):
+                raise
             return Vector(Kind.BOOL, np.ones(chunk.length, np.bool_))
 
 

@@ -6,13 +6,14 @@ from collections.abc import Iterator
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, pick, slices
 from rayft.graph.cypher.operators.deferred_errors import (
-    VALUE_ERRORS,
     defer_error,
 )
 from rayft.graph.cypher.operators.scans import all_ids
 from rayft.graph.cypher.plan import AccessUnion, Timing
+from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -69,8 +70,8 @@ class AccessUnionOperator(Operator):
                         pieces.append(pairs)
                         budget.charge(pairs.nbytes)
                     yield pairs
-            except VALUE_ERRORS:
-                if not self.is_early or part is None:
+            except GraphError as error:
+                if not self.is_early or part is None or not is_value_error(error):
                     raise
                 defer_error(execution)
                 middle = (start + stop) // 2

@@ -16,16 +16,16 @@ from typing import Any, TypeVar
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.errors import GraphError
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk
 
 __all__ = [
     "FAILED",
-    "VALUE_ERRORS",
     "attempts",
     "defer_error",
     "has_deferred_error",
@@ -33,8 +33,6 @@ __all__ = [
     "passing_rows",
 ]
 
-# The errors that a row's values cause. Limits and refusals end the statement at once.
-VALUE_ERRORS = (CypherArgumentError, CypherTypeError)
 # Stands for a lookup value that could not be computed.
 FAILED = object()
 # Filters halve chunks until a run has met this many errors, which isolates a single bad row. Where
@@ -68,7 +66,9 @@ def attempts(
         used_bytes, result = budget.used_bytes, None
         try:
             result = compute(chunk.slice(start, stop) if stop - start < chunk.length else chunk)
-        except VALUE_ERRORS:
+        except GraphError as error:
+            if not is_value_error(error):
+                raise
             defer_error(execution)
         if result is None:
             budget.release(max(budget.used_bytes - used_bytes, 0))

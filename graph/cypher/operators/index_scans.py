@@ -15,6 +15,7 @@ from typing import Any
 import numpy as np
 from neo4j.spatial import Point
 
+from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import (
     FEW_ROWS,
     Execution,
@@ -27,12 +28,12 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.operators.deferred_errors import (
     FAILED,
-    VALUE_ERRORS,
     lookup_values,
 )
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.errors import GraphError
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.index.point_keys import box_around
@@ -174,8 +175,8 @@ class IndexSeekOperator(_RowsOperator):
             )
             try:
                 found = probe(execution, index, chunk)
-            except VALUE_ERRORS:
-                if self.members.timing is not Timing.EARLY:
+            except GraphError as error:
+                if self.members.timing is not Timing.EARLY or not is_value_error(error):
                     raise
                 found = self._row_by_row(execution, index, chunk)
             yield from found

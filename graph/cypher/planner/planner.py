@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.binder.clauses import BoundQuery, bind
+from rayft.graph.cypher.binder.clauses import BoundQuery, bind, may_delete
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     Planned,
@@ -34,7 +34,7 @@ from rayft.graph.cypher.planner.subqueries import applied, plan_call, plan_forea
 from rayft.graph.cypher.planner.writes import plan_create, plan_delete, plan_merge, plan_update
 from rayft.graph.cypher.runtime.procedure import Procedures, find_procedure
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import Names, all_of, descendants
+from rayft.graph.cypher.syntax.variables import Names, all_of
 from rayft.graph.values.vector import Kind
 
 __all__ = ["context_of", "plan_query"]
@@ -103,12 +103,7 @@ def _rewritten(
 
 
 def _may_delete(context: PlannerContext, operator: logical.LogicalOperator) -> bool:
-    return operator.has_effects and any(
-        find_procedure(context.procedures, node.name).writes
-        if isinstance(node, s.CallProcedure)
-        else isinstance(node, (s.Delete, s.InTransactions))
-        for node in descendants(operator)
-    )
+    return operator.has_effects and may_delete(operator, context.procedures)
 
 
 def _plan_operator(

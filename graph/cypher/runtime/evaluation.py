@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "CASE_COLUMN",
+    "ENTITY_NOT_FOUND",
     "LARGE_VALUE",
     "ROW_COLUMN",
     "BinaryNode",
