@@ -94,6 +94,7 @@ _READS_NOTHING = (
     s.Arithmetic,
     s.Comparison,
     s.CountStar,
+    s.Fallback,
     s.IsNormalized,
     s.IsNull,
     s.IsTyped,

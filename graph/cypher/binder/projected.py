@@ -7,23 +7,27 @@ of one, unless it reads a name that the projection has given a new meaning::
 
 A part that cannot be computed from the new variables still means its column: an aggregate, or an
 expression with a variable that DISTINCT or an aggregation has dropped.
+
+Versions up to 0.6.0 read the column in all these cases, and their statements must not start to
+fail. So a row for which the new variables cause an error reads the columns::
+
+    WITH size(l) AS total, l[0] AS l WHERE size(l) > 0          reads total if l[0] is a number
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import TypeGuard
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.failures import can_fail
+from rayft.graph.cypher.algebra.types import JUNCTIONS
 from rayft.graph.cypher.binder.expressions import ExpressionBinder
-from rayft.graph.cypher.syntax.kinds import ENTITIES, MAP
+from rayft.graph.cypher.syntax.kinds import ENTITIES
 from rayft.graph.cypher.syntax.trees import aggregates
-from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables
+from rayft.graph.cypher.syntax.variables import descendants, free_variables, has_pattern
 
 __all__ = ["ProjectedColumns"]
-
-_WITH_KEYS = ("MAP", "NODE", "RELATIONSHIP")
-_WITH_FIELDS = ("DATE", "LOCAL DATETIME", "LOCAL TIME", "ZONED DATETIME", "ZONED TIME")
-_WITH_MEMBERS = (*_WITH_KEYS, *_WITH_FIELDS, "DURATION", "POINT")
 
 
 class ProjectedColumns:
@@ -50,6 +54,14 @@ class ProjectedColumns:
             if not (type(item.expression) is s.Variable and item.expression.name in columns)
         }
         self._classes = {*map(type, self._items)}
+        self._has_junctions = any(map(_is_junction, self._items))
+        # The names that get a new meaning, with their new values.
+        self._redefined = {
+            item.name: item.expression
+            for item in shape.items
+            if before.get(item.name) not in (None, columns[item.name])
+        }
+        self._ambiguous = {*filter(self._is_ambiguous, self._items if self._redefined else ())}
 
     def of_whole(self, written: s.Expression) -> s.Variable | None:
         """The column that a whole sort key or predicate means, if any."""
@@ -57,59 +69,97 @@ class ProjectedColumns:
         return None if identity is None else s.Variable(identity)
 
     def of_part(self, written: s.Expression) -> s.Expression | None:
-        """The bound form of a part of a sort key or predicate, if it reads a column."""
-        if (column := self.of_whole(written)) is None:
-            return None
-        names, before, scope = free_variables(written), self._before, self._binder.scope
-        changed = [name for name in names if scope.get(name) != before.get(name)]
-        if not changed or aggregates(written):
+        """The bound form of a part of a sort key or predicate, if it may read a column."""
+        if not self._has_two_readings(written):
+            return self._new_reading(written)
+        new = self._bound(written, self._new_reading)
+        if not self._can_fail(new):
+            return new
+        old = self._bound(written, self._old_reading)
+        return new if new == old else s.Fallback(new, old)
+
+    def _is_ambiguous(self, item: s.Expression) -> bool:
+        """Whether an item reads a redefined name. After ``b AS a``, 0.6.0 read the new a, too."""
+        values = [self._redefined[name] for name in self._redefined.keys() & free_variables(item)]
+        return bool(values) and s.Variable not in map(type, values) and not aggregates(item)
+
+    def _has_two_readings(self, written: s.Expression) -> bool:
+        """Whether an expression has an ambiguous item, and may be replaced as a whole."""
+        if not self._ambiguous or has_pattern(written):
+            return False
+        if _is_junction(written) or isinstance(written, (s.Lambda, s.MapLiteral)):
+            return written in self._ambiguous
+        return not self._ambiguous.isdisjoint(descendants(written))
+
+    def _old_reading(self, written: s.Expression) -> s.Expression | None:
+        is_column = written in self._ambiguous and not self._is_hidden(written)
+        return self.of_whole(written) if is_column else self._new_reading(written)
+
+    def _new_reading(self, written: s.Expression) -> s.Expression | None:
+        if (column := self.of_whole(written)) and self._means_column(written):
             return column
-        if any(scope.get(name) != self._columns.get(name) for name in changed):
-            return None  # a comprehension hides the name
-        dropped = (names & before.keys()).difference(self._columns, self._imported)
-        if dropped and self._merges_rows():
-            return column
-        return self._or_column(written, sorted(before.keys() & changed), column)
+        if self._has_junctions and _is_junction(written):
+            # The binder would flatten ``a OR (b OR c)``, and so miss the item ``b OR c``.
+            sides = [self._binder.expression(side) for side in (written.left, written.right)]
+            return self._binder.canonical.junction(written.operator, sides)
+        return None
+
+    def _means_column(self, item: s.Expression) -> bool:
+        """Whether a part that is written like an item means its column in all rows."""
+        if aggregates(item):
+            return True
+        if self._is_hidden(item):
+            return False
+        names = free_variables(item)
+        changed = [n for n in names if self._binder.scope.get(n) != self._before.get(n)]
+        dropped = (names & self._before.keys()).difference(self._columns, self._imported)
+        if not changed or (dropped and self._merges_rows()):
+            return True
+        types = self._binder.variables.types
+        if item not in self._ambiguous or all(types[self._columns[n]] in ENTITIES for n in changed):
+            return False
+        # Rows cannot decide these: a pattern fails in a step of its own, and null never fails.
+        is_static = has_pattern(item) or any(map(self._becomes_property, changed))
+        return is_static and self._can_fail(self._bound(item, None))
+
+    def _is_hidden(self, item: s.Expression) -> bool:
+        """Whether a comprehension hides a name that an item reads."""
+        return any(
+            self._binder.scope.get(name) != self._columns.get(name, self._before.get(name))
+            for name in free_variables(item)
+        )
 
     def _merges_rows(self) -> bool:
         return self._shape.distinct or any(map(aggregates, self._items))
 
-    def _or_column(
-        self, written: s.Expression, names: list[str], column: s.Variable
-    ) -> s.Case | None:
-        """Bind a part that reads members of ``names``, whose new values may have none.
+    def _becomes_property(self, name: str) -> bool:
+        """Whether the name of an entity is given to a stored value, as in ``n.name AS n``."""
+        return self._was_entity(name) and self._is_stored(self._redefined[name])
 
-        An example is the ``n.name`` in ``RETURN n.name AS n ORDER BY toLower(n.name)``. Released
-        versions read the column there. That stays so where the alternative is a type error.
-        """
-        binder, tests = self._binder, []
-        types = binder.variables.types
-        for name in names:
-            new, was_entity = self._columns[name], types[self._before[name]] in ENTITIES
-            allowed = _WITH_KEYS if was_entity else _types_required(written, s.Variable(name))
-            if allowed and types[new] not in (*ENTITIES, MAP):
-                wanted = s.ValueType(tuple(map(_type_name, allowed)))
-                tests.append(s.IsTyped(s.Variable(new), wanted, False))
-        if (has_members := all_of(tests)) is None:
-            return None
-        binder.find_column = None
-        of_new_values = binder.expression(written)
-        binder.find_column = self.of_part
-        return s.Case(None, ((has_members, of_new_values),), column)
+    def _is_stored(self, value: s.Expression) -> bool:
+        match value:
+            case s.Property(s.Variable(name)):
+                return self._was_entity(name)
+            case s.FunctionCall("avg" | "coalesce" | "max" | "min" | "sum", arguments):
+                return all(map(self._is_stored, arguments))
+        return isinstance(value, s.Literal)
 
+    def _was_entity(self, name: str) -> bool:
+        return name in self._before and self._binder.variables.types[self._before[name]] in ENTITIES
 
-def _types_required(written: s.Expression, variable: s.Variable) -> tuple[str, ...]:
-    """The types that a variable must have if an expression reads its members; otherwise none."""
-    for node in descendants(written):
-        match node:
-            case s.Property(subject) if subject == variable:
-                return _WITH_MEMBERS
-            case s.Index(subject) if subject == variable:
-                return (*_WITH_KEYS, "LIST")
-            case s.FunctionCall("head" | "last", (subject,)) if subject == variable:
-                return ("LIST",)
-    return ()
+    def _can_fail(self, bound: s.Expression) -> bool:
+        return can_fail(bound, self._binder.variables.types, by_row=True)
+
+    def _bound(
+        self, written: s.Expression, reading: Callable[[s.Expression], s.Expression | None] | None
+    ) -> s.Expression:
+        """Bind an expression with another way to find the columns in it."""
+        binder, outer = self._binder, self._binder.find_column
+        binder.find_column = reading
+        bound = binder.expression(written)
+        binder.find_column = outer
+        return bound
 
 
-def _type_name(name: str) -> s.TypeName:
-    return s.TypeName(name, s.ValueType((s.TypeName("ANY"),)) if name == "LIST" else None)
+def _is_junction(node: s.Expression) -> TypeGuard[s.Binary]:
+    return isinstance(node, s.Binary) and node.operator in JUNCTIONS

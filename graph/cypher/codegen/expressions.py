@@ -520,6 +520,7 @@ _METHODS: dict[type, Callable[[Generator, Any, Row], Value]] = {
     syntax.IsNull: _is_null,
     syntax.IsTyped: _is_typed,
     syntax.Case: _case,
+    syntax.Fallback: _vectorized,
     syntax.Binary: _binary,
     syntax.Arithmetic: _arithmetic,
     syntax.Comparison: _chain,

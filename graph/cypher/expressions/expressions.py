@@ -40,6 +40,7 @@ from rayft.graph.cypher.expressions.collections import (
 )
 from rayft.graph.cypher.expressions.comparison import CompareNode, StringPredicateNode
 from rayft.graph.cypher.expressions.element_ids import NumbersAsked
+from rayft.graph.cypher.expressions.fallback import FallbackNode, decisive_types
 from rayft.graph.cypher.expressions.labels import MatchesLabelsNode
 from rayft.graph.cypher.expressions.lambdas import (
     ComprehensionNode,
@@ -322,6 +323,15 @@ def _case(expression: syntax.Case, scope: Scope) -> Compiled:
     )
 
 
+def _fallback(expression: syntax.Fallback, scope: Scope) -> Compiled:
+    return FallbackNode(
+        compile_expression(expression.value, scope),
+        compile_expression(expression.otherwise, scope),
+        variables_in(expression.value),
+        decisive_types(expression.value),
+    )
+
+
 def _lambda_names(expression: syntax.Expression) -> frozenset[str]:
     """The outer variables that the bodies of a binding expression use."""
     names: frozenset[str] = frozenset()
@@ -416,6 +426,7 @@ _COMPILERS: dict[type, Callable[[Any, Scope], Compiled]] = {
     syntax.MapLiteral: _map,
     syntax.MapProjection: _projection,
     syntax.Unary: _unary,
+    syntax.Fallback: _fallback,
     syntax.Binary: _binary,
     syntax.Arithmetic: _arithmetic,
     syntax.Comparison: _comparison,

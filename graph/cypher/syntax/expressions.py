@@ -122,6 +122,14 @@ class Binary(Expression):
 
 
 @dataclass(frozen=True, slots=True)
+class Fallback(Expression):
+    """``value``, or ``otherwise`` in the rows for which that fails. Only the binder writes this."""
+
+    value: Expression
+    otherwise: Expression
+
+
+@dataclass(frozen=True, slots=True)
 class Arithmetic(Expression):
     """A long chain ``a + b - c ...``, from left to right; a short one is made of ``Binary``."""
 

@@ -124,3 +124,51 @@ def test_a_star_in_a_subquery_reads_no_variable_that_a_grouping_has_dropped(grap
     start = "MATCH (u {id: 3}) WITH DISTINCT u.team AS t"
     assert graph.column(f"{start} WHERE COUNT {{ {inner} }} = {rows} RETURN t") == [2]
     assert graph.column(f"{start}, count(*) * COUNT {{ {inner} }} AS c RETURN c") == [rows]
+
+
+_FIRST = "AS l WITH size(l) AS n, l[0] AS l"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (f"UNWIND [[1], ['abc'], [1, 2], [[], 1, 2, 3]] {_FIRST} ORDER BY -size(l)", [1, 2, 1, 4]),
+        (f"UNWIND [[0.5], [1, 2]] {_FIRST} WHERE size(l) > 1", [2]),
+        (f"UNWIND [[0.5], [1, 2, 3]] {_FIRST} WHERE EXISTS {{ ({{team: size(l)}}) }}", [1]),
+        (f"UNWIND [[0.5], [1, 2]] {_FIRST} WHERE any(x IN [2] WHERE x = size(l))", [2]),
+        ("UNWIND [[[0.5, 2]], [[1]]] AS n WITH head(n) AS n WHERE size(head(n)) = 1", [[1]]),
+        ("UNWIND [1, 20, 5] AS n WITH DISTINCT 10 / n AS n WHERE 10 / n < 2", [10, 0]),
+        ("UNWIND [{k: [1]}, {k: []}, {k: {k: []}}] AS n WITH n.k AS n WHERE size(n.k) > 0", [[1]]),
+        ("UNWIND ['2020-01-01'] AS n WITH date(n).year AS n WHERE date(n).year > 1", [2020]),
+        ("MATCH (u) WITH u.id AS n, u.missing AS u WHERE u.id > 2", [3]),
+        ("MATCH (u) WITH u.id AS n, max(u.missing) AS u WHERE u.id > 2", [3]),
+        ("MATCH (u) WITH COUNT { (u)--() } AS n, u.id AS u WHERE COUNT { (u)--() } = 0", [0] * 3),
+        ("MATCH (u) WITH DISTINCT u.id = 1 OR u.x AS n WHERE false OR (u.id = 1 OR u.x)", [True]),
+    ],
+)
+def test_a_part_that_fails_for_the_new_variables_reads_its_column(graph, text, expected):
+    assert graph.column(f"{text} RETURN n") == expected
+    assert graph.result(f"EXPLAIN {text} RETURN n").plan
+
+
+@pytest.mark.parametrize(
+    ("rest", "rows"),
+    [
+        ("UNWIND [1, 2] AS i CALL (u, i) { WITH * WHERE i = 1 AND u.id = 1 DELETE u }", 6),
+        ("FOREACH (i IN [1, 2] | CREATE ({first: i < 2 AND u.id = 1}) DELETE u)", 3),
+        ("CREATE (:B) DELETE u WITH u MATCH (b:B) UNWIND [] AS i WITH * WHERE u.id = b.id", 0),
+        ("CREATE (:B) DELETE u WITH u MATCH (b:B) UNWIND [] AS i WITH * WHERE u.id < b.id", 0),
+    ],
+)
+@pytest.mark.parametrize("has_index", [False, True])
+def test_a_guarded_property_of_a_deleted_node_raises_no_error(graph, rest, rows, has_index):
+    if has_index:
+        graph.run("CREATE INDEX FOR (b:B) ON b.id")
+    assert graph.value(f"MATCH (u:User) {rest} RETURN count(*)") == rows
+
+
+@pytest.mark.parametrize("test", ["elementId(x) = old", "old = elementId(x)"])
+def test_an_element_id_equals_its_older_form_on_either_side(graph, test):
+    graph.root.database = "00000000-0000-0000-0000-000000000001"
+    start = "MATCH (u {id: 2}) WITH u, toString(id(u)) AS old"
+    assert graph.value(f"{start} RETURN [x IN [u] WHERE {test} | size(elementId(x))]") == [40]
