@@ -15,6 +15,7 @@ import numpy as np
 from rayft.graph.traversal.breadth import FULL_SEARCH_WORK, BreadthFirst
 from rayft.graph.traversal.compiled import scipy_breadth_first
 from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.stored import StoredNetwork
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.references import PathRef
 
@@ -65,6 +66,8 @@ class PairSearch:
             near, far = (back, ahead) if len(back.frontier) < len(ahead.frontier) else (ahead, back)
             if not len(near.frontier):
                 break
+            if not near.depth and _is_hub_beside(near, far):
+                near, far = far, near
             work -= near.network.work
             if (step := near.advance(far.numbers)) is not None:
                 left, relationship, right = step if near is ahead else step[::-1]
@@ -87,3 +90,13 @@ class PairSearch:
         tree = scipy_breadth_first(compact, np.array([position]), self._length_max)
         self._tree = backwards, start, tree.in_ids(compact.subgraph)
         return self._tree[2]
+
+
+def _is_hub_beside(near: BreadthFirst, far: BreadthFirst) -> bool:
+    """Whether the start of one side has so many steps that the other side should try first."""
+    network = near.network
+    if not isinstance(network, StoredNetwork) or far.numbers.count > network.narrow_nodes_max:
+        return False
+    if network.rules is not None or network.root.restrictions is not None:
+        return False  # to count the steps would cost as much as to take them
+    return len(network.incident(int(near.frontier[0]))[1]) > network.narrow_entries_max

@@ -143,6 +143,17 @@ def test_a_search_from_both_ends_finds_a_shortest_path(cases):
                 assert len(path.relationships) == len(expected) and cost_of(path, steps) >= 0
 
 
+def test_a_short_path_to_a_hub_is_found_without_following_the_steps_of_the_hub():
+    graph = Graph()
+    ((source, hub),) = graph.column(
+        "CREATE ()<-[:A]-(a)-[:A]->()-[:A]->(hub)"
+        " FOREACH (i IN range(1, 700) | CREATE ()-[:A]->(hub)) RETURN [id(a), id(hub)]"
+    )
+    network = StoredNetwork(graph.root, Budget(QueryLimits()), WAYS[0])
+    assert PairSearch(network, network.reversed(), None).distance(source, hub) == 2
+    assert network.reversed().work == 0
+
+
 def test_cheapest_paths_cost_what_networkx_says(cases):
     for rng, network, steps in cases:
         peer = nx.empty_graph(steps, nx.MultiDiGraph)
