@@ -128,7 +128,7 @@ class Unopened(MutableMapping[int, T]):
     ) -> None:
         self._piece, self._attribute = weakref.ref(piece), attribute
         self._form, self._shared = form, shared
-        self._packs = packing.packs
+        self._pack_names = packing.block_names  # the packs themselves would keep old files open
         self._opened = {directory.first >> _DIRECTORY_BITS: directory for directory in opened}
         self._count = self._lookups_left = sum([len(directory.numbers()) for directory in opened])
         self._made: dict[int, T] = {}
@@ -167,8 +167,8 @@ class Unopened(MutableMapping[int, T]):
         # Of the parts with a patch only the first is offered to other roots. That is the parent's
         # as a rule, and an entry for each fork's own would take as much memory as the part itself.
         # Digests that are kept with a part also depend on the ids that its slots stand for.
-        form, pack = self._form, self._packs.get(number)
-        key = form.kind, number, blocks, not patch, pack and pack.block and pack.block.name
+        form = self._form
+        key = form.kind, number, blocks, not patch, self._pack_names.get(number)
         known: T | None = self._shared.get(key)
         if known is not None and form.fits(known, patch):
             return known

@@ -1,5 +1,8 @@
 """Packing makes a thinned-out graph as small as a new one, and changes none of its contents."""
 
+import gc
+import weakref
+
 import numpy as np
 import pytest
 
@@ -12,12 +15,13 @@ from rayft.graph.storage.stored.cells import arrays_of
 from rayft.graph.storage.stored.heap_usage import structure_bytes
 from rayft.graph.storage.stored.purging import purge_root
 from rayft.graph.storage.stored.roots import VERSION, adopt, open_root, version_of
+from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes import repacking
 from rayft.graph.storage.writes.compaction import adopt_pieces
 from rayft.graph.storage.writes.repacking import Packer
 from rayft.graph.values.vector import Vector
-from tests.block_store import BlockStore
+from tests.block_store import BlockStore, Held
 
 # 6,000 survivors in 60 chunks, and far from them one chunk that is full.
 OLD = np.arange(6_000) * 41 + 2**40
@@ -188,3 +192,32 @@ def test_equal_chunks_of_different_packs_do_not_share_their_digests():
         assert Packer().pack(root)
         roots.append(store.reopened(root))
         assert quick_digest(roots[-1], turn=15) == digest(root)
+
+
+def test_a_reopened_root_releases_the_old_place_of_a_pack(packed):
+    """The old place would keep a deleted block file on the disk."""
+    store, start = BlockStore(), packed.fork()
+    adopt_pieces(packed, start, store.reopened(start))
+    name = packed.alive.packing.covering(OLD.item(0)).block.name
+    old = weakref.ref(store.blocks[name])
+    old().moved = True
+    store.blocks[name] = Held(name, old().data)
+    adopt(packed, store)
+    gc.collect()
+    assert old() is None
+
+
+def test_the_packed_fork_of_a_long_write_catches_up_with_an_unpacked_head(thin):
+    long, short = WriteSet(), WriteSet()
+    long.delete_relationships(OLD[::2])
+    short.create_nodes(OLD[:1] + 1, ("A",), {})
+    short.create_relationships(OLD[:1] + 1, "R", OLD[:1] + 1, OLD[-1:], {})
+    root = thin.fork()
+    root.apply(long)
+    assert Packer().pack(root)
+    fork = WriteFork(root, long)
+    thin.apply(short)
+    fork.catch_up([short])
+    head = fork.in_place_of(thin)
+    thin.apply(long)
+    assert (digest(head), answers(head)) == (digest(thin), answers(thin))
