@@ -157,10 +157,13 @@ class SparseMembers:
     def scan(self, start: int, limit: int) -> tuple[IntArray, int | None]:
         listed = self._sparse.listed(self._label).ids
         ids = listed[listed.searchsorted(start) :][: limit + 1]
+        following = None
         if self._bitmap.count:
-            dense = self._bitmap.scan(start, limit + 1)[0]
+            dense, following = self._bitmap.scan(start, limit)
+            if following is not None:  # the bitmap may end a page before the limit
+                ids = ids[: ids.searchsorted(following)]
             ids = np.sort(np.concatenate([ids, dense]), kind="stable")
-        return ids[:limit].copy(), ids.item(limit) if len(ids) > limit else None
+        return ids[:limit].copy(), ids.item(limit) if len(ids) > limit else following
 
     def spread(self, limit: int) -> IntArray:
         listed, dense = self._sparse.listed(self._label).ids, self._bitmap.spread(limit)
