@@ -27,6 +27,7 @@ from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.access_paths.sort_keys import limited_sort_keys
+from rayft.graph.cypher.planner.matching.step_errors import has_fallible_step
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.probes import (
     Measure,
@@ -202,7 +203,9 @@ class Shape:
     def _planned(self, root: GraphReads, measure: Measure) -> Executable:
         assert isinstance(self.statement, Query)
         asked: set[Counted] = set()
-        statistics = noting_counts(statistics_of(root, measure), asked)
+        ignores_values = cache(partial(has_fallible_step, self.statement))
+        statistics = statistics_of(root, lambda probe: None if ignores_values() else measure(probe))
+        statistics = noting_counts(statistics, asked)
         sort_keys = cache(partial(limited_sort_keys, self.statement))
         statistics = replace(statistics, sort_keys=sort_keys)
         planned = plan_query(self.statement, statistics, self.procedures)

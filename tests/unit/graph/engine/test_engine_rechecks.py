@@ -121,3 +121,20 @@ def test_a_worker_hands_back_a_part_with_a_failed_row(shop):
     prepared = graph.engine.prepare(f"CYPHER runtime=parallel {text}")
     assert transaction.run(prepared, {}).rows() == [(7 * 3,)]
     assert workers.done.count("failed") == 1
+
+
+@pytest.mark.parametrize(
+    "match",
+    [
+        "(a:A)-[r*1..2]->(b:B) WHERE b.ok AND all(x IN r WHERE 4 / x.k > 1)",
+        "(a:A)-[r WHERE 4 / r.k > 1]->{1,2}(b:B) WHERE b.ok",
+        "(a:A WHERE a.ok) MATCH (a)-[r*1..2]->(:C) WHERE all(x IN r WHERE 4 / x.k > 1)",
+        "(a:A WHERE a.ok) MATCH (a)-[r*1..2]->(:C) WHERE none(x IN r WHERE 4 / x.k < 1)",
+    ],
+)
+def test_a_search_whose_steps_can_fail_answers_as_in_earlier_releases(match):
+    graph = Graph(
+        "CREATE (c:C) WITH c UNWIND range(0, 39) AS i CREATE (a:A {ok: i > 0}) FOREACH"
+        " (j IN [1, 2, 3] | CREATE (a)-[:R {k: sign(i)}]->(:B {ok: i > 0})-[:S {k: 1}]->(c))"
+    )
+    assert graph.value(f"MATCH {match} RETURN count(*)") == 39 * 3
