@@ -2,27 +2,22 @@
 
 A condition tests one property with Cypher's three-valued logic, and its privilege applies only
 where the result is true. So neither a grant nor a denial applies to an entity that lacks the
-property, unless the condition is IS NULL.
+property, unless the condition is IS NULL. ``restricted/value_tests.py`` evaluates conditions.
+
+The command imports this module at its start, so the codec, which needs NumPy, is imported on use.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
-from functools import lru_cache
+from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
-from rayft.graph.storage.base.value_codec import decode_value, encode_value
-from rayft.graph.values.semantics import compare, equals
-
-__all__ = ["ROLES", "USERNAME", "PropertyCondition", "operand_of", "value_test"]
+__all__ = ["ROLES", "USERNAME", "PropertyCondition", "operand_of"]
 
 # Operands that stand for a value of the user, until ``for_user`` replaces them.
 USERNAME: Final = "username()"
 ROLES: Final = "roles()"
-
-# The results of ``compare`` for which each operator holds.
-_ORDERS: Final = {"<": (-1,), "<=": (-1, 0), ">": (1,), ">=": (0, 1)}
 
 
 class PropertyCondition(NamedTuple):
@@ -38,6 +33,8 @@ class PropertyCondition(NamedTuple):
     @property
     def value(self) -> Any:
         """The constant that the operand encodes."""
+        from rayft.graph.storage.base.value_codec import decode_value
+
         return decode_value(bytes.fromhex(self.operand))
 
     def for_user(self, name: str, roles: Sequence[str]) -> PropertyCondition:
@@ -57,40 +54,6 @@ class PropertyCondition(NamedTuple):
 
 def operand_of(value: Any) -> str:
     """Encode a constant. Unlike the value, the text is hashable, and tells 1 from true."""
+    from rayft.graph.storage.base.value_codec import encode_value
+
     return encode_value(value).hex()
-
-
-@lru_cache(maxsize=4_096)
-def value_test(condition: PropertyCondition) -> Callable[[Any], bool]:
-    """Compile a condition to a function of the property's value, which is None if it is missing."""
-    evaluate, wanted = _evaluator(condition.operator, condition.value), not condition.negated
-    return lambda value: evaluate(value) is wanted
-
-
-def _evaluator(operator: str, operand: Any) -> Callable[[Any], bool | None]:
-    match operator:
-        case "IS NULL":
-            return lambda value: value is None
-        case "=":
-            return _membership([operand])
-        case "IN":
-            return _membership(operand)
-        case "HAS" | "HAS ANY":
-            is_wanted = _membership([operand] if operator == "HAS" else operand)
-            return lambda value: (
-                any(map(is_wanted, value)) if type(value) in (list, tuple) else None
-            )
-    orders = _ORDERS[operator]
-    return lambda value: None if (order := compare(value, operand)) is None else order in orders
-
-
-def _membership(items: Sequence[Any]) -> Callable[[Any], bool | None]:
-    """Compile ``value IN items``. The items are neither null nor lists."""
-    hashed = frozenset(item for item in items if type(item) in (str, int, float))
-
-    def is_member(value: Any) -> bool | None:
-        if type(value) in (str, int, float):
-            return value in hashed
-        return None if value is None else any(equals(value, item) for item in items)
-
-    return is_member

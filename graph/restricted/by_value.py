@@ -8,7 +8,8 @@ from functools import partial
 import numpy as np
 
 from rayft.graph.privileges import Case, Rule
-from rayft.graph.property_conditions import PropertyCondition, value_test
+from rayft.graph.property_conditions import PropertyCondition
+from rayft.graph.restricted.value_tests import value_test
 from rayft.graph.storage.store import Root
 from rayft.graph.values.text_vector import TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
