@@ -447,12 +447,7 @@ class Supervisor:
         with self._lock:
             self._unborn.append(handle)
         try:
-            if not ray.wait([call], timeout=limits.ACTOR_START_SECONDS_MAX)[0]:
-                raise GetTimeoutError(
-                    f"Ray did not start its process within {limits.ACTOR_START_SECONDS_MAX:g} s."
-                    " The host may be overloaded or short of memory. Check that, and start again."
-                )
-            answer = ray.get(call)
+            answer = _first_reply(call)
             if opens:
                 answer = ray.get(handle.start.remote(), timeout=OPEN_SECONDS_MAX)
         except RayError as error:
@@ -810,6 +805,17 @@ class Supervisor:
             if line not in self._said:
                 self._said.add(line)
                 self._report(line)
+
+
+def _first_reply(call: Any) -> Any:
+    """Wait for a new actor's first reply. Raises ``RayError``."""
+    try:
+        return ray.get(call, timeout=limits.ACTOR_START_SECONDS_MAX)
+    except GetTimeoutError:
+        raise GetTimeoutError(
+            f"Ray did not start its process within {limits.ACTOR_START_SECONDS_MAX:g} s."
+            " The host may be overloaded or short of memory. Check that, and start again."
+        ) from None
 
 
 def _reason(error: RayError) -> str:
