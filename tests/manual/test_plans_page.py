@@ -24,4 +24,5 @@ def _names(kind: type) -> set[str]:
 def test_each_operator_has_a_line() -> None:
     kinds = NODES.keys() - {p.PreviousStage, p.Prune, p.Stages}  # these are not shown
     cells = " ".join(re.findall(r"^\| (`.*?) \|", _PAGE.read_text(), re.MULTILINE))
-    assert set(re.findall(r"`(.*?)`", cells)) == {"ProduceResults"}.union(*map(_names, kinds))
+    special = {"ProduceResults", "Recheck"}  # the root of a plan, and a kind of Filter
+    assert set(re.findall(r"`(.*?)`", cells)) == special.union(*map(_names, kinds))

@@ -376,7 +376,7 @@ ENTRANCES = {
 NO_WAYS = {
     "executor._by_row": "finds the rows before the error of a read that has failed",
     "algorithms._run": "a Ray task gets arrays, and runs no statement",
-    "engine_factory._read": "a user's function reads within the budget of its statement",
+    "user_queries._read": "a user's function reads within the budget of its statement",
 }
 
 

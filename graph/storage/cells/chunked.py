@@ -230,7 +230,7 @@ class CellChunk:
     """The cells of 4,096 ids, and the epoch that may write them in place.
 
     ``digest``, ``codes`` and ``counts`` are kept by ``digest.py``, ``value_codes.py`` and
-    ``procedures/index.counts.py`` for as long as nobody writes: None means not known. So is
+    ``procedures/chunk_counts.py`` for as long as nobody writes: None means not known. So is
     ``common``, by ``common_cell``.
 
     A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
