@@ -30,6 +30,8 @@ _QUEUE_MAX = 192
 _NODES_AT_A_TIME = 16
 # SciPy's work for each node and entry of a subgraph, to prepare a search.
 _PREPARING_WORK = 1
+# A complete search of this many nodes and entries costs about as much as one more call of SciPy.
+_SMALL_SIZE_MAX = 4_096
 _NODE_BYTES = 250
 
 
@@ -117,6 +119,8 @@ def _search(
 def _by_scipy(
     network: SubgraphNetwork, source: int, targets: IntArray | None, cost_max: float, radius: float
 ) -> SearchTree:
+    if network.subgraph.size <= _SMALL_SIZE_MAX:
+        return scipy_dijkstra(network, source, cost_max)
     factor, reached = 3.0, 0
     while True:
         is_large = 12 * reached > len(network.subgraph.nodes)

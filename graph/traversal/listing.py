@@ -7,6 +7,7 @@ the time. ``NarrowTrails`` therefore takes over from the operators while the tra
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 
 import numpy as np
 
@@ -22,13 +23,34 @@ from rayft.graph.traversal.walks import Matrix
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["NarrowTrails", "simple_paths_between"]
+__all__ = ["NarrowTrails", "StepAllowance", "TooManyStepsError", "simple_paths_between"]
 
 
 # With more trails of one length, arrays are faster.
 _TRAILS_MAX = 96
 _LOOKBACK_MAX = 512
 _TRAIL_BYTES, _EARLIER_STEP_BYTES = 200, 80
+# Listing this many steps of simple paths costs about as much as preparing to prune them.
+_UNPRUNED_STEPS_MAX = 256
+
+
+class TooManyStepsError(Exception):
+    """A listing has used up its ``StepAllowance``."""
+
+
+class StepAllowance:
+    """Limits a plain listing, which is tried before a search that has a high fixed cost."""
+
+    def __init__(self, steps_max: int) -> None:
+        self._steps_left = steps_max
+
+    def incident(self, expander: Callable[[int], Incident], node: int) -> Incident:
+        """The steps of a node. Raises ``TooManyStepsError`` if they exceed the allowance."""
+        steps = expander(node)
+        self._steps_left -= 1 + len(steps[0])
+        if self._steps_left < 0:
+            raise TooManyStepsError
+        return steps
 
 
 class NarrowTrails:
@@ -176,11 +198,22 @@ def simple_paths_between(
 ) -> Iterator[PathRef]:
     """All paths without a repeated node, depth first, with the last step of a node first.
 
-    A step is taken only if the target can still be reached in time.
+    Unless the steps are few, one is taken only if the target can still be reached in time.
     """
     if source == target:
-        yield PathRef((source,), ())
-        return
+        return iter([PathRef((source,), ())])
+    if length_max == 0:
+        return iter(())
+    incident = partial(StepAllowance(_UNPRUNED_STEPS_MAX).incident, network.incident)
+    try:
+        return iter([*_simple_paths(network, incident, source, target, lambda _: length_max - 1)])
+    except TooManyStepsError:
+        return _pruned_simple_paths(network, source, target, length_max)
+
+
+def _pruned_simple_paths(
+    network: Network, source: int, target: int, length_max: int
+) -> Iterator[PathRef]:
     part = reached_subgraph(network, np.array([source]), length_max)
     if (goal := part.position(target)) < 0:
         return
@@ -189,17 +222,35 @@ def simple_paths_between(
     length_max = min(length_max, len(part.nodes))
     distances = np.full(len(part.nodes), length_max)
     distances.put(*reachable(compact.reversed(), np.array([goal]), length_max))
-    left, targets, start = distances.data, part.targets.data, part.position(source)
-    path = {start: -1}  # each position with the entry that leads to it
-    stack = [reversed(compact.incident(start)[0])]
+    start, depths_max = part.position(source), length_max - distances
+    for path in _simple_paths(compact, compact.incident_ids, start, goal, depths_max.item):
+        yield PathRef(tuple(part.nodes.take(path.nodes).tolist()), path.relationships)
+
+
+def _simple_paths(
+    network: Network,
+    incident: Callable[[int], Incident],
+    source: int,
+    target: int,
+    depth_max: Callable[[int], int],
+) -> Iterator[PathRef]:
+    """The simple paths that pass each inner node after at most ``depth_max(node)`` steps."""
+
+    def steps_from(node: int) -> Iterator[tuple[int, int]]:
+        relationships, neighbours = incident(node)
+        return zip(reversed(relationships), reversed(neighbours), strict=True)
+
+    path = {source: -1}  # each node with the relationship that leads to it
+    stack = [steps_from(source)]
     while stack:
-        compact.count_narrow_step(0, 1)
-        if (entry := next(stack[-1], None)) is None:
+        network.count_narrow_step(0, 1)
+        if (step := next(stack[-1], None)) is None:
             stack.pop()
             path.popitem()
-        elif (node := targets[entry]) == goal:
-            nodes, ids = part.nodes[[*path, goal]], part.relationships[[*path.values(), entry][1:]]
-            yield PathRef(tuple(nodes.tolist()), tuple(ids.tolist()))
-        elif node not in path and len(path) + left[node] <= length_max:
-            path[node] = entry
-            stack.append(reversed(compact.incident(node)[0]))
+            continue
+        relationship, node = step
+        if node == target:
+            yield PathRef((*path, target), (*path.values(), relationship)[1:])
+        elif node not in path and len(path) <= depth_max(node):
+            path[node] = relationship
+            stack.append(steps_from(node))

@@ -14,13 +14,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.selection import Step, nodes_of, steps_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.single import Expander
+from rayft.graph.traversal.listing import StepAllowance
 from rayft.graph.values.references import NodeRef, PathRef
 
 __all__ = ["Expansion", "expand"]
@@ -224,12 +225,18 @@ class _Seen:
         return True
 
 
-def expand(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[PathRef]:
+def expand(
+    call: Call, start: Sequence[NodeRef], wanted: Expansion, allowance: StepAllowance | None = None
+) -> Iterator[PathRef]:
     """The paths that begin at some nodes, the shortest first unless asked for depth first."""
     root, has_label_filter = call.root, wanted.has_label_filter
-    expander = cache(root.expander)
     seen = _Seen(wanted.uniqueness)
     waiting: deque[PathRef] = deque()
+
+    @cache
+    def expander(direction: str, types: tuple[str, ...] | None) -> Expander:
+        stored = root.expander(direction, types)
+        return stored if allowance is None else partial(allowance.incident, stored)
 
     def add(paths: Iterable[PathRef]) -> None:
         # Depth first, a path is taken when its turn comes: a longer one may be there before it.

@@ -1,6 +1,7 @@
 """Runs an expansion that visits each node once as a search of ``graph/traversal``.
 
-Other expansions, such as sequences, have their paths listed by ``expansion.py``.
+Other expansions, such as sequences and small ones with filters, have their paths listed by
+``expansion.py``.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.traversal.breadth import growing_trees
 from rayft.graph.traversal.depth import depth_first_trees
 from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.listing import StepAllowance, TooManyStepsError
 from rayft.graph.traversal.stored import StepRules, StoredNetwork
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.arrays import pieces
@@ -28,12 +30,17 @@ __all__ = ["expanded_nodes", "expanded_paths"]
 
 # Paths become objects in pieces of this many steps.
 _PIECE_STEPS_MAX = 1 << 14
+# Listing this many steps costs about as much as the smallest search with filters.
+_LISTED_STEPS_MAX = 64
 
 
 def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[PathRef]:
     """The paths of an expansion, in its order."""
     if not wanted.is_search(len(start)):
         yield from expand(call, start, wanted)
+        return
+    if (few := _few_paths(call, start, wanted)) is not None:
+        yield from few
         return
     held = HeldMemory(call.budget)  # the caller collects the paths of a chunk
     for tree, places in _search(call, start, wanted, with_paths=True):
@@ -47,15 +54,31 @@ def expanded_nodes(
     call: Call, start: Sequence[NodeRef], wanted: Expansion
 ) -> Iterator[tuple[IntArray, IntArray]]:
     """The last nodes and the lengths of an expansion's paths, in pieces that are not empty."""
-    if wanted.is_search(len(start)):
+    if not wanted.is_search(len(start)):
+        paths, size = expand(call, start, wanted), 1
+    elif (few := _few_paths(call, start, wanted)) is not None:
+        paths, size = iter(few), len(few)
+    else:
         for tree, places in _search(call, start, wanted, with_paths=False):
             yield tree.nodes.take(places), tree.depths.take(places)
         return
-    paths, size = expand(call, start, wanted), 1
     while ends := [(path.nodes[-1], len(path.relationships)) for path in islice(paths, size)]:
         nodes, lengths = np.array(ends, dtype=np.int64).T.copy()
         yield nodes, lengths
         size = min(4 * size, _PIECE_STEPS_MAX)
+
+
+def _few_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> list[PathRef] | None:
+    """All paths of a small expansion with filters, or None if a search is cheaper."""
+    if len(start) > _LISTED_STEPS_MAX or not (wanted.has_label_filter or wanted.listed_nodes):
+        return None
+    used_bytes = call.budget.used_bytes
+    try:
+        paths = [*expand(call, start, wanted, StepAllowance(_LISTED_STEPS_MAX))]
+    except TooManyStepsError:
+        paths = None
+    call.budget.release(call.budget.used_bytes - used_bytes)
+    return paths
 
 
 def _search(

@@ -7,6 +7,7 @@ from math import inf
 from unittest.mock import patch
 
 from rayft.graph.cypher.operators.paths import blocks
+from rayft.graph.library.apoc.support import spanning
 from rayft.graph.traversal import (
     between,
     cheapest,
@@ -40,6 +41,9 @@ _ONE_BY_ONE = [
     *[(module, "DEEP_LEVELS", 2) for module in (frontiers, ties, distances)],
     (distances, "_FIRST_WORK", 0),
     (frontiers, "_ALONE_PAIRS", 512),
+    (cheapest, "_SMALL_SIZE_MAX", 0),
+    (listing, "_UNPRUNED_STEPS_MAX", 2),
+    (spanning, "_LISTED_STEPS_MAX", 2),
     (blocks, "_NARROW_BLOCKS", 1),
     (blocks, "_STRETCH_TRAILS_MAX", 2),
 ]

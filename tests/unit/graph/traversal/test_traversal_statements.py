@@ -17,7 +17,7 @@ from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.library.apoc.support.expansion import Expansion
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.storage.store import IdAllocator
-from rayft.graph.traversal import compiled, stored, subgraph
+from rayft.graph.traversal import breadth, compiled, stored, subgraph
 from rayft.graph.traversal.limits import HeldMemory
 from tests.unit.graph.engine.engine_support import Graph, plain
 from tests.unit.graph.traversal.search_methods import METHODS, forced
@@ -213,6 +213,22 @@ def test_only_a_step_that_a_search_takes_can_make_it_fail(method, weight):
         assert ask(chain(12), [text], 10, write) == [[[10]]]
         with pytest.raises(GraphError, match=r"number|negative"):
             ask(chain(12), [text], 11, write)
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "apoc.algo.allSimplePaths(a, n, 'R', n.i % 6) YIELD path AS found",
+        "apoc.path.spanningTree(n, {maxLevel: 2, labelFilter: '-Stop'}) YIELD path AS found",
+        "apoc.path.subgraphNodes(n, {maxLevel: 2, endNodes: [a, b]}) YIELD node AS found",
+    ],
+)
+def test_apoc_lists_a_small_neighbourhood_without_a_search(call):
+    texts = [f"MATCH (n:N) CALL {call} RETURN n.i, collect(found)"]
+    with forced("python"):
+        expected = ask(tangle(1), texts)
+    with patch.object(breadth, "BreadthFirst", side_effect=AssertionError):
+        assert ask(tangle(1), texts) == expected != [[]]
 
 
 def test_apoc_needs_no_cost_for_a_step_back():
