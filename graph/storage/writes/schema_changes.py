@@ -4,6 +4,9 @@ A write set holds either schema operations or data operations, never both (as in
 constraint is checked against a graph that the same write set does not change. All operations are
 carried out on a copy of the schema, which replaces the root's when every one has succeeded.
 
+A constraint from the log is not checked against the data again. Releases 0.5.0 and 0.6.0 could
+overlook nodes that break it, and their logs must still apply.
+
 What IF NOT EXISTS is content with is wide here, since logs of older versions rely on it: an index
 or constraint of the same name, or another index on the same properties. Who writes the command
 decides more narrowly (``procedures/schema_commands.py``).
@@ -101,7 +104,7 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
             changed = _create_index(draft, schema, op)
             counters.indexes_added += changed is not schema
         elif isinstance(op, CreateConstraint):
-            changed = _create_constraint(root, schema, op)
+            changed = _create_constraint(root, schema, op, write_set.is_checked)
             counters.constraints_added += changed is not schema
         elif isinstance(op, DropIndex):
             absent = op.if_exists and op.name not in schema.indexes
@@ -122,7 +125,7 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
             names[op.spec.entity] += _labels(op.spec)
             names["key"] += top_keys_of(op.spec.properties)
         if changed is not schema:
-            ranges = _ranges_after(root, op, (schema, changed), ranges)
+            ranges = _ranges_after(root, op, (schema, changed), ranges, write_set.is_checked)
         schema = changed
     root.add_names(names[NODE], names[RELATIONSHIP], names["key"])
     root.schema, root.ranges, root.searches = schema, ranges, draft.searches
@@ -133,6 +136,7 @@ def _ranges_after(
     op: CreateIndex | CreateConstraint | DropIndex | DropConstraint,
     schemas: tuple[Schema, Schema],
     known: MutableMapping[str, SortedEntries],
+    is_checked: bool,
 ) -> MutableMapping[str, SortedEntries]:
     """The entries of the range indexes after an operation. Raises ``ConstraintError``."""
     before, after = schemas
@@ -149,7 +153,7 @@ def _ranges_after(
     if index is None or not index.ordered or index.info.name in before.indexes:
         return known
     entries, ranges = entries_of(root, index), forked(known)
-    if index.unique:
+    if index.unique and not is_checked:
         _check_unique(root, index, entries)
     if (covered := index_in_the_way(before, op.spec)) is not None:
         del ranges[covered.info.name]
@@ -216,7 +220,9 @@ def _exists(schema: Schema, wanted: IndexSpec | ConstraintSpec, index: Index | N
 # constraints
 
 
-def _create_constraint(root: IndexReads, schema: Schema, op: CreateConstraint) -> Schema:
+def _create_constraint(
+    root: IndexReads, schema: Schema, op: CreateConstraint, is_checked: bool
+) -> Schema:
     spec = op.spec
     _check_spec("a constraint", spec, _CONSTRAINT_PROPERTIES)
     name = spec.resolved_name()
@@ -225,7 +231,7 @@ def _create_constraint(root: IndexReads, schema: Schema, op: CreateConstraint) -
     if _constraint_is_there(schema, info, op):
         return schema
     _check_room(schema)
-    if spec.kind != UNIQUE:
+    if spec.kind != UNIQUE and not is_checked:
         _check_data(root, info)
     if not info.indexed:
         return schema.with_constraint(info, None)

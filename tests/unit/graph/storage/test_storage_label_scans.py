@@ -3,8 +3,11 @@
 import numpy as np
 import pytest
 
+from rayft.graph.errors import ConstraintError
+from rayft.graph.storage.schema import EXISTS, KEY, UNIQUE, ConstraintSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 
 FREQUENT = np.flatnonzero(np.arange(10 * 4_096) % 10) + 4_096
 
@@ -24,3 +27,15 @@ def test_a_short_page_of_the_bitmap_loses_no_nodes(rare, limit):
         assert 0 < len(page) <= limit
         found.append(page)
     assert np.array_equal(np.concatenate(found), np.union1d(rare, FREQUENT))
+
+
+@pytest.mark.parametrize("kind", [UNIQUE, KEY, EXISTS])
+def test_a_logged_constraint_applies_although_the_scan_of_its_leader_missed_nodes(kind):
+    root, nodes, constraint = Root.empty(), WriteSet(), WriteSet()
+    nodes.create_nodes(np.arange(3), ("X",), {"i": Vector.from_values([1, 1, None])})
+    root.apply(nodes)
+    constraint.create_constraint(ConstraintSpec("X", ("i",), kind))
+    with pytest.raises(ConstraintError):
+        root.apply(constraint)
+    constraint.is_checked = True
+    assert root.apply(constraint).constraints_added == 1
