@@ -68,6 +68,7 @@ class Recipe:
             if mark.log_index > start.log_index:
                 check()
                 for write_set in write_sets_of(record):
+                    write_set.is_checked = write_set.has_schema  # see ``schema_changes.py``
                     root.apply(write_set)
                 start = mark
         return State(self.past, root, start, end)
