@@ -58,6 +58,7 @@ WITH_SERVERS = {
     "retrieval",
     "roles",
     "snapshot_latency",
+    "source_import",
     "streaming",
     "tables",
     "witness",

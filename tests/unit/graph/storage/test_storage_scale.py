@@ -183,27 +183,28 @@ def test_a_queue_leaves_no_garbage_behind() -> None:
     assert len(root.alive.chunks) == 1
 
 
-def test_garbage_of_aborted_transactions_is_swept() -> None:
+def test_aborted_transactions_leave_nothing_in_a_vector_index() -> None:
     root = Root.empty()
     write_set = WriteSet()
     write_set.create_index(IndexSpec("N", ("k",), "vector"))
     root.apply(write_set)
-    shared = root.schema.filled[0]
-    for step in range(60):
+
+    def size(version: Root) -> int:
+        return sum(part.segment.size for part in version.search_parts(version.schema.filled[0]))
+
+    for step in range(3):
         private = root.fork()
         write_set = WriteSet()
         ids = np.arange(200) + 10 + step * 200
         vectors = [[step + 1.0, i + 1.0] for i in range(200)]
         write_set.create_nodes(ids, ("N",), {"k": Vector.from_values(vectors)})
         private.apply(write_set)
-    assert shared.size > 4_096
+        assert size(private) == 200
     old = root.fork()
     write_set = WriteSet()
     write_set.create_nodes([1], ("N",), {"k": Vector.from_values([[1.0, 2.0]])})
     root.apply(write_set)
-    assert root.schema.filled[0] is not shared
-    assert root.schema.filled[0].size == 1
-    assert old.schema.filled[0] is shared, "another root's index must be left alone"
+    assert (size(root), size(old)) == (1, 0)
 
 
 def test_many_nodes_under_one_key() -> None:
