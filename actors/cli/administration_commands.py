@@ -373,7 +373,7 @@ class _Running:
         return rows
 
     def restart(self, server_id: int) -> None:
-        # The server asked may meet one that has just started a moment after the leader did.
+        # The server that we ask may connect to a restarted server a moment later than the leader.
         deadline = time.monotonic() + MEETING_SECONDS
         with _asking(self._address, self._groups.get(server_id, FIRST_GROUP)) as ask:
             while True:

@@ -79,7 +79,7 @@ from rayft.bolt import status as codes
 
 __all__ = ["backup", "restore"]
 
-# Rows that the driver asks for at a time: some megabytes.
+# The number of rows that the driver fetches at a time. They total a few megabytes.
 FETCH_ROWS = 32
 
 _UNITS = {"m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
@@ -248,7 +248,7 @@ def _check_absent(location: Location, name: str) -> None:
 
 
 def _while_absent(location: Location, name: str, rows: Iterable[bytes]) -> Iterator[bytes]:
-    """The rows of a backup, which fails if another file has taken its name by the last row."""
+    """Yield a backup's rows, then fail if another file has taken its name meanwhile."""
     yield from rows
     _check_absent(location, name)
 
@@ -268,7 +268,7 @@ def _note_omissions(location: Location, name: str) -> None:
 
 @contextmanager
 def _copied(source: str) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
-    """The parts of a file that stands alone, with the graphs of a backup; and a progress bar."""
+    """Yield the parts of a self-contained copy of a backup, and a progress bar."""
     location, name = resolve(source)
     name = name or choosing.backups_of_one_cluster(location, None, "Name one of the files")[-1]
     with opened_saved(location, name) as saved, Scratch() as scratch, _bar() as show:
@@ -413,7 +413,7 @@ def _into_folder(
 
     if run_until_stopped(repeat):
         if archiver is not None:
-            with suppress(KeyboardInterrupt):  # asked twice: at once
+            with suppress(KeyboardInterrupt):  # a second interrupt exits at once
                 archiver.stop()
         if schedule.failing:
             raise Failed("stopped. The last backup had failed")
@@ -644,7 +644,7 @@ def _restore(
 def _warn_of_unused_log(
     location: Location, saved: SavedBackup, names: Sequence[str]
 ) -> datetime | None:
-    """Warn of archived writes that a state lacks, and return up to when they are archived."""
+    """Warn of archived writes that the restore omits, and return the time at which they end."""
     ends, contents = {}, saved.contents
     with suppress(BackupRefused):  # a single file's folder need not be readable
         ends = later_writes(location, contents, names)

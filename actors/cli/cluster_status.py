@@ -24,8 +24,8 @@ __all__ = [
     "together",
 ]
 
-# Entries. A server under load is some hundreds behind; one that lacks more could not take part in
-# a majority at once.
+# The most log entries that an up-to-date server may lack. Under load a server lags by some
+# hundreds; one beyond this limit could not take part in a majority at once.
 LAG_MAX = 1_000
 VOTERS = ("leader", "follower", "witness")
 _NO_MEMBERS = ("removed", "waiting")
@@ -83,7 +83,7 @@ class ClusterStatus:
 
     servers: tuple[ServerStatus, ...]
     leader: int | None
-    can_lose: int  # so many more servers, whichever they are
+    can_lose: int  # the number of further server failures that the cluster tolerates
     problems: tuple[str, ...]
     term: int | None = None  # as the server that was asked knows it; None: it does not answer
     refused_writes: str = ""  # "all", "adding", "large"; empty if the leader takes all
@@ -215,10 +215,10 @@ def _waiting(used: Mapping[tuple[Any, Any], Any], server: int) -> int | None:
 def rows_without_leader(
     databases: Iterable[Sequence[Any]], storage: Iterable[Sequence[Any]]
 ) -> list[Row]:
-    """What SHOW SERVERS would say if there were a leader to ask, as far as a gateway knows it.
+    """Build the rows of SHOW SERVERS from a gateway's own knowledge, when there is no leader.
 
-    ``databases``: (server id, Bolt address) as SHOW DATABASES has them; ``storage`` as above. Who
-    answers has rows there.
+    ``databases``: (server id, Bolt address) as SHOW DATABASES has them; ``storage`` is SHOW STORAGE
+    INFO, which has rows for each server that answers.
     """
     addresses: dict[int, str | None] = {int(server): address for server, address in databases}
     answering = {server for server, _, _ in storage}

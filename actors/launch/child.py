@@ -24,11 +24,11 @@ from rayft.actors.launch.options import ServerPlan
 
 __all__ = ["Child", "process_of"]
 
-# Between two looks at a child that is out of reach. Most such children are just dying.
+# The polling interval for an unreachable child. Most such children are about to exit.
 LOOK_SECONDS = 0.1
-# After so many looks the operator is told.
+# The number of polls after which an unreachable child is reported to the operator.
 QUIET_LOOKS = 30
-# Between two probes of a gateway's event loop.
+# The interval between two probes of a gateway's event loop.
 PROBE_SECONDS = 3.0
 
 

@@ -47,7 +47,7 @@ class HeadWatch:
         return self._silent_since is None
 
     def answers_within(self, seconds: float) -> bool:
-        """Whether the head answers before it has been silent for so long."""
+        """Whether the head answers before its silence exceeds ``seconds``."""
         while not self._stopped.is_set():
             silence = self.look()
             if not silence:

@@ -91,15 +91,15 @@ _WORKERS_ON_DEMAND = {"RAY_enable_worker_prestart": "0", "RAY_prestart_worker_fi
 # the second one of 64, in health checks at least 3 s apart: both are 68 years or more.
 _NEVER = str(2**31 - 1)
 _PATIENT = {
-    # A host that has not reached the head for so long ends itself, and all servers on it.
+    # After this many seconds without contact to the head, a host exits with all its servers.
     "RAY_gcs_rpc_server_reconnect_timeout_s": _NEVER,
-    # A host that has missed so many checks of the head's is declared dead. It hears that when the
-    # network heals, and ends itself: all hosts at the same moment, if it was the head's cable.
+    # The number of missed health checks after which the head declares a host dead. The host learns
+    # that when the network heals, and exits. If the head was cut off, all hosts exit at once.
     "RAY_health_check_failure_threshold": _NEVER,
-    # Patient with nodes, not with connections: after a partition a connection that was kept waits
-    # for TCP's next retransmission, which may be as far off as the partition was long (measured:
-    # 13 s after 40 s). One that was given up is made anew at once (0.8 s). Both ends need the same
-    # interval, or a server takes its clients' pings for an attack.
+    # Connections, unlike nodes, time out quickly. After a partition, an old connection waits for
+    # TCP's next retransmission, which may take as long as the partition lasted (measured: 13 s
+    # after 40 s). A closed one is replaced at once (0.8 s). Both ends need the same interval, or a
+    # server mistakes its clients' pings for an attack.
     "RAY_grpc_keepalive_time_ms": "2000",
     "RAY_grpc_keepalive_timeout_ms": "3000",
     "RAY_grpc_client_keepalive_time_ms": "2000",

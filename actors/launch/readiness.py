@@ -12,18 +12,18 @@ from typing import Any
 
 __all__ = ["OPEN_SECONDS_MAX", "Readiness", "wait_until_applied"]
 
-# A server may take so long to open its directory. A snapshot of an earlier release is decoded as a
+# The timeout for a server to open its directory. A snapshot of an earlier release is decoded as a
 # whole, which takes minutes for a large graph.
 OPEN_SECONDS_MAX = 3_600.0
 POLL_SECONDS = 0.05
-# After this an operator is told why it takes so long.
+# After this time, the reason for the wait is reported to the operator.
 SILENT_SECONDS = 2.0
 # What is said to be ready after that is not; an operator who waits is better told something.
 SECONDS_MAX = 600.0
 
 
 class Readiness:
-    """Which servers still apply what was in their logs when they were first looked at."""
+    """Tracks which servers are still applying the entries that they had at the first poll."""
 
     def __init__(self) -> None:
         self._targets: dict[int, int] = {}  # by server id: an index to be applied

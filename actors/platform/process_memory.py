@@ -45,7 +45,7 @@ __all__ = [
 _M_ARENA_MAX = -8  # malloc.h of glibc
 _PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
 _YOUNG_OBJECTS_MAX = 20_000
-# With so much of a machine's memory for each server, what Python's allocator holds does not matter.
+# With at least this much memory per server, the memory that Python's allocator retains is harmless.
 _AMPLE_BYTES = 2 * 2**30
 # The files with limits, by version. Above memory.high, Linux slows a process almost to a halt.
 _CGROUP_FILES = {1: ("memory.limit_in_bytes",), 2: ("memory.max", "memory.high")}
@@ -149,7 +149,7 @@ def _shared_bytes() -> int:
 
 
 def is_scarce(limit_bytes: int, servers: int, root: Path = Path("/")) -> bool:
-    """Whether so many servers on this machine, each with this limit (0: none), need ``malloc``."""
+    """Whether ``servers`` local servers, each with this limit (0: none), need ``malloc``."""
     return bool(limit_bytes) or machine_bytes(root) < servers * _AMPLE_BYTES
 
 

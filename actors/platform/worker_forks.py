@@ -102,7 +102,7 @@ class _Forks:
         gc.freeze()  # the collector touches no object from before, so its memory stays shared
 
     def serve(self, seconds: float) -> None:
-        """Wait so long for one request, and answer it. In the new process this does not return."""
+        """Wait up to ``seconds`` for one request and answer it. Never returns in the fork."""
         if not self._listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
             time.sleep(LISTEN_POLL_SECONDS)
             return

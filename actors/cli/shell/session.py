@@ -32,7 +32,7 @@ from rayft.graph.cypher.syntax.literals import cypher_name, shown
 
 __all__ = ["COMMANDS", "EndOfShell", "ShellSession", "script_pieces"]
 
-# A statement that was certainly not done, because no server led, is sent again for so long.
+# The time limit for retrying a statement that was not executed because there was no leader.
 RETRY_SECONDS_MAX: Final = 30.0
 RETRY_PAUSE_SECONDS: Final = 0.5
 FETCH_ROWS: Final = 1_000

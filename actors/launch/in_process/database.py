@@ -40,7 +40,7 @@ __all__ = ["LOCKING", "Access", "InProcessDatabase", "User"]
 
 SWEEP_SECONDS = 0.5
 READY_POLL_SECONDS_MIN, READY_POLL_SECONDS_MAX = 0.0005, 0.02
-# A server that leads serves reads after so long, even if it cannot write, as on a full disk.
+# After this time a leader serves reads even if it cannot write, as on a full disk.
 FIRST_WRITES_SECONDS_MAX = 5.0
 # To apply a long log takes minutes.
 OPEN_SECONDS_MAX = 3600.0

@@ -30,9 +30,10 @@ from rayft.actors.tools.backup.packs import COLD, FOLDER, Packs, PackWriter
 
 __all__ = ["IncrementalBackup"]
 
-# Each backup verifies one in so many of the packs, and at least one.
+# Each backup verifies a random 1/VERIFIED_PARTS of the packs, and at least one pack.
 VERIFIED_PARTS = 16
-# The names that a server is told fit into one message. Other blocks may be sent in vain.
+# The most names of stored blocks that are sent to a server, so that they fit into one message. The
+# server may send the other stored blocks again.
 KNOWN_MAX = 400_000
 
 

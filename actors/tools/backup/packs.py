@@ -35,7 +35,7 @@ __all__ = ["COLD", "FOLDER", "PACK_BYTES", "PackWriter", "Packs", "Place", "inde
 
 FOLDER = "blocks"
 PACK_BYTES = 32 * 2**20
-# Blocks are fetched by one request if they span at most so many bytes, with gaps up to this size.
+# One request fetches several blocks if their total span and each gap stay within these limits.
 _READ_BYTES_MAX = 8 * 2**20
 _GAP_BYTES_MAX = 256 * 1024
 

@@ -29,7 +29,7 @@ __all__ = ["RunStep", "Uploader"]
 # The blocks of one part have about this size at most before compression. The leader verifies them
 # between two writes.
 UNPACKED_BYTES = 8 * 2**20
-# Servers without room are asked again after this pause, and for so long.
+# The retry interval and the total timeout while the servers have no room for a part.
 PAUSE_SECONDS, WAIT_SECONDS_MAX = 0.1, 120.0
 
 RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]  # (statement, parameters) to its rows

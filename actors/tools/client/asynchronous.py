@@ -4,10 +4,11 @@ A handle's connections are blocking ones, which is fastest for a program that wa
 So a coroutine has its query run in a thread, and the event loop goes on. If the coroutine is
 cancelled, its statement is ended before the cancellation goes on (``interruption.py``).
 
-New queries and transactions take turns, so that a thousand coroutines need no thousand threads.
-But those that have the turns may all be waiting for a lock. So an open transaction never waits
-for one of these turns: it has a lane for its own statements, and one for all else that its block
-awaits. Its statements count as the handle's, and thus keep new transactions from piling up.
+The number of concurrent queries and transactions is limited: each waits for a turn, so that a
+thousand coroutines do not need a thousand threads. But all running calls may be waiting for a lock,
+so an open transaction never queues behind them. It has one lane for its own statements, and one for
+the other calls that its block awaits. Its statements count towards the handle's limit, which keeps
+new transactions from piling up.
 """
 
 from __future__ import annotations
@@ -33,11 +34,11 @@ from rayft.actors.tools.client.interruption import (
 
 __all__ = ["Aside", "Lane"]
 
-# While so many calls of one handle are under way for an event loop, new ones wait for their turn.
+# The limit on one handle's concurrent calls on each event loop. Further calls are queued.
 CALLS_MAX = 64
-# The same for the calls in the block of one transaction that are not its own statements.
+# The limit on concurrent calls inside a transaction's block, apart from its own statements.
 NESTED_CALLS_MAX = 16
-# A transaction waits so long for the retries of others, which may have nothing to do with it.
+# The longest wait behind other transactions' retries, which may be unrelated to this transaction.
 RETRY_QUEUE_SECONDS_MAX = 3.0
 
 T = TypeVar("T")
@@ -47,7 +48,7 @@ _NESTED: contextvars.ContextVar[Lane | None] = contextvars.ContextVar("nested", 
 
 
 class _Turns:
-    """The calls of one lane in one event loop."""
+    """A first-in, first-out semaphore for the calls of one lane on one event loop."""
 
     def __init__(self, calls_max: int) -> None:
         self.calls = 0
@@ -80,7 +81,7 @@ class _Turns:
 
 
 class Lane:
-    """Runs so many calls at a time for each event loop. They also count in the lane ``outer``."""
+    """Limits the concurrent calls on each event loop. The calls also count in lane ``outer``."""
 
     def __init__(self, threads: ThreadPool, calls_max: int, outer: Lane | None = None) -> None:
         self.threads = threads
@@ -121,7 +122,8 @@ class Lane:
         """Yield the function by which one transaction pauses before each of its retries.
 
         Transactions retry one at a time, each until it is done, and new ones wait meanwhile. If all
-        that have met tried at once, only one would win each time, and some never would.
+        conflicting transactions retried at once, only one would win each time, and some never
+        would.
         """
         is_first = True
 
@@ -165,7 +167,7 @@ def _open_nested() -> Lane | None:
 
 
 class Aside:
-    """The threads of one handle, and its turns."""
+    """The thread pool of one handle, and its limit on concurrent calls."""
 
     def __init__(self) -> None:
         self._lane = Lane(ThreadPool(), CALLS_MAX)
@@ -202,7 +204,7 @@ async def _in_thread(threads: ThreadPool, work: Callable[[], T]) -> T:
 
 
 async def _outcome_notes(running: Future[Any]) -> list[str]:
-    """Wait for work that was given up, and return what it says of its writes."""
+    """Wait for cancelled work to end, and return notes on the outcome of its writes."""
     ended = asyncio.wrap_future(running)
     try:
         await asyncio.wait([ended], timeout=ENDING_SECONDS_MAX)

@@ -1,4 +1,4 @@
-"""Tokens for a handle that outlives them: a function gives one for each new connection."""
+"""Renews bearer tokens: a function supplies a token for each new connection of a handle."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 
 __all__ = ["RenewedToken", "token_to_send"]
 
-# A connection is replaced so long before its token expires.
+# A connection is replaced this many seconds before its token expires.
 MARGIN_SECONDS = 5.0
 
 

@@ -41,7 +41,8 @@ RECEIVED_BYTES_MAX = 256 * 1024
 GREETING_SECONDS_MAX = 10.0
 # How long to wait for an answer from a server that does not announce keep-alive messages.
 ANSWER_SECONDS_MAX = 1_300.0
-# A server that is silent for so long after a request's timeout is probed, and has so long to react.
+# The silence after a request's timeout that triggers a probe of the server, and the probe's
+# timeout.
 GRACE_SECONDS, PROBE_SECONDS_MAX = 0.25, 2.0
 
 T = TypeVar("T")
@@ -162,11 +163,11 @@ class BoltConnection:
         self._bodies: deque[bytes] = deque()
         self._deframer = Deframer(RESULTS.message_bytes_max)
         self._skipped = 0  # answers that nobody waits for
-        self.before_sending: Callable[[], None] | None = None  # receives what was asked for earlier
+        self.before_sending: Callable[[], None] | None = None  # receives pending rows
         self.lost = False
         self.due_at = inf  # when the timeout of its query or transaction ends
         self.user = 0  # the thread that has taken it from its pool, if any
-        self._renews = False  # it has logged on with a token for which another one can be fetched
+        self._renews = False  # whether the login used a renewable token
         token, self._replaced_at = token_to_send(endpoint.token)
         try:
             self._socket = endpoint.open(seconds)
@@ -260,7 +261,7 @@ class BoltConnection:
         self.abort()
 
     def hang_up(self) -> None:
-        """Send no more. The gateway cancels what is under way, and then closes its side."""
+        """Close the sending side. The gateway cancels the request, then closes its side."""
         self.lost = True
         with suppress(OSError):
             # The method of an ``SSLSocket`` would also stop decrypting what still arrives.
@@ -282,7 +283,7 @@ class BoltConnection:
         return False
 
     def limit_waiting(self, seconds: float) -> None:
-        """Take the connection for lost if it is silent for ``seconds`` from now on."""
+        """Treat the connection as lost after ``seconds`` of silence, from now on."""
         self.due_at = inf
         with suppress(OSError):  # it is closed already
             self._socket.settimeout(max(seconds, 0.001))

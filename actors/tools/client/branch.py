@@ -46,7 +46,7 @@ class Branch(Database):
 
     @property
     def expires_at(self) -> datetime | None:
-        """When the branch drops itself, with all that was not merged; None if it stays."""
+        """When the branch and its unmerged changes are dropped; None if it never expires."""
         return self._expires_at
 
     def diff(self) -> Result:
@@ -58,7 +58,7 @@ class Branch(Database):
         return self.query("CALL rayft.branch.diff()", read=True)
 
     def conflicts(self) -> list[Record]:
-        """Return what stands in the way of a merge: up to 10,000 rows of SHOW BRANCH CONFLICTS.
+        """Return the conflicts that prevent a merge: up to 10,000 SHOW BRANCH CONFLICTS rows.
 
         Each names an entity by ``labels`` and ``key``, and has a ``reason`` and the values in
         ``base``, ``parent`` and ``branch``.
@@ -79,7 +79,7 @@ class Branch(Database):
         Raises:
             MergeConflictError: the parent has changed the same things. Nothing was done.
             QueryError: the merge was refused for another reason, such as a missing privilege.
-            ValueError: ``keep`` is no side.
+            ValueError: ``keep`` is not "branch", "parent" or None.
         """
         if keep not in (None, "branch", "parent"):
             raise ValueError(f"keep is 'branch', 'parent' or None, not {keep!r}")
@@ -158,7 +158,7 @@ class Branch(Database):
             return []  # the merge's own message names the first ones
 
     def _command(self, statement: str, **more: Any) -> list[Record]:
-        """Run a statement about this branch, and again after errors such as a change of leader."""
+        """Run a statement about this branch, with retries after errors such as a failover."""
         system = self.use(SYSTEM_DATABASE)
         pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
         while True:

@@ -6,9 +6,9 @@
         print(change["event"]["operation"], change["event"]["elementId"])
         stored = change["id"]
 
-``db.cdc.query`` gives all changes behind an identifier that are committed by then. ``Changes`` asks
-it again and again, each time behind the change that the program had last. So when a server is lost,
-the next one goes on from there, and the program sees each change once.
+``db.cdc.query`` returns the committed changes after an identifier. ``Changes`` polls it with the
+identifier of the last change that the program received. So when a server is lost, the next one goes
+on from there, and the program sees each change once.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ class Changes:
                 return self._more()
             except QueryError as error:
                 self._ask_anew()
-                # A result that breaks off is called unknown, but this one only reads.
+                # A truncated result has the outcome "unknown", but a read is safe to retry.
                 lost = error.retryable or error.outcome == "unknown"
                 if not lost or time.monotonic() > deadline:
                     raise
@@ -105,7 +105,7 @@ class Changes:
         batch = next(self._records, None)
         if batch is None:
             self._records = None
-            if not self._seen:  # else a selector that wants little would leave the position behind
+            if not self._seen:  # advance even if the selectors match nothing
                 self.position = self._newest
             return []
         self._seen = True

@@ -216,7 +216,7 @@ def _pool_of(
         raise _wrong("read_only", "a shared directory is open for writing", remedy)
     if root is None and (shared or read_only):
         raise _wrong("shared" if shared else "read_only", "it needs a directory", "name one")
-    # These import the whole server, which ``connect`` spares.
+    # These modules import the whole server, which ``connect`` does not need.
     from rayft.actors.launch.in_process.database import Access
     from rayft.actors.tools.client.opened import OpenedPool
     from rayft.actors.tools.client.shared import SharedPool

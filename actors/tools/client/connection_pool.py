@@ -51,7 +51,7 @@ class ConnectionPool:
         self._idle: deque[BoltConnection] = deque()
         self._learnt: tuple[Endpoint, ...] = ()
         self._last: Endpoint | None = None
-        # The last answer of ``portable_place``, and of which gateway.
+        # The cached result of ``portable_place``, and the gateway that supplied it.
         self._portable: tuple[Endpoint | None, Place] | None = None
         if first is not None:
             self._met(first)
@@ -82,7 +82,7 @@ class ConnectionPool:
     def read_directly(
         self, text: str, parameters: Mapping[str, Any], database: str | None, timeout_ms: int
     ) -> tuple[list[str], Rows] | None:
-        """Run a small read without a connection, and return its fields and rows; None if not."""
+        """Run a small read without a connection. Return its fields and rows, or None if unable."""
         return None
 
     def give(self, connection: BoltConnection) -> None:
@@ -116,7 +116,7 @@ class ConnectionPool:
 
     @property
     def location(self) -> str:
-        """Where the database is, for people; empty before the first connection."""
+        """The database's address for display; empty before the first connection."""
         last = self._last
         if last is None:
             return ""

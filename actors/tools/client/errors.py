@@ -3,13 +3,13 @@
 ::
 
     RayftError
-    ├── QueryError            the database refused a query, or was lost over it
+    ├── QueryError            the database refused a query, or was lost while running it
     │   └── MergeConflictError    a branch and its parent have changed the same things
     ├── NotReachable          no database was found, or it does not answer any more
     ├── ParameterError        a parameter cannot be sent (a TypeError, too)
-    └── ResultError           a result has not the rows that were asked for (a ValueError, too)
+    └── ResultError           a result lacks the rows that were asked for (a ValueError, too)
 
-All of them can be pickled, so they come out of Ray's tasks and actors as what they were.
+All of them can be pickled, so they come out of Ray's tasks and actors with their types.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ class QueryError(RayftError):
 
     def __init__(self, code: str, message: str, outcome: str = "") -> None:
         super().__init__(message)
-        # The handle has one code for a timeout, whoever has set it.
+        # The handle uses one code for timeouts, whether the client or the server set them.
         by_client = code == codes.TRANSACTION_TIMED_OUT_BY_CLIENT
         self.code = codes.TRANSACTION_TIMED_OUT if by_client else code
         self.message = message
-        # One code says that it may have been done, or was done though its rows are lost.
+        # This code means that the query may have committed, or did commit but lost its rows.
         unknown = code == codes.COMMIT_OUTCOME_UNKNOWN
         self.outcome = outcome or ("unknown" if unknown else "not done")
         self.retryable = self.outcome == "not done" and retryable(code)

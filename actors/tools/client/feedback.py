@@ -1,8 +1,8 @@
-"""What a user gets beside the result of a query that the program itself has run.
+"""Warnings, progress and short tracebacks for the queries that the user's program runs.
 
 The server's warnings are shown (``display/warned.py``), a long statement shows that it is running
 (``display/running.py``), and the traceback of a refused statement ends in the program's own line.
-Statements that the handle makes up, such as those of an import, pass by all of this.
+Statements that the handle generates, such as those of an import, bypass all of this.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def with_feedback(method: F) -> F:
 
 
 def _explain(error: Exception, text: str, more: tuple[Any, ...], options: list[str]) -> None:
-    """Add the remedy that only the handle knows to an error, and take its own frames out."""
+    """Add handle-specific advice to an error, and drop the handle's frames from its traceback."""
     given = more[0] if more and isinstance(more[0], Mapping) else {}
     for name in options:
         if name not in given and re.search(rf"\${name}\b", str(text)):

@@ -24,7 +24,7 @@ class GraphMethods:
     def schema(self) -> Schema:
         """Return the labels and relationship types with their properties, and the indexes.
 
-        It has only what the user may see. Raises ``QueryError``.
+        The schema is limited to the data that the user may see. Raises ``QueryError``.
         """
         return read_schema(self._runner)
 
@@ -70,11 +70,11 @@ class GraphMethods:
             query, parameters: a query that only reads, and its parameters.
             format: "csv", "cypher", "graphml", "jsonl" or "parquet". By default the ending of
                 ``path`` says it, and a folder gets CSV.
-            raw: in CSV, leave text as it is that a spreadsheet would run as a formula.
+            raw: in CSV, do not escape text that a spreadsheet would run as a formula.
             replace: replace a file, or the folder of an earlier export.
 
         Raises:
-            FileExistsError: ``path`` is taken.
+            FileExistsError: ``path`` already exists.
             FrameError: the data cannot be written in this format.
             QueryError, NotReachable: the data could not be read.
         """

@@ -308,8 +308,8 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     ) -> ray.data.Dataset:
         """Return the rows of a query as a Dataset of Ray Data, which reads them in parallel.
 
-        All read tasks see one state of the graph: that of the moment when the Dataset is executed.
-        A follower answers them, where there is one. Columns have the types of ``to_arrow``, in all
+        All read tasks see one state of the graph: the state when the Dataset is executed. A
+        follower answers them, where there is one. Columns have the types of ``to_arrow``, in all
         blocks. To find these types, the query is run once before the tasks run it.
 
         Args:
@@ -393,7 +393,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             FrameError: a key is missing or repeats, and nothing was written; or a row cannot be
                 stored, and the rows before it may stay. The message says which.
             QueryError, NotReachable: a part may have been written. Unless ``append`` is set, the
-                same call completes the import and doubles nothing.
+                same call completes the import and creates no duplicates.
         """
         from rayft.actors.tools.client.bulk.frame_import import import_nodes
 
@@ -446,8 +446,8 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         made, except that a changed edge of a multigraph is a new one.
 
         Args:
-            label: of all nodes. By default each has those in its attribute ``labels``, or ``Node``.
-            type: of all relationships. By default each has its attribute ``type``, or ``RELATED``.
+            label: the label of all nodes. By default each one's attribute ``labels``, or ``Node``.
+            type: the relationships' type. By default each one's attribute ``type``, or ``RELATED``.
             key: the property for the node itself, which is a number or becomes text, as a tuple
                 does. With ``None`` it is not stored, and everything is created anew.
 
@@ -479,7 +479,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
                 password of a SQL database.
 
         Raises:
-            FrameError: a file cannot be imported, or leaves something open. The message says what
+            FrameError: a file cannot be imported, or is ambiguous. The message says what
                 was written, and which argument decides.
             QueryError, NotReachable: a part may have been written.
         """
@@ -514,7 +514,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             since: the ``id`` of the last change that was seen, or ``"earliest"`` for all that are
                 kept. By default changes from now on.
             selectors: which changes to return, as for ``db.cdc.query``. By default all.
-            wait: end after so many seconds without a change; with 0, at the newest change. By
+            wait: end after this many seconds without a change; with 0, at the newest change. By
                 default it goes on for ever.
 
         Raises:
@@ -601,9 +601,9 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         """Make a Python function callable from Cypher on all servers, and return its name there.
 
         A generator function becomes a procedure (``CALL name(...) YIELD ...``), any other a scalar
-        function, called once for each row. It replaces what has the same name, for statements that
-        begin later, and stays until ``unregister``. The servers need ``--allow_user_functions``,
-        and whatever the function imports.
+        function, called once for each row. It replaces any registration of the same name, for
+        statements that begin later, and stays until ``unregister``. The servers need
+        ``--allow_user_functions``, and whatever the function imports.
 
         Args:
             name: the name in Cypher, which may have dots. By default the function's own.

@@ -1,13 +1,13 @@
-"""What a query gives to a program: records, fetched as they are read.
+"""The result of a query: records, fetched as they are read.
 
-``Rows`` is one result on a Bolt connection; ``Result`` is what the program has of it. The first
-rows are there when a query returns, all others come while they are read: outside of transactions
-the server sends them one after another, as fast as they are taken; inside, where results share a
-connection, by the thousand.
+``Rows`` is one result on a Bolt connection; ``Result`` is its public interface. The first rows are
+there when a query returns, all others come while they are read: outside of transactions the server
+sends them one after another, as fast as they are taken; inside, where results share a connection,
+by the thousand.
 
 Every way to read a result takes rows from one queue. So a program may mix them, and gets each row
 once. A result that lacks rows raises an error at each later read; it never just ends. Only the
-conversions, such as ``to_pandas``, keep what they have taken, so that a second call gives the same.
+conversions, such as ``to_pandas``, cache their rows, so that a second call returns them again.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ __all__ = ["Record", "Result", "Rows", "Runner"]
 FIRST_ROWS = 1_000
 # The greatest number of rows in one batch of a result.
 BATCH_ROWS_MAX = 5_000
-# A profile comes after the last row. So many rows are fetched in order to show it.
+# The most rows that are fetched to show a profile, which arrives only after the last row.
 PROFILED_ROWS_MAX = 100_000
 _BEFORE_MODE = r"\s|//.*\n|/\*(?:(?!\*/)[\s\S])*\*/|(?:CYPHER|\d+|\w+\s*=\s*\w+)\b"
 _PROFILE = re.compile(rf"(?:{_BEFORE_MODE})*PROFILE\b", re.IGNORECASE)
@@ -171,7 +171,7 @@ class Rows:
     def _ask_no_more(self, received: bool) -> None:
         """Record whether all requested rows have been ``received``, or are on their way."""
         self._asked = not received
-        if self._qid >= 0:  # other requests may come on this connection: these rows are first
+        if self._qid >= 0:  # receive these rows before the connection's next request
             self.connection.before_sending = None if received else self._settle
 
     def _settle(self) -> None:
@@ -271,10 +271,10 @@ class Result:
     _unread: deque[Record]  # decoded, and not handed out yet
     _cancelled: bool
     _taken: int  # rows that have left the connection
-    _columns: ArrowColumns | None  # what a conversion to a table has taken
-    _entities: list[Node | Relationship] | None  # what ``to_networkx`` has taken
+    _columns: ArrowColumns | None  # cached by the conversions to tables
+    _entities: list[Node | Relationship] | None  # cached by ``to_networkx``
     _statement = ""  # the text of a query that the program itself has run
-    _unraised: RayftError | None = None  # a preview has met it, and the program's read is to get it
+    _unraised: RayftError | None = None  # caught by a preview; the program's read raises it
 
     @classmethod
     def _made(
@@ -315,7 +315,7 @@ class Result:
             warn_of(self._rows.summary, caller)
 
     def _fetch(self, count: int = 1) -> bool:
-        """Queue at least ``count`` records if there are so many; return whether any is queued."""
+        """Fetch until ``count`` records are queued or the result ends; return whether any are."""
         with self._lock:
             while len(self._unread) < count and self._reading(self._fetch_batch):
                 pass
@@ -380,7 +380,7 @@ class Result:
         return list(self.fields)
 
     def batches(self) -> Iterator[list[Record]]:
-        """Yield the unread rows in lists of some thousand records."""
+        """Yield the unread rows in lists of up to a few thousand records."""
         while self._fetch():
             yield self._take_unread()
 

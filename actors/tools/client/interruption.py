@@ -2,10 +2,10 @@
 
 The exception must not leave the handle while the statement can still change data unnoticed. So the
 handle hangs up, which makes the gateway cancel the statement, and then asks for the outcome of its
-idempotency key. That question passes through the leader's queue of writes and rules the key out,
+idempotency key. That request passes through the leader's queue of writes and invalidates the key,
 so its answer is final. The answer becomes a note of the exception.
 
-A key that the program has chosen is not ruled out, because the program may want to try again with
+A key that the program has chosen is not invalidated, because the program may want to try again with
 it. The handle then asks for an unused key, which only waits until the cancellation has taken
 effect. A command, such as DROP DATABASE, cannot be cancelled, so its answer is awaited.
 """
@@ -67,7 +67,7 @@ class GivenUp(BaseException):
 
 
 class Work:
-    """Blocking work that a coroutine waits for, and may give up. Thread-safe."""
+    """Blocking work that a coroutine waits for, and may cancel. Thread-safe."""
 
     def __init__(self, task: asyncio.Task[Any] | None) -> None:
         self.task = task
@@ -77,7 +77,7 @@ class Work:
         self._lock = threading.RLock()  # a result's finalizer may interrupt its holder
 
     def attach(self, connection: BoltConnection | None, *, writes: bool) -> None:
-        """Note a request before it is sent, and where to hang up on it. Raises ``GivenUp``."""
+        """Register a request's connection for cancellation before sending. Raises ``GivenUp``."""
         with self._lock:
             if self.given_up:
                 raise GivenUp
@@ -161,7 +161,7 @@ def end_write(
 def _outcome(
     pool: ConnectionPool, database: str | None, key: str, since: int, deadline: float
 ) -> str:
-    """Ask for a key's outcome once, without the retries and the patience of other queries."""
+    """Ask for a key's outcome once, without the retries and long timeouts of other queries."""
     connection = pool.take(max(0.0, deadline - time.monotonic()))
     try:
         connection.limit_waiting(deadline - time.monotonic())

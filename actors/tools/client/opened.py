@@ -83,7 +83,7 @@ class _Connection(BoltConnection):
 
 
 class _DirectRows(Rows):
-    """The rows of a direct read, which are all there. ``connection`` gives only the dialect."""
+    """The fully buffered rows of a direct read. ``connection`` supplies only the dialect."""
 
     def __init__(self, connection: BoltConnection, result: DirectResult, bookmark: int) -> None:
         self.connection, self._incomplete, self._asked = connection, "", False

@@ -2,12 +2,12 @@
 
 A query outside of transactions that may write carries an idempotency key
 (``rayft.transaction_id``), and the database executes at most one write with each key. So a query
-whose connection broke is simply sent again, by another gateway: it happens once. What cannot have a
-key (statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is sent again only
-if it never left this process.
+whose connection broke is simply sent again, by another gateway: it happens once. A statement that
+cannot have a key (statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is
+sent again only if it never left this process.
 
 A transaction lives and dies with its connection. If that breaks before COMMIT, nothing of it was
-done; if it breaks over COMMIT, the database is asked by the transaction's key what became of it.
+done; if it breaks during COMMIT, the handle looks up the outcome by the transaction's key.
 
 The statement BEGIN opens such a transaction, too (``begun.py``), so that no connection goes back to
 the pool with an open one.
@@ -57,9 +57,9 @@ from rayft.graph.cypher.syntax.commands import TransactionControl
 
 __all__ = ["NOT_OPEN", "Options", "QueryRunner", "Session", "retry_pauses"]
 
-# How long a database that has gone is waited for: as long as a restart of all its servers takes.
+# The timeout for reconnecting to a lost database. It allows for a restart of all servers.
 RECONNECT_SECONDS_MAX = 60.0
-# So many connections may break under a request even after that time, because a query may run long.
+# The attempts that a request gets even after that timeout, which a long query may have used up.
 LOSSES_MIN = 3
 RESEND_PAUSE_SECONDS = 0.05
 
@@ -77,7 +77,7 @@ _SNAPSHOT_KEY, _PART_KEY = (
 _NAMELESS = re.compile(
     r"\bTRANSACTIONS?\b|\bperiodic(`?\.|\s+commit\b)|\bDROP\s+GRAPH\b", re.IGNORECASE
 )
-# This one has the same answer however often it is asked.
+# This statement is idempotent.
 _OUTCOME = re.compile(r"\s*SHOW\s+TRANSACTION\s+OUTCOME\b", re.IGNORECASE)
 
 
@@ -89,9 +89,9 @@ class Options(NamedTuple):
     timeout: float | None = None
     transaction_id: str | None = None
     isolation: str | None = None
-    # Of a transaction: others may read its state, by the name that its ``Session`` gets.
+    # Whether others may read this transaction's snapshot, by the name in ``Session.snapshot``.
     snapshot: bool = False
-    part: tuple[str, int, int] | None = None  # the name of such a state, which part, of how many
+    part: tuple[str, int, int] | None = None  # snapshot name, part number, number of parts
 
     @property
     def only_reads(self) -> bool:
@@ -99,7 +99,7 @@ class Options(NamedTuple):
 
     @property
     def is_plain(self) -> bool:
-        """Whether a linearizable read satisfies the options, and a server would find no fault."""
+        """Whether the options are valid, and a linearizable read satisfies them."""
         return self.transaction_id is None and self.max_staleness is None and self.read in _LEVELS
 
 
@@ -118,7 +118,7 @@ class QueryRunner:
         self._names = itertools.count(1)
         self._prefix = ""
         self._process = 0
-        self._group: int | None = None  # that has answered last
+        self._group: int | None = None  # the group that answered last
 
     @property
     def bookmark(self) -> int:
@@ -165,7 +165,7 @@ class QueryRunner:
             options = options._replace(transaction_id=own_key)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
         since, used = self.bookmark, None  # the last connection that the query was given to
-        sent = False  # it may have been done
+        sent = False  # whether the query may have been executed
         try:
             for _ in _attempts(deadline):
                 connection = self._take(deadline, options, sent)
@@ -297,7 +297,7 @@ class QueryRunner:
 
     def new_name(self) -> str:
         """Generate an idempotency key for a transaction that the program has given none."""
-        if self._process != os.getpid():  # a fork begins its own
+        if self._process != os.getpid():  # a forked process needs its own prefix
             self._prefix, self._process = f"handle-{secrets.token_hex(8)}-", os.getpid()
         return f"{self._prefix}{next(self._names)}"
 

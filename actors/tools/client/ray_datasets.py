@@ -61,7 +61,7 @@ class ReadPlan(NamedTuple):
 
 
 class ReadPlanner:
-    """Makes a ``ReadPlan`` when it is first needed, and keeps its snapshot until it is gone."""
+    """Makes a ``ReadPlan`` on first use, and keeps its snapshot open while the planner lives."""
 
     def __init__(
         self, runner: QueryRunner, query: Query, timeout: float | None, tensors: bool = False
@@ -107,7 +107,7 @@ def _keep_open(session: Session, ended: threading.Event) -> None:
         while not ended.wait(ALIVE_SECONDS):
             session.run("RETURN 1", {})
         session.end(commit=False)
-    except RayftError:  # it has lasted as long as the servers allow, or its server is gone
+    except RayftError:  # the transaction has timed out, or its server is gone
         pass
 
 
@@ -229,7 +229,7 @@ SET rayft.batches = $rayft_batch + 1
 WITH rayft UNWIND $rayft_rows AS row
 WITH row
 """
-# What that statement counts for its own node: in a task's first batch, and in the others.
+# The counters that the progress node adds: in a task's first batch, and in each later one.
 _FIRST_COUNTS = {"nodes-created": 1, "labels-added": 1, "properties-set": 4}
 _LATER_COUNTS = {"properties-set": 1}
 _DONE = """
@@ -303,7 +303,7 @@ def write_dataset(
     try:
         dataset.write_datasink(sink, concurrency=concurrency)
     except ray.exceptions.RayTaskError as error:
-        if isinstance(error.cause, RayftError):  # without the way that it took through Ray
+        if isinstance(error.cause, RayftError):  # drop Ray's wrapper
             raise error.cause from None
         raise
     return sink.tally.finish(text)

@@ -33,7 +33,7 @@ _Table = tuple[str, list[str], list[list[Any]]]
 
 @dataclass(frozen=True, slots=True)
 class Schema:
-    """What a graph consists of, in plain dictionaries and lists.
+    """The schema of a graph, in plain dictionaries and lists.
 
     Printing it gives a short text, also for a language model. A notebook shows a picture.
 

@@ -39,5 +39,5 @@ class SeenStates:
         return last if group is None else self._numbers.get(group, last)
 
     def bookmarks(self) -> list[str]:
-        """The bookmarks for a request. Those of any two groups make its read linearizable."""
+        """The bookmarks to send. Bookmarks of any two groups make a read linearizable."""
         return [bookmark_of(number) for number in list(self._numbers.values())[:2]]

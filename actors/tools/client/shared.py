@@ -33,16 +33,16 @@ from rayft.actors.tools.client.opened import DirectoryPool, listen
 
 __all__ = ["SharedPlace", "SharedPool"]
 
-# ``open`` waits so long for another process that is opening or closing the directory.
+# How long ``open`` waits for another process that is opening or closing the directory.
 OPEN_SECONDS_MAX = 180.0
-# A query waits at least so long for a take-over, even if it has used up its time by running.
+# The minimum time that a query waits for a take-over, even if its own timeout has passed.
 TAKE_OVER_SECONDS_MIN = 5.0
 CONNECT_SECONDS_MAX = 2.0
 POLL_SECONDS_MIN, POLL_SECONDS_MAX = 0.005, 0.1
 
 
 class _OutOfReach(ConnectionRefusedError):
-    """The announced socket is not there for this process. A server soon replaces a removed one."""
+    """This process cannot find the announced socket. A server soon replaces a deleted socket."""
 
 
 @dataclass(frozen=True)
@@ -72,7 +72,7 @@ class SharedPool(DirectoryPool):
 
     @classmethod
     def open(cls, root: Path, settings: Mapping[str, Any]) -> SharedPool:
-        """Serve the directory, or reach its server, whose arguments then hold for a take-over."""
+        """Serve the directory, or connect to its server and keep its arguments for a take-over."""
         self = cls(SharedPlace(root, settings))
         connection = self._connect(time.monotonic() + OPEN_SECONDS_MAX)
         if self._served is not None:

@@ -64,7 +64,7 @@ class Transaction:
         return await self._aside(lambda: self.query(text, parameters, **more))
 
     async def _aside(self, work: Callable[[], T]) -> T:
-        """Run ``work`` in a thread. Unless it has ended the transaction, a cancellation does."""
+        """Run ``work`` in a thread. A cancellation rolls the transaction back if it is open."""
         if self._lane is None:
             self._lane = self._runner.asynchronous.lane().for_transaction()
         try:

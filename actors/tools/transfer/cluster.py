@@ -23,7 +23,7 @@ __all__ = [
     "warnings_of_rows",
 ]
 
-# Without an answer for so long, an import stops. It can be started again.
+# An import stops after this many seconds without an answer. It can be started again.
 PATIENCE_SECONDS: Final = 120.0
 PAUSE_SECONDS: Final = 0.5
 _WARNINGS_MAX: Final = 20  # a warning names a length, which may differ in each batch

@@ -45,7 +45,8 @@ __all__ = ["SEVERAL", "Existing", "Matches", "has_first_nodes"]
 _IDS_A_QUERY: Final = 50_000
 _KEYS_A_QUERY: Final = 20_000
 _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
-# Integers are told apart by a table over their range, if it has at most so many places for each.
+# Integer keys are deduplicated with a table over their range if it has at most this many slots per
+# key.
 _PLACES_A_KEY_MAX: Final = 4
 _FIRST_NODES: Final = 5
 _ASKED_NAMES_MAX: Final = 16  # of a batch, with a query each

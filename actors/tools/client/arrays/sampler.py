@@ -44,7 +44,7 @@ class Sampler:
 
     database: Database
     _selection: Selection
-    _branch: Branch | None  # only the original has it, so that no copy drops it
+    _branch: Branch | None  # set only in the original sampler, so that no copy drops the branch
     _is_frozen: bool
 
     @classmethod
@@ -74,7 +74,7 @@ class Sampler:
             direction: whether a node's incoming or outgoing relationships are drawn, or both.
 
         Raises:
-            QueryError: a node is not there, an argument is wrong, or a limit is reached.
+            QueryError: a node does not exist, an argument is wrong, or a limit is reached.
             FrameError: a feature is missing and has no default.
         """
         ids = id_array(nodes)
@@ -201,7 +201,7 @@ class Sampler:
             raise
 
     def _warn_of_writes(self) -> None:
-        """Warn before the branch is dropped, so that a filter which raises keeps what it has."""
+        """Warn before the branch is dropped, so that its data survives if the warning raises."""
         with suppress(RayftError):  # it may have expired
             if self.database.query(_ANY_CHANGE, read=True).all():
                 warnings.warn(

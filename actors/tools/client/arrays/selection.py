@@ -63,7 +63,7 @@ class Selection:
                 runner.run(text, {}, Options(True, timeout=self._timeout))._report(text, None)
 
     def read(self, runner: QueryRunner, level: bool | str, procedure: str, **more: Any) -> Pages:
-        """Call a procedure, and again if its server is lost in the middle of the answer."""
+        """Call a procedure, and retry if its server is lost in the middle of the answer."""
         text, values = f"CALL rayft.arrays.{procedure}($o)", {"o": {**self._options, **more}}
         pauses = retry_pauses(time.monotonic() + (self._timeout or RECONNECT_SECONDS_MAX))
         while True:
@@ -73,7 +73,7 @@ class Selection:
                     pages[name].append(_decoded(*page))
                 return pages
             except QueryError as error:
-                if error.code == codes.MEMORY_POOL_OUT_OF_MEMORY:  # it would need as much again
+                if error.code == codes.MEMORY_POOL_OUT_OF_MEMORY:  # a retry needs the same memory
                     raise
                 is_passing = error.retryable or error.code == codes.COMMIT_OUTCOME_UNKNOWN
                 if not is_passing or (pause := next(pauses, None)) is None:

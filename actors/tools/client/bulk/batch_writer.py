@@ -1,4 +1,4 @@
-"""Many writes in a row on a handle, each done once, whichever server fails meanwhile."""
+"""Runs a series of writes on a handle, each exactly once, even if a server fails."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from rayft.bolt.versions import PROTOCOLS
 
 __all__ = ["BatchWriter", "Refusal", "row_batches", "write_frame"]
 
-# A batch whose outcome is not known is sent again for so long.
+# The time limit for resending a batch whose outcome is unknown.
 PATIENCE_SECONDS: Final = 120.0
-# Rows of one write: as much as is quick for the leader, since other writes wait for it.
+# The size limits of one batch. The leader must finish it quickly, because other writes wait.
 BATCH_ROWS_MAX = 5_000
 BATCH_BYTES_MAX: Final = 2 * 2**20
-_SAMPLE_ROWS: Final = 16  # that stand for the size of a batch's rows
+_SAMPLE_ROWS: Final = 16  # the rows that are sampled to estimate a batch's size
 _EACH_ROW: Final = "UNWIND $rayft_rows AS row\n"
 
 T = TypeVar("T")
@@ -167,7 +167,7 @@ def write_frame(
 
 
 def row_batches(frame: Frame) -> Iterator[list[dict[str, Any]]]:
-    """Yield a frame's rows as batches of maps, always cut alike. Raises ``ParameterError``."""
+    """Yield a frame's rows as deterministic batches of maps. Raises ``ParameterError``."""
     for start in range(0, frame.row_count, BATCH_ROWS_MAX):
         try:
             rows = frame.rows(start, start + BATCH_ROWS_MAX)

@@ -35,7 +35,7 @@ def export(
     raw: bool,
     replace: bool,
 ) -> dict[str, int]:
-    """Write the files, and return what they hold, for ``Database.export``."""
+    """Write the files for ``Database.export``, and return the counts of their contents."""
     target = Path(os.path.abspath(Path(path).expanduser()))
     form = form or form_of(target)
     if form is None or form not in ENDINGS.values():

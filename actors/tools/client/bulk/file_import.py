@@ -1,7 +1,8 @@
-"""Files and folders into the database, by the importer of ``rayft import``.
+"""Imports files and folders with the importer of ``rayft import``.
 
 The command's flags are keyword arguments here, and the importer's messages are reworded to match.
-Nobody is asked: where the files leave something open, the error lists the arguments that decide it.
+There are no prompts: if the files are ambiguous, the error lists the arguments that resolve the
+ambiguity.
 """
 
 from __future__ import annotations
@@ -185,7 +186,7 @@ def _checked(name: str, value: Any) -> Any:
 
 
 def _clean(database: Database, arguments: Mapping[str, Any]) -> list[str]:
-    """Undo or forget the imports that were cut off, if that is asked for, and say what was done."""
+    """Undo or forget interrupted imports if requested, and return lines for the report."""
     if arguments["undo"]:
         undone = undo_all(database)
         if undone.scripts:
@@ -224,7 +225,7 @@ def _plan(
 
 
 def _arguments(choice: Choice) -> str:
-    """The keyword arguments that give an answer."""
+    """Format the keyword arguments that select ``choice``."""
     values: dict[str, list[str]] = {}
     for flag, value in choice.flags:
         values.setdefault(_argument_name(flag), []).append(value)

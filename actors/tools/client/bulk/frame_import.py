@@ -1,4 +1,4 @@
-"""Frames and NetworkX graphs into the database, through the pipeline that imports files.
+"""Imports frames and NetworkX graphs through the pipeline that imports files.
 
 The arguments of the handle's methods become a mapping (``transfer/mapping/model.py``). Keys and the
 ends of relationships are checked before the first write. Nothing is guessed from names or values:

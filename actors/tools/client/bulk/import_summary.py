@@ -1,4 +1,4 @@
-"""What the handle's imports return. It stands alone, so that ``import rayft`` loads no pipeline."""
+"""The summaries of imports. A separate module keeps ``import rayft`` from loading the pipeline."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ __all__ = ["FileImportSummary", "ImportSummary"]
 
 @dataclass(frozen=True, slots=True)
 class ImportSummary:
-    """What an import from Python has done.
+    """The counts of an import from Python.
 
     ``matched`` counts the nodes and relationships that the graph had already; those that were found
     by a key have the new values now. ``rows_skipped`` counts rows that lacked one of their nodes.

@@ -1,4 +1,4 @@
-"""Finds the columns that a statement of ``Database.write`` reads from ``row``, and rows lack."""
+"""Finds the columns that a statement of ``Database.write`` reads but that the rows lack."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _ROW: Final = Variable("row")
 
 
 def lacking_columns(statement: str, columns: Collection[str]) -> Iterator[str]:
-    """Yield a warning for each such column; none if ``row`` gets another meaning somewhere."""
+    """Yield a warning for each missing column; none if the statement rebinds ``row``."""
     try:
         nodes = list(all_nodes(parse(f"WITH row\n{statement}")))
     except GraphError:  # the server reports it

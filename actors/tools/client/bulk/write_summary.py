@@ -17,10 +17,10 @@ _NOTIFICATIONS_MAX: Final = 100  # a warning may name values, and so differ in e
 
 @dataclass(frozen=True, slots=True)
 class WriteSummary:
-    """What ``write`` has done: the number of ``rows``, and the changes that they have made.
+    """The result of ``write``: the number of ``rows``, and the changes that they have made.
 
     The changes of a batch are not counted if its answer was lost with a server, or with a task of
-    Ray. ``warnings`` has the server's, and one for each column that the rows lack.
+    Ray. ``warnings`` has the server's warnings, and one for each column that the rows lack.
     """
 
     rows: int = 0
@@ -60,7 +60,7 @@ class WriteTally:
                 self.notifications[note.get("description", "")] = note
 
     def check_columns(self, statement: str, columns: Collection[str]) -> None:
-        """Warn before the first write, so that a filter which raises leaves the graph as it is."""
+        """Warn before the first write, so that the graph is unchanged if the warning raises."""
         self.lacking = list(_lacking(statement, columns))
         for text in self.lacking:
             warnings.warn(text, stacklevel=4)

@@ -24,7 +24,7 @@ class CellOutput:
         self._display: Any = None
 
     def show(self, text: str, html: str) -> None:
-        """Show ``html`` in place of what was shown before, or ``text`` where HTML is not."""
+        """Replace the output with ``html``, or with ``text`` where HTML cannot be shown."""
         forms = {"text/plain": text, "text/html": html}
         if self._display is None:
             self._display = sys.modules["IPython"].display.display(forms, raw=True, display_id=True)

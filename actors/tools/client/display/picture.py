@@ -65,7 +65,7 @@ def schema_picture(counts: Mapping[str, int], links: Sequence[tuple[str, str, st
 
 
 def _shortened(entity: Node | Relationship) -> Node | Relationship:
-    """An entity in which a long value, such as an embedding, is the beginning of its text."""
+    """Copy an entity, replacing long values, such as embeddings, with truncated text."""
     kept = {}
     for key, value in list(entity.properties.items())[:_PROPERTIES_MAX]:
         text = short_text(value, _VALUE_CHARS_MAX)

@@ -11,7 +11,7 @@ from rayft.graph.cypher.syntax.literals import CONTROLS
 
 __all__ = ["changes", "note_html", "note_line", "notes", "plan_text", "with_notifications"]
 
-# Bolt's counters: verb, one, several.
+# For each counter of Bolt: the verb, the singular noun and the plural noun.
 _CHANGES: Final = {
     "nodes-created": ("created", "node", "nodes"),
     "nodes-deleted": ("deleted", "node", "nodes"),

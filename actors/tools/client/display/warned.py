@@ -47,7 +47,7 @@ def is_below_cell(line: str) -> bool:
 
 
 def is_warning(note: Mapping[str, Any]) -> bool:
-    """Whether the result may not be what was meant. Older syntax still does what it says."""
+    """Whether a notification suggests an unintended result. A deprecation does not."""
     return note.get("severity") == "WARNING" and note.get("category") != "DEPRECATION"
 
 
