@@ -139,7 +139,7 @@ class ServerConnection:
 
     @property
     def queue_full(self) -> bool:
-        """Whether so much is queued that reading from the socket should pause."""
+        """Whether the queue is over its limit, so that reading from the socket should pause."""
         return self._queued_bytes > self._limits.queue_bytes_max
 
     # --- bytes in -----------------------------------------------------------------------------

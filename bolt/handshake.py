@@ -7,11 +7,11 @@ The server answers with one version, or with zero and closes.
 The first slot that matches decides, as in Neo4j: a client may list the version that it knows best
 before newer ones.
 
-A slot ``00 00 01 FF`` asks for manifest 1, and turns the choice round. The server answers with the
-same four bytes, a number and so many ranges of versions, and a mask of capabilities, of which
-there are none. The client answers with one version and its choice of capabilities, and need not
-wait before it sends its first message. Numbers and masks are VarInts: seven bits a byte, the lowest
-first, the eighth says that more follow.
+A slot ``00 00 01 FF`` asks for manifest 1, and lets the client choose. The server answers with the
+same four bytes, a count followed by that number of version ranges, and a mask of capabilities, of
+which there are none. The client answers with one version and its choice of capabilities, and need
+not wait before it sends its first message. Numbers and masks are VarInts: seven bits a byte, the
+lowest first, the eighth says that more follow.
 
 Source: https://neo4j.com/docs/bolt/current/bolt/handshake/.
 """

@@ -150,7 +150,7 @@ def _pack_key(key: Any) -> bytes:
 
 # Fewer maps or structures are sooner packed one by one than field by field.
 _ROWS_MIN = 4
-# A list with so many items is packed as a column.
+# The minimum length at which a list is packed as a column.
 _COLUMN_ITEMS_MIN = 8
 # A longer column is packed in slices of this size, so that other threads can run in between.
 _SLICE_VALUES = 512

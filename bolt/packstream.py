@@ -61,7 +61,7 @@ _LISTS = (0xD4, 0xD5, 0xD6)
 _MAPS = (0xD8, 0xD9, 0xDA)
 _UUID = 0xE0
 _FLOAT = 0xC1
-# Embeddings are lists of some hundred floats. So many are read in one go, or stepped over.
+# The number of floats that are read or skipped in one call. Embeddings have several hundred.
 _FLOATS = 64
 _FLOATS_BYTES = 9 * _FLOATS
 _FLOAT_MARKERS = bytes((_FLOAT,)) * _FLOATS

@@ -1,1 +1,1 @@
-"""What all other folders share: configuration, limits, errors, formats, logs, CSV and JSON."""
+"""Shared foundations: configuration, limits, errors, formats, logs, CSV and JSON."""

@@ -44,7 +44,7 @@ class Place:
 def parse_address(text: str, port_name: str = "port") -> tuple[str, int]:
     """Host and port of "10.0.0.4:7001", "[fd00::4]:7001" or "host:7001".
 
-    ``port_name``: what errors call the port.
+    ``port_name`` is the name of the port in error messages.
 
     Raises:
         ValueError: says what is wrong and what would be right.
@@ -64,7 +64,7 @@ def parse_address(text: str, port_name: str = "port") -> tuple[str, int]:
 
 
 def join_host_port(host: str, port: int) -> str:
-    """One spelling for an address, by which it can be compared."""
+    """The canonical form of an address, for comparisons."""
     return write_host_port(host_key(host), port)
 
 

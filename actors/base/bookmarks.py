@@ -13,7 +13,7 @@ import re
 
 __all__ = ["INDEXES_PER_GROUP", "bookmark_of", "index_of", "joined", "place_of"]
 
-# A log that gets 30,000 entries a second has so many after a hundred years.
+# The range of bookmark numbers for each group. At 30,000 entries a second it lasts a hundred years.
 INDEXES_PER_GROUP = 10**14
 # Stands for bookmarks of several groups. It belongs to a group that no cluster has.
 _SEVERAL = 10**18 - 1

@@ -1,4 +1,4 @@
-"""What the configuration files may say, and what is wrong when they say something else.
+"""Parses and validates the configuration files.
 
 Two JSON files describe a cluster. The *coordination file* lists the servers, one
 ``[server_id, host, rpc_port]`` each; the *raft file* is an object with the five constants of the
@@ -10,7 +10,7 @@ Checking has two layers. Parsing knows the *shape* (a list of triples, an object
 keys) and can point at a line and column. ``validate()`` knows the *values*, and is run on
 configurations built in Python as well as on those read from files. Both raise
 :class:`ConfigurationError`, which always says where (file and entry), what, and what to do. The
-first mistake found ends the check. What is legal but unwise is not an error: it is returned in
+first mistake found ends the check. A legal but unwise setting is not an error: it is returned in
 ``Coordination.warnings`` for the caller to show.
 """
 
@@ -154,8 +154,8 @@ def _address(host: str) -> _Address | None:
 def host_problem(host: object, *, listening: bool = False) -> str | None:
     """Why ``host`` cannot be used as an address, or None if it can.
 
-    With ``listening`` it is an address to bind to, so 0.0.0.0 and :: are welcome; without, it is
-    one that others must be able to reach.
+    With ``listening``, the host is an address to bind to, so 0.0.0.0 and :: are allowed. Otherwise
+    others must be able to reach it.
     """
     if not isinstance(host, str):
         return f"the address {shown(host)} is not a string"
@@ -182,7 +182,7 @@ def _is_host_name(host: str) -> bool:
 
 
 def host_key(host: str) -> str:
-    """One spelling for all spellings of an address: by it two servers are compared."""
+    """The canonical form of a host, by which the addresses of two servers are compared."""
     address = _address(host)
     if address is not None:
         return address.compressed
@@ -205,7 +205,7 @@ class Member:
 
     server_id: int  # from 1 on
     host: str  # IPv4 or IPv6 address, or a host name, by which its peers reach it
-    rpc_port: int  # what peers connect to; never Bolt's port
+    rpc_port: int  # the port for peers; never Bolt's port
 
     def validate(self, file: str, entry: str) -> None:
         """Check this entry by itself. Raises :class:`ConfigurationError`."""
@@ -227,11 +227,11 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Coordination:
-    """Who belongs to the cluster: the contents of the coordination file."""
+    """The members of the cluster: the contents of the coordination file."""
 
     members: tuple[Member, ...]  # in the order of the file; by id once loaded
     # Whether ids may be missing, as they are once servers have been added to and removed from a
-    # running cluster. Without, they are 1 to the number of servers.
+    # running cluster. Otherwise the ids run from 1 to the number of servers.
     gaps: bool = False
     joining: frozenset[int] = frozenset()  # the ids of the entries that end with ``JOIN``
 
@@ -301,11 +301,11 @@ class Coordination:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """What is allowed but probably not what was meant, one sentence or two each."""
+        """Warnings about settings that are legal but probably unintended."""
         found = []
         size = len(self.founders)
         if self.gaps:
-            pass  # who belongs to the cluster is in its log
+            pass  # the log defines the membership
         elif size == 1:
             found.append("a cluster of one server has no spare: it stops whenever that one stops")
         elif size % 2 == 0:
@@ -399,10 +399,10 @@ class RaftConfig:
     heartbeat_interval: int
     # A client waits this long for its write to reach a majority, then learns: outcome unknown.
     replication_timeout: int
-    # So many log entries are kept before a snapshot takes their place; -1: never.
+    # The number of log entries that are kept before a snapshot replaces them; -1: no snapshots.
     log_size_snapshot_threshold: int
-    # So long after a majority has confirmed the leader, it elects no other one, and reads need no
-    # confirmation (``raft/lease.py``); 0: each read does.
+    # The read lease in milliseconds. For this time after confirming the leader, a majority elects
+    # no other one, so reads need no confirmation (``raft/lease.py``). With 0, each read needs one.
     read_lease: int = READ_LEASE_MS
 
     def validate(self, file: str = "raft configuration") -> None:

@@ -22,7 +22,8 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["RECORD_CHARS_MAX", "BadRecord", "Fault", "Records", "read_records"]
 
-# What a quote that is never closed may take with it. A cell may be as long as a property.
+# The maximum length of a record, which bounds the text that an unclosed quote can consume. A cell
+# may be as long as a property.
 RECORD_CHARS_MAX: Final = 64 * 2**20
 
 

@@ -1,4 +1,4 @@
-"""What can go wrong between a client and the servers, and whether the thing was done.
+"""Errors between a client and the servers. Each says whether the request took effect.
 
 ::
 
@@ -46,12 +46,12 @@ __all__ = [
 ]
 
 
-# What a client hears whose request reached a server that does not know it yet.
+# The error text for a request that the server's older version does not support.
 OLDER = (
     "The server that was asked runs an older version, which does not know this yet: upgrade all "
     "servers (SHOW SERVERS shows their versions). Nothing was done."
 )
-# What an operator can do about a damaged directory.
+# The advice to an operator whose data directory is damaged.
 DAMAGED = (
     "The data directory is damaged. Keep it for inspection, and leave this server stopped: the "
     "others go on while they are a majority. Put a new server in its place, with an empty "

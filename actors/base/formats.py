@@ -1,4 +1,4 @@
-"""Versions side by side: what the servers of a cluster can all read.
+"""Format versions, which let servers of different releases work in one cluster.
 
 A *format* is a number that stands for everything that servers write for one another: messages, log
 entries, snapshots. Each server announces the newest one that it reads (``Introduction.format``, and
@@ -32,9 +32,9 @@ format
 5 to 8   what the constants below name
 =======  ===========================================================================================
 
-What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
-only ever appended, with defaults (``appendable``), under a name that does not change when the class
-moves to another module (``pickled_names.py``).
+A message that travels as a Python object, because it holds handles of actors, is a dataclass whose
+fields are only ever appended, with defaults (``appendable``), under a name that does not change
+when the class moves to another module (``pickled_names.py``).
 
 To add something to what servers say: give it a new kind, or append it where old readers skip it;
 enter the kind in ``log_commands.FIRST_FORMATS``; raise ``NEWEST`` if a version with the present one
@@ -162,7 +162,7 @@ def require(needed: int, in_force: int, what: str) -> None:
 
 
 def outdated_text(newest: int, in_force: int) -> str:
-    """What is wrong with a server that reads formats up to ``newest``, and what to do."""
+    """The error and remedy for a server that only reads formats up to ``newest``."""
     return (
         f"reads formats up to {newest}, and this cluster's log has format {in_force}: install the "
         "version of rayft that the other servers run, and start it again; its data is kept"

@@ -3,8 +3,8 @@
 Query texts, parameters and credentials never go into this log. The audit log and the query log,
 which have files of their own (``event_file``), show texts only with their values masked.
 
-The same line again within a minute is left out. The next one after that says how often it was so,
-as ``repeated``.
+A line that repeats within a minute is suppressed. Its next occurrence after that reports the number
+of repetitions as ``repeated``.
 
 Modules write to ``log``. A database that runs in a user's process must leave that program's logging
 alone, so its threads have a log of their own (``use_own_log``), which ``new_thread`` passes on.

@@ -16,7 +16,7 @@ __all__ = ["check_no_database", "check_replaceable", "unfinished_name"]
 # A server's directory has all of these. One that has lost a part is still known by its name.
 _SERVER_FILES = ("identity.json", "raft", "snapshots")
 _SERVER_NAME = re.compile(r"server_\d+")
-# What a database keeps beside its servers' directories, and cannot do without.
+# Essential files that a database keeps beside its servers' directories.
 _BESIDE_SERVERS = re.compile(r"server_\d+\.keeper|rayft\.shared|auth_token")
 # A name has at most 255 bytes, and a character at most four.
 _NAME_CHARACTERS_MAX = 56

@@ -1,4 +1,4 @@
-"""What SHOW SERVERS notes of a server. Programs decide by a note's kind; its text is for people."""
+"""The notes in SHOW SERVERS. Programs decide by a note's kind; its text is for people."""
 
 from __future__ import annotations
 
@@ -54,5 +54,5 @@ def notes_of_row(row: Mapping[str, Any]) -> list[ServerNote]:
 
 
 def obstacles(row: Mapping[str, Any]) -> list[ServerNote]:
-    """Those notes in a row of SHOW SERVERS YIELD * that forbid stopping another server."""
+    """The notes in a row of SHOW SERVERS YIELD * that forbid stopping another server."""
     return [note for note in notes_of_row(row) if note.kind not in _NO_OBSTACLES]

@@ -17,7 +17,7 @@ from typing import Any, ParamSpec, TypeVar
 
 __all__ = ["ThreadPool"]
 
-# A thread without work ends after so long.
+# The idle timeout after which a thread exits.
 IDLE_SECONDS_MAX = 5.0
 
 P = ParamSpec("P")

@@ -34,7 +34,7 @@ _P: Final = PrivilegeAction
 # In Memgraph a role may use the default database until that is revoked. This records that it was.
 NO_DEFAULT_DATABASE: Final = Privilege(_P.MEMGRAPH, denied=True, key="DATABASE")
 
-# What the privileges allow that need no permission on labels.
+# The actions allowed by each privilege that needs no permission on labels.
 _ALONE: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     "AUTH": (_P.USER_MANAGEMENT, _P.ROLE_MANAGEMENT, _P.PRIVILEGE_MANAGEMENT),
     "CONSTRAINT": (_P.CONSTRAINT_MANAGEMENT,),
@@ -43,14 +43,14 @@ _ALONE: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     "TRANSACTION_MANAGEMENT": (_P.TRANSACTION_MANAGEMENT,),
     "TRIGGER": (_P.TRIGGER,),
 }
-# What a denial takes from a user who has it by one of our roles. The grant does not allow it.
+# Actions that a denial removes even if one of our roles allows them. A grant does not allow them.
 _ONLY_DENIED: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     "DURABILITY": (_P.BACKUP,),
     "MULTI_DATABASE_EDIT": (_P.DATABASE_MANAGEMENT, _P.ALIAS_MANAGEMENT),
     **dict.fromkeys(("COORDINATOR", "FREE_MEMORY", "REPLICATION"), (_P.SERVER_MANAGEMENT,)),
     **dict.fromkeys(("CONFIG", "DELETE", "INDEX", "MATCH"), (_P.TTL_MANAGEMENT,)),
 }
-# What several privileges allow together.
+# Actions that require all privileges of a set.
 _TOGETHER: Final = (
     ({"DUMP"}, (_P.SHOW_INDEX, _P.SHOW_CONSTRAINT)),
     ({"CONFIG", "DELETE", "INDEX", "MATCH"}, (_P.TTL_MANAGEMENT,)),

@@ -1,6 +1,6 @@
-"""Where passwords are hashed: one thread of the process, so that one core at most is busy with it.
+"""Hashes passwords in a single thread, so that hashing uses at most one core.
 
-Whoever connects can make a gateway compute a hash; a server on the same machine needs the rest.
+Any client can make a gateway compute a hash, and a server on that machine needs the other cores.
 """
 
 from __future__ import annotations

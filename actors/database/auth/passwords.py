@@ -1,4 +1,4 @@
-"""Passwords: what is kept of them, and how one is compared with it.
+"""Password hashing and verification.
 
 Only a salted scrypt hash is kept, as one string with its parameters, in the form that other
 software writes too::

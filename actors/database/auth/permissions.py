@@ -1,4 +1,4 @@
-"""What a set of roles allows: the sum of their privileges, in which a denial wins.
+"""The permissions of a set of roles: the union of their privileges, in which a denial wins.
 
 ``Permissions`` belongs to one state of the roles, and works out each answer once. Any thread may
 use it; two threads may work out the same answer, which does no harm.
@@ -40,7 +40,7 @@ _NO_NAMES: Final[frozenset[str]] = frozenset()
 
 
 class Allowed:
-    """What a user may do in one database, and on the DBMS."""
+    """A user's permissions in one database and on the DBMS."""
 
     def __init__(self, privileges: Iterable[Privilege], *, is_branch: bool = False) -> None:
         self._is_branch = is_branch
@@ -75,7 +75,7 @@ class Allowed:
 
     @cached_property
     def restrictions(self) -> graph.Restrictions | None:
-        """What the user may see and change in the graph; None for everything."""
+        """The limits on the user's reads and writes in the graph; None if there are none."""
         on_graph = [p for p in self.privileges if DEFINITIONS[p.action].scope is Scope.GRAPH]
         return graph.restrictions_of(
             (each for p in on_graph if not p.condition for each in _in_graph(p)),
@@ -93,12 +93,12 @@ class Allowed:
 
     @cached_property
     def in_branch(self) -> Allowed:
-        """What the user may do in somebody else's branch of this database."""
+        """The user's permissions in another user's branch of this database."""
         return self if self.sees_all else Allowed(self.privileges, is_branch=True)
 
     @cached_property
     def in_own_branch(self) -> Allowed:
-        """What the user may do in an own branch of this database. Denials hold there, too."""
+        """The user's permissions in their own branch of this database. Denials still apply."""
         if not self.allows(_P.BRANCH):
             return self.in_branch
         added = OWNER if self.sees_all else RESTRICTED_OWNER
@@ -124,7 +124,7 @@ class Allowed:
 
 
 class Permissions:
-    """What the holder of some roles may do. With ``home_dropped``, no grant ON HOME counts.
+    """The permissions of a holder of roles. With ``home_dropped``, grants ON HOME are ignored.
 
     ``own`` are the privileges that the holder has without a role.
     """
@@ -138,11 +138,11 @@ class Permissions:
         self._places = {place for role in self._roles for place in role.by_database}
         self._allowed: dict[tuple[int, bool], Allowed] = {}
         self.has_home_privileges = HOME_DATABASE in self._places
-        # What holds on the DBMS, and in each database that no privilege names.
+        # The permissions on the DBMS, and in each database that no privilege names.
         self.general = self._sum((EVERY_DATABASE,))
 
     def in_database(self, number: int, is_home: bool) -> Allowed:
-        """What is allowed in a database, which may be the user's home database."""
+        """The permissions in a database, which may be the user's home database."""
         is_named, is_home = number in self._places, is_home and self.has_home_privileges
         if not (is_named or is_home):
             return self.general
@@ -154,7 +154,7 @@ class Permissions:
         return found
 
     def everywhere(self) -> list[Allowed]:
-        """What is allowed in each database, whichever is the home database."""
+        """The permissions in each database, both as the home database and otherwise."""
         homes = (False, True)
         return [self.in_database(place, is_home) for place in self._places for is_home in homes]
 

@@ -50,7 +50,8 @@ class AccessRequest(Struct, frozen=True):
 
     cluster_id: str  # of the cluster that made the backup
     saved: str  # from ``encode_access``; empty for a backup without a manifest
-    # Of the backup, with their names here. One without a name may have been restored earlier.
+    # The backup's databases, with their names in this cluster. A database without a name may have
+    # been restored earlier.
     databases: tuple[tuple[DatabaseRecord, str], ...]
     with_users: bool = False
     # By name, for databases of further groups. The first group does not hear that a restore has
@@ -291,7 +292,7 @@ class _Merge:
                 raise refused(f"The backup is damaged: {problem}")
             if not self._roles_called(name):
                 self._roles[name] = RoleChange(name, former_names=tuple(role.former_names))
-            elif name == PUBLIC:  # what a new cluster grants to all may have been revoked
+            elif name == PUBLIC:  # a new cluster's default grants may have been revoked
                 first, held = FIRST_ROLES[name].privileges, self._present.roles[name].privileges
                 if revoked := tuple(p for p in first if p in held and p not in role.privileges):
                     self._roles[name] = RoleChange(name, removed=revoked)

@@ -222,7 +222,7 @@ def _change_privileges(
 def _access_as_in_memgraph(
     change: ChangePrivileges, named: _Privileges, held: Collection[Privilege], default: int
 ) -> tuple[_Privileges, _Privileges]:
-    """What GRANT, DENY or REVOKE DATABASE gives to a grantee, and what it takes.
+    """The privileges that GRANT, DENY or REVOKE DATABASE adds, and those that it removes.
 
     In Memgraph a grantee has either all databases or a list, and the later one replaces the other.
     """
@@ -244,7 +244,7 @@ def _access_as_in_memgraph(
 def _rules_as_in_memgraph(
     change: ChangePrivileges, named: _Privileges, held: Collection[Privilege], default: int
 ) -> tuple[_Privileges, _Privileges]:
-    """What a statement about Memgraph's clauses or labels gives to a grantee, and what it takes."""
+    """The privileges that a statement about Memgraph's clauses or labels adds and removes."""
     subjects = {_subject(change, one) for one in named}
     theirs = [one for one in held if one.action is PrivilegeAction.MEMGRAPH]
     replaced = tuple(one for one in theirs if _subject(change, one) in subjects)
@@ -262,7 +262,7 @@ def _rules_as_in_memgraph(
 
 
 def _subject(change: ChangePrivileges, one: Privilege) -> tuple[object, ...]:
-    """What a privilege has in common with those that the statement replaces or revokes.
+    """The key by which a statement matches the privileges that it replaces or revokes.
 
     The database is no part of it, because a restore may have moved a denial to one.
     """

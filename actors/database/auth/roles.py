@@ -40,7 +40,7 @@ __all__ = [
 ]
 
 PUBLIC: Final = "PUBLIC"
-# In place of a database's number; -1 is that of ``system``.
+# Special values for a database number; -1 is the number of ``system``.
 EVERY_DATABASE: Final = -2
 HOME_DATABASE: Final = -3
 
@@ -64,7 +64,7 @@ class Privilege(Struct, frozen=True, array_like=True, gc=False):
 
 
 class RoleChange(Struct, frozen=True, array_like=True, gc=False):
-    """What one log entry adds to a role and removes from it. It creates a role that is missing."""
+    """One log entry's additions to and removals from a role. A missing role is created."""
 
     name: str
     added: tuple[Privilege, ...] = ()
@@ -173,9 +173,10 @@ BUILT_IN: Final[Mapping[str, Role]] = {
     "publisher": _granted(*_EDITOR),
     "reader": _granted(*_READER),
 }
-# What the privilege BRANCH adds in a branch that the user has created.
+# The privileges that BRANCH adds in a branch that the user has created.
 OWNER: Final = _granted(_P.WRITE, _P.NAME_MANAGEMENT, _P.INDEX_MANAGEMENT, _P.CONSTRAINT_MANAGEMENT)
-# For a user from whom something is hidden. Other labels, or a constraint, could reveal it.
+# The same for a user from whom data is hidden. Changing labels or constraints could reveal that
+# data.
 RESTRICTED_OWNER: Final = _granted(
     _P.CREATE, _P.DELETE, _P.SET_PROPERTY, _P.NAME_MANAGEMENT, _P.INDEX_MANAGEMENT
 )

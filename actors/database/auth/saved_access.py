@@ -50,8 +50,8 @@ def denials_of(role: Role, places: Iterable[int]) -> list[Privilege]:
 def denials_on(users: Users, databases: Collection[DatabaseRecord]) -> Users:
     """Only the denials that hold in some databases, with no grant and no password.
 
-    It has the users with such denials of their own, and those whose home is among the databases.
-    It also has those who were renamed, so that their triggers find a successor.
+    The result includes the users with such denials of their own, and those whose home is among the
+    databases. It also includes renamed users, so that their triggers find a successor.
     """
     places = {EVERY_DATABASE, HOME_DATABASE, *(record.number for record in databases)}
     names = {name for record in databases for name in record.names}

@@ -1,4 +1,4 @@
-"""What may be asked to change about users, and what becomes of them: decided by the leader alone.
+"""Requests to change users, and the leader's decisions on them.
 
 A gateway makes one of these values from a command (``gateway/commands/users.py``), with the
 password hashed already, and sends it as a PackStream map. ``decide`` says how the users concerned
@@ -39,7 +39,7 @@ __all__ = [
     "privileges_for",
 ]
 
-# Of roles, their privileges and their members. All are in the head of each snapshot.
+# The size limit of all roles, privileges and memberships, which are in each snapshot's header.
 ROLES_BYTES_MAX = 12 * 2**20
 HOME_CHARS_MAX = 255
 

@@ -83,7 +83,7 @@ class User:
 
     @property
     def identity(self) -> str:
-        """What stands for the user as the owner of branches and projections. It never changes."""
+        """The user's immutable identity as the owner of branches and projections."""
         return self.id or self.name
 
     @property
@@ -125,7 +125,7 @@ _IF_SET = ("home", "id", "home_dropped", "succeeds")
 
 @dataclass(frozen=True, slots=True)
 class UserChange:
-    """What one log entry says of users and roles. What it drops goes before the rest is stored."""
+    """One log entry's changes to users and roles. Drops are applied first."""
 
     users: tuple[User, ...] = ()  # as they are from now on
     dropped: tuple[str, ...] = ()
@@ -237,7 +237,7 @@ class Users:
 
     @cached_property
     def _former_denials(self) -> Mapping[str, list[Role]]:
-        """By name, the denials of each role that once had the name."""
+        """Map each former role name to the denials of the roles that had it."""
         found: dict[str, list[Role]] = {}
         for role in self.roles.values():
             if role.former_names:
@@ -255,7 +255,7 @@ class Users:
         return [user for _, user in sorted(self._by_name.items())]
 
     def permissions(self, user: User) -> Permissions:
-        """What a user may do. Users with the same roles share the answer."""
+        """A user's permissions. Users with the same roles share one cached result."""
         has_token = not user.password
         who = user.name if USERNAME in self._personal_operands else ""
         key = (user.login,) if user.privileges else (user.roles, has_token, user.home_dropped, who)

@@ -34,7 +34,7 @@ from rayft.bolt import status as codes
 
 __all__ = ["BRANCHES_MAX", "decide_branch", "expired", "find_branch"]
 
-# Of one database. Each checkpoint lists all blocks of each branch, twice.
+# The limit for each database. Each checkpoint lists all blocks of each branch, twice.
 BRANCHES_MAX: Final = 1_000
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}")
 
@@ -92,7 +92,7 @@ def decide_branch(
         number=new_number(directory),
         created_ms=given.now_ms,
         capture="OFF",
-        # What a merge has taken over stays committed, so a retry must not repeat it.
+        # Merged writes stay committed, so a retry must not repeat them.
         key_scope=(found.key_scope or found.number) if change.keeps_writes else 0,
     )
     return DirectoryChange((renewed,), (found.number,))

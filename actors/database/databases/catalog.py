@@ -17,7 +17,7 @@ GROUP_MAX: Final = (2**32 - _FIRST_GROUP_NUMBERS) // _GROUP_NUMBERS
 
 
 class GroupRecord(Struct, frozen=True, omit_defaults=True):
-    """A group's entry in the catalog. That of the first group leaves out its witnesses."""
+    """A group's entry in the catalog. The first group's entry omits its witnesses."""
 
     number: int
     uuid: str = ""
@@ -63,7 +63,7 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
 
     @property
     def layout(self) -> object:
-        """What hosts must know. Unlike the version, it does not change with users or databases."""
+        """The groups' servers and addresses. Unlike the version, it ignores users and databases."""
         return [(group.number, group.servers) for group in self.groups], self.addresses
 
     def group(self, number: int) -> GroupRecord | None:

@@ -61,7 +61,7 @@ __all__ = [
 # Neo4j's rule, and the underscores that Memgraph allows.
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{1,61}[a-z0-9_]")
 _ALIAS_CHARS_MAX: Final = 255
-# Names and aliases together may be so many times the limit on databases.
+# The limit on names and aliases together, as a multiple of the limit on databases.
 _NAMES_PER_DATABASE_MAX: Final = 4
 _ALTERED: Final = (
     "online",
@@ -81,7 +81,7 @@ _INHERITED: Final = (
 
 
 class IfTaken(Enum):
-    """What CREATE does if its name exists already."""
+    """The behaviour of CREATE if the name already exists."""
 
     FAIL = "fail"
     SKIP = "skip"  # IF NOT EXISTS
@@ -211,12 +211,12 @@ _DECODER: Final = json.Decoder(Change)
 
 @dataclass(frozen=True, slots=True)
 class Circumstances:
-    """What a decision needs besides the directory."""
+    """The inputs of a decision, besides the directory."""
 
     uuid: str  # for a new database
     now_ms: int  # since 1970
     databases_max: int
-    user: str = ""  # who asks
+    user: str = ""  # the requesting user
 
 
 def encode_change(change: Change) -> bytes:

@@ -67,7 +67,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     owner: str = ""  # the ``User.identity`` of its creator
     expires_ms: int = 0  # since 1970; 0 for never
     key_scope: int = 0  # the earlier number under which its idempotency keys still count
-    # Of any database: its option nestedProperties; None leaves that to the servers' flag.
+    # The option nestedProperties of any database; None leaves that to the servers' flag.
     nested_properties: bool | None = None
     # While time to live runs in its graph: the period and the first run (``graph/storage/ttl.py``).
     ttl_runs: tuple[int, int] | None = None
@@ -88,7 +88,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         return (self.name, *self.aliases)
 
     def stored_fields(self) -> tuple[Any, ...]:
-        """The fields as they are written. Those about groups are left out until they are used."""
+        """The fields to store. The fields about groups are omitted until they are used."""
         if self.lost_group:
             return structs.astuple(self)
         return structs.astuple(self)[: -1 if self.group or self.move_count else -3]

@@ -34,7 +34,7 @@ __all__ = ["Quota", "check_names"]
 
 # A graph may exceed its limit by this part of it before it is measured again.
 _TOLERANCE: Final = 0.01
-# For each so many bytes of a graph, one more write is refused without a new measurement.
+# After a refusal, (graph size / this value) further writes are refused without measuring again.
 _BYTES_PER_REFUSAL: Final = 4 * 2**20
 # The growth of a write set with more rows is estimated from a sample.
 _SMALL_ROWS_MAX: Final = 256

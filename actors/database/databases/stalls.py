@@ -1,4 +1,4 @@
-"""What a leader has seen hold up the work that it does by itself in one database.
+"""The stalls that a leader has observed in the background work of one database.
 
 Stalls are not replicated, because the next leader meets them again. Nobody needs to end one either:
 each has a *mark*, by which ``execution/state_parts.py`` tells from the graph whether it is over.

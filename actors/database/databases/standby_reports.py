@@ -1,4 +1,4 @@
-"""What a standby cluster knows of its source: the last report of each ``rayft follow``.
+"""A standby cluster's view of its source: the last report of each ``rayft follow``.
 
 Reports are part of the replicated state. So status, metrics and a take-over can say what is behind
 when the source and the command are both lost, and a restarted command knows whom it has followed.
@@ -31,7 +31,8 @@ __all__ = [
 
 # A database that is further behind, or a report that is older, is a problem.
 LATE_SECONDS: Final = 60.0
-# A report names so many databases, and counts the others. Each checkpoint has all reports.
+# The maximum number of databases that a report names; the others are only counted. Each checkpoint
+# contains all reports.
 LAGS_MAX: Final = 10
 REASON_CHARS_MAX: Final = 400
 REPORT_BYTES_MAX: Final = 32 * 1024
@@ -72,7 +73,7 @@ class StandbyReport(Struct, frozen=True):
         return f"{datetime.fromtimestamp(self.time_ms // 1000, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
     def problems(self, now: float) -> Iterator[str]:
-        """What needs attention at the time ``now``, in seconds since 1970."""
+        """Describe the problems at the time ``now``, in seconds since 1970."""
         if self.trouble:
             yield f"{self.source} is not followed: {self.trouble}"
         elif now - self.time_ms / 1000 > LATE_SECONDS:

@@ -188,7 +188,7 @@ class Backups:
         )
 
     def _wanted(self, context: RequestContext, log_format: int) -> Wanted | None:
-        """What the client asks for; None if the backup gets no manifest. Raises ``GraphError``."""
+        """The requested contents; None if the backup gets no manifest. Raises ``GraphError``."""
         try:
             given = self._executor.parameters(context).get("contents")
             wanted = None if given is None else convert(given, Wanted)

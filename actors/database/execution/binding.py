@@ -28,7 +28,8 @@ from rayft.graph.engine import KEPT_CHARS_MAX, Engine, Prepared
 
 __all__ = ["Binder", "Bound"]
 
-# The cache is emptied at so many bindings, or at so many shapes, whose plans it keeps in memory.
+# The cache is cleared when it reaches either limit. Shapes are limited because the cache keeps
+# their plans in memory.
 BINDINGS_MAX = 20_000
 SHAPES_MAX = 1_000
 _QUERY_CHARS_MAX = 4_000

@@ -436,7 +436,7 @@ class Database:
         self._show_head()
 
     def take_turn_to_reopen(self) -> bool:
-        """Whether so much of the open graph is new that it pays to open it again from its files.
+        """Whether enough of the open graph is new that it pays to reopen it from its files.
 
         The count begins anew if so. An idle branch is closed instead.
         """
@@ -681,7 +681,7 @@ class Databases:
         return closed
 
     def close_branches(self, now: float, in_use: Collection[Database], idle_seconds: float) -> int:
-        """Close the branches and bases that have been idle for so long, and return how many."""
+        """Close the branches and bases that were idle for ``idle_seconds``; return how many."""
         closed = 0
         for database in [one for one in self.open if one.record.is_branch]:
             if database.record.number in self.unsaved:  # on a follower, no request shows its use

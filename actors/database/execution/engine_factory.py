@@ -1,9 +1,9 @@
 """Builds the engine with the users' functions and the operator's import directory.
 
 A server makes a new engine each time that a registration is committed. Statements that were
-prepared before keep the old one, so a function that is registered anew is another one for
-statements that begin later. What a function gives is written as values, not as a call: it runs
-once, on the leader, and may be as random as it likes.
+prepared before keep the old one, so a new version of a function affects only statements that begin
+later. The log holds a function's results, not the call: the function runs once, on the leader, and
+may be nondeterministic.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ state machine's writer. Every statement takes the same phases (``scheduler.py``)
 
     set up  ->  run  ->  lock, if it has written  ->  answer
 
-It is tried in the short lane, and begins again in a query thread if it is not small.
+A statement is first tried in the short lane, and restarts in a query thread if it is not small.
 
 A statement that has written is answered when it has the locks on that, and may have to run again on
 a newer view (``isolation/refreshing.py``).
@@ -455,7 +455,7 @@ class Executor:
         return caller_of(transaction, self.guard, self.window(transaction.database))
 
     def window(self, database: Database) -> Window | None:
-        """What can be read of a database's past now; None if it keeps none."""
+        """The currently readable range of a database's past; None if it keeps no past."""
         past = self.databases.pasts.get(database.record.number)
         if past is None:
             return None

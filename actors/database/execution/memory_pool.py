@@ -1,4 +1,4 @@
-"""One limit on a server's memory, on which all running statements and open results draw.
+"""A server's memory budget, shared by all running statements and open results.
 
 The limit is on what the operating system counts: resident memory, without the pages of mapped
 files, which the system can drop. Estimates only decide whom to stop. Parts of the limit are
@@ -60,29 +60,31 @@ QUERIES_PART = 0.88
 LAST_PART = 0.95
 
 _MIB = 2**20
-# Of a machine's memory, a tenth stays for the system, and this for Ray's processes and a gateway.
+# A tenth of a machine's memory is left to the operating system, and a fixed amount to Ray's
+# processes and a gateway.
 _MACHINE_PART = 0.9
 _OTHER_PROCESSES_BYTES = 384 * _MIB
 # A statement that asks for nothing more has the memory measured at most this often.
 _MEASURE_SECONDS = 0.002
-# Returning memory, and collecting garbage, each take at most one part in so many of the time; more
-# when memory is short.
+# After returning memory or collecting garbage, that task pauses for this multiple of the time it
+# took. The second factor applies while memory is short.
 _REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
 _REST_SECONDS_MAX = 5.0
 # In a user's program each thread has an arena of ``malloc``, whose freed pages no other one uses.
 _REST_TIMES_IN_PROGRAM = 20
-# While memory is short, garbage is collected so often if the graph has changed.
+# The interval between garbage collections while memory is short and the graph has changed.
 _COLLECT_SECONDS = 5.0
 # The most that a byte of the log adds to the data, as far as it can be told beside running queries.
 _DATA_PER_LOG_BYTE = 16
-# What a byte of parameters becomes as Python objects, if they are small maps.
+# Bytes of Python objects for each byte of encoded parameters, if those are small maps.
 _DECODED_PER_BYTE = 12
 # Below this part of the limit, freed pages stay while there is work: it would take them again at
 # once, and each would cost a fault.
 _AMPLE_PART = 0.125
 # A user's program has freed pages of its own, which stay until the process has grown by this.
 _PROGRAM_GROWTH_BYTES = 32 * _MIB
-# They also stay for so long after a large query. The next one would fault them in again.
+# Freed pages are also kept for this time after a large query, since the next one would fault them
+# in again.
 _QUERIED_SECONDS = 1.0
 # An uncommitted change of one entity.
 _STEP_BYTES = 512
@@ -196,11 +198,11 @@ class MemoryPool:
         self.limit_bytes = limit_bytes or default_limit(process, 1)
         self.measured = Measurement(0, self.limit_bytes, 0)
         self.stopped = 0  # transactions, for lack of memory
-        self.readers_bytes = 0  # that reader processes hold for this server's queries
-        self._shrink_readers = shrink_readers  # towards so many bytes
+        self.readers_bytes = 0  # bytes that the state machine has applied
+        self._shrink_readers = shrink_readers  # takes the target size in bytes
         self.log_bytes = 0  # that the state machine has applied
         self.refusing = False  # even a small write needs to ask; ``RoomWatch`` says so
-        self.admit = admit  # refuses so many more bytes of data
+        self.admit = admit  # raises if the given number of additional bytes does not fit
         self._mutex = threading.Lock()
         self._loans: WeakSet[Loan] = WeakSet()
         self._trim = _Chore(self._return_pages, clock)
@@ -226,7 +228,7 @@ class MemoryPool:
         return sum(loan.total_bytes for loan in self._all_loans())
 
     def spare_bytes(self) -> int:
-        """What statements can still take before one of them is stopped."""
+        """The memory that statements can still allocate before one of them is stopped."""
         return max(int(-self._excess(0)), 0)
 
     def can_spare(self, size_bytes: int) -> bool:

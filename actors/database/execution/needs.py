@@ -1,4 +1,4 @@
-"""What each request, statement and call needs of its user. ``rights.Guard`` checks it."""
+"""The rights that each request, statement and call requires. ``rights.Guard`` checks them."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ _MODE_BYTES_MAX: Final = 100  # of a ``ChangeLog`` request that only sets the mo
 
 
 def needs_of(request: Request) -> tuple[Need, ...]:
-    """What a request needs before its database is known."""
+    """The rights that a request requires before its database is known."""
     if type(request) is requests.Begin:
         return (OpenTo.USER,) if request.statement is None else (Right.READ,)
     need = OPERATIONS.get(type(request), OpenTo.CLUSTER)
@@ -128,7 +128,7 @@ def needs_of(request: Request) -> tuple[Need, ...]:
 
 
 def database_need(request: Request) -> Need | None:
-    """What a request needs in the database that it names; None if its need on the DBMS suffices.
+    """The right that a request requires in its database; None if its DBMS right suffices.
 
     ``OpenTo.USER`` means that the user must be allowed to know of the database.
     """
@@ -236,7 +236,7 @@ _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
 
 
 def rights_for(prepared: Prepared) -> tuple[Demand, ...]:
-    """What the text of a query shows it to need. A plan needs only reading."""
+    """The rights that a query requires, judging by its text. EXPLAIN requires only reading."""
     if prepared.mode is Mode.EXPLAIN:
         return _KINDS["read"]
     if prepared.kind == "schema":

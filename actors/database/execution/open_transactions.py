@@ -1,4 +1,4 @@
-"""What a server remembers between two requests: open transactions and their cursors.
+"""A server's state between requests: open transactions and their cursors.
 
 Both are known by their gateway and the id of the request that made them. They belong to a client's
 connection and go with it, and they are closed when they are not used for a while.
@@ -29,7 +29,7 @@ from rayft.graph.errors import GraphError, LimitError
 
 __all__ = ["OpenTransactions"]
 
-# A request that was never answered is forgotten so long after its deadline.
+# The time after its deadline at which an unanswered request is forgotten.
 FORGET_SECONDS = 60.0
 
 

@@ -1,4 +1,4 @@
-"""What a server adds to the procedures of ``gds``: who calls them, and in which access mode.
+"""The server's context for ``gds`` procedures: the calling user and the access mode.
 
 Projections are replicated, so only the leader can change them. But clients do that in read mode,
 too. A server refuses such a statement with ``CHANGES_CATALOG``, and the gateway begins the

@@ -41,17 +41,17 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["LINES_PER_SECOND_MAX", "TEXTS_MAX", "QueryLog", "TextTotals"]
 
-# So many totals, each of one text in one database, fit into one reply. A tenth of them is dropped
-# to make room.
+# The maximum number of totals (one for each query text and database), chosen to fit into one reply.
+# A tenth of them is evicted to make room.
 TEXTS_MAX: Final = 1_000
 _DROPPED: Final = TEXTS_MAX // 10
 # Each time that texts are dropped, the time of earlier calls counts less by this factor.
 _DECAY: Final = 0.9
-# For each outcome. When all statements are slow, writing about them must not slow them further.
+# The rate limit for each outcome. When all statements are slow, logging must not slow them further.
 LINES_PER_SECOND_MAX: Final = 50
 # A statement that runs this long may be scanning, and is worth the planning that advice takes.
 _EXAMINED_SECONDS: Final = 0.002
-# What a read takes of a processor beside its statement.
+# The processor time of a read request, not counting its statement.
 _REQUEST_SECONDS: Final = 0.0001
 _PLAN_CHARS_MAX: Final = 2_000
 

@@ -1,6 +1,7 @@
 """The operator's settings for queries: time, memory, and what they may access.
 
-One value that goes from the command line (``options.py``) to every server and gateway.
+The settings are passed as one value from the command line (``options.py``) to every server and
+gateway.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ class QuerySettings:
     nested_properties: bool = False
     # The dialect of Cypher in databases without that option.
     dialect: str = NEO4J
-    # What the temporary files of one statement may hold; 0: it fails at ``bytes_max`` instead.
+    # The size limit of one statement's spill files. With 0, it fails at ``bytes_max`` instead.
     disk_bytes_max: int = limits.QUERY_DISK_BYTES_MAX
 
     def is_memgraph(self, dialect: str | None) -> bool:

@@ -6,8 +6,8 @@ the processor time. Therefore tasks take turns.
 
 Nobody knows beforehand how long a statement takes, so turns are given as by a multilevel feedback
 queue. Each *level* has a queue, and runs one task at a time. A task begins on the first level, and
-sinks as it uses processor time. A short statement so waits for other beginners only, however many
-long ones run. Those go round on their levels, a turn each.
+sinks as it uses processor time. A short statement therefore waits only for other new tasks, however
+many long ones run. Long tasks run round-robin on their levels.
 
 A task gives up its turn in ``checkpoint``, which statements call whenever they check their limits.
 One that does not come there in time, because it sleeps or is in a long call, loses the turn and
@@ -41,11 +41,11 @@ __all__ = [
 # A thread that wants the interpreter waits no longer than this for another one that computes
 # (Python's default is 5 ms): heartbeats must not wait for queries.
 SWITCH_INTERVAL_SECONDS = 0.001
-# A task that has run for so long counts as long, even if it has mostly slept.
+# The elapsed time after which a task counts as long, even if it has mostly slept.
 LONG_SECONDS = 1.0
-# A task that has waited so long for a turn goes on without one.
+# The timeout of a task's wait for a turn. The task then continues without one.
 WAIT_SECONDS_MAX = 5.0
-# A thread without a task ends after so long. Until then malloc keeps the last few hundred objects
+# The idle timeout after which a thread exits. Until then malloc keeps the last few hundred objects
 # that the thread has freed, and after a large query each of them holds on to a page of memory.
 IDLE_SECONDS_MAX = 3.0
 

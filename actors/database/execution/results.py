@@ -38,11 +38,12 @@ __all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "reply_without_rows", "whole_reply"]
 _ROW_ERRORS = (CypherTypeError, CypherArgumentError)
 # How many rows are encoded at a time, which bounds how far a reply exceeds its size.
 ENCODED_ROWS_MAX = 256
-# A client that accepts columns gets them after so many rows: small results are cheaper as rows.
+# The number of rows after which a result switches to columns, if the client accepts them. Small
+# results are cheaper as rows.
 ROWS_BEFORE_COLUMNS = 256
 # The most rows in one message of columns.
 COLUMNS_ROWS_MAX = 4_096
-# So many heads and summaries are kept, without their times and bookmarks.
+# The size of the caches of encoded result headers and summaries (without times and bookmarks).
 _CACHED_MESSAGES_MAX = 1_024
 _T_LAST = pack("t_last")
 _DONE = Status.DONE  # members of an enumeration are slow to look up

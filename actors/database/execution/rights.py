@@ -72,11 +72,11 @@ class _Admitted(NamedTuple):
 
     users: Users
     directory: Directory | None  # as of the same log index
-    # By who has asked, and for what: the record of the database, since an altered one has another.
+    # Maps the requester and the need to the database's record. Altering a database replaces that.
     passed: dict[tuple[Any, ...], DatabaseRecord | None]
 
     def allowed_to(self, user: User, database: DatabaseRecord | None) -> Allowed:
-        """What a user may do in a database, by the names that it had in this state.
+        """A user's permissions in a database, under the database's names in this state.
 
         A database gets its new name a moment before the guard hears that homes have followed it.
         """
@@ -262,7 +262,7 @@ class Guard:
     # ----------------------------------------------------------------- questions
 
     def restrictions(self, request: Request, database: DatabaseRecord) -> Restrictions | None:
-        """What a request's user may see and change in a graph; None for everything."""
+        """The restrictions of a request's user in a graph; None for unrestricted access."""
         if database is SYSTEM or _is_cluster(request):
             return None
         return self._allowed(request, database).restrictions
@@ -306,7 +306,7 @@ class Guard:
         return "" if user is None else user.name
 
     def identity(self, request: Request) -> str:
-        """What stands for a request's user as an owner; empty if the request has no user."""
+        """The owner identity of a request's user; empty if the request has no user."""
         user = self.user(request)
         return "" if user is None else user.identity
 
@@ -326,7 +326,7 @@ class Guard:
     def revocation(
         self, request: Request, database: DatabaseRecord, before: Users
     ) -> Callable[[], GraphError] | None:
-        """What makes the error for an open transaction, if the change since ``before`` ends it."""
+        """An error factory if the change since ``before`` ends an open transaction, else None."""
         if _is_cluster(request):
             return None
         users = self.users
@@ -343,7 +343,7 @@ class Guard:
     # ----------------------------------------------------------------- users
 
     def _allowed(self, request: Request, database: DatabaseRecord | None) -> Allowed:
-        """What a request's user may do; nothing if the request has no valid user."""
+        """The permissions of a request's user; empty if the request has no valid user."""
         admitted = self._admitted
         try:
             user = self._user(request, admitted.users)
@@ -483,7 +483,7 @@ def _forbidden(needs: str, user: User, users: Users) -> GraphError:
 
 
 def _task(action: PrivilegeAction, called: str) -> str:
-    """What the user has tried, as the subject of a sentence."""
+    """Describe the attempted action, as the subject of a sentence."""
     if called and action is not _P.ACCESS and not called.startswith("@"):
         return f"Calling {called.removesuffix(FUNCTION_SUFFIX)}"
     return {_P.LOAD: "LOAD CSV", _P.WRITE: "Writing to the graph"}.get(action, "This")

@@ -30,7 +30,8 @@ from rayft.graph.errors import GraphError, LimitError
 
 __all__ = ["Outcome", "Overran", "Phase", "Replies", "Scheduler", "Trial"]
 
-# The requests that have not had a phase after so long wait for the lane's next step.
+# The time budget of a phase. Requests that it has not reached by then wait for the lane's next
+# step.
 PHASE_SECONDS = 0.0007
 _AT_ONCE = 1e-9
 _NO_MUTEX = nullcontext()

@@ -1,7 +1,7 @@
 """The temporary files of statements whose rows do not fit in memory.
 
-They are on the disk of the data directory and have no names. So the system frees them when they
-are closed, also by a kill, and nothing has to be cleaned up at a start.
+The files are on the disk of the data directory and have no names. The system therefore frees them
+when they are closed or the process is killed, and no cleanup is needed at startup.
 
 The log comes first. A statement writes only while much more is free than the log's reserve. If
 others fill the disk afterwards, the files are closed before the server would refuse a write.
@@ -25,11 +25,11 @@ from rayft.graph.errors import ErrorText, LimitError
 
 __all__ = ["SpillFiles"]
 
-# Files grow while so much stays free, and are closed below the second size.
+# Free disk space: spill files may grow above the first threshold, and are closed below the second.
 _WRITING_FREE_BYTES = 4 * limits.DISK_FREE_BYTES_MIN
 _KEEPING_FREE_BYTES = 2 * limits.DISK_FREE_BYTES_MIN
-# Of one process, whose log and connections need descriptors, too: at most so many files, and one
-# part in so many of its limit on open files, which is only 256 on macOS.
+# A process has at most ``_FILES_MAX`` spill files, and uses at most 1 / ``_DESCRIPTOR_PARTS`` of
+# its limit on open files (only 256 on macOS). Its log and connections need descriptors, too.
 _FILES_MAX, _DESCRIPTOR_PARTS = 256, 4
 # The system takes a quarter of a second to free a gigabyte. A thread waits for that.
 _LARGE_BYTES = 32 << 20
@@ -80,7 +80,7 @@ class SpillFiles:
 
 
 class _File:
-    """One statement uses it. Any thread may close it, for which ``file`` has a lock."""
+    """A spill file of one statement. Any thread may close it, since ``file`` has a lock."""
 
     def __init__(self, files: SpillFiles, file: IO[bytes]) -> None:
         self._files, self._file = files, file

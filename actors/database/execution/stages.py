@@ -33,7 +33,7 @@ class Stage(IntEnum):
 
 
 class Event(IntEnum):
-    """What happens to a transaction."""
+    """An event in the life cycle of a transaction."""
 
     RUN = auto()  # work on a request begins, or goes on after a wait
     WAIT = auto()

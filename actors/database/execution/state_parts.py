@@ -1,4 +1,4 @@
-"""The parts of a database's state, and what each one means for the promises about all of them.
+"""The parts of a database's state, as seen by quotas, erasure and health reports.
 
 Each part says three things:
 
@@ -9,8 +9,8 @@ keeps
 whether it is stuck         for SHOW SERVERS, and so for ``status``, the metrics and an alert
 ==========================  ========================================================================
 
-Those features read ``PARTS``, and know no part by itself. ``test_state_parts.py`` fails for a field
-of a root, or of the replicated state, that no part has among its ``fields``.
+Those features read ``PARTS``, and have no code for individual parts. ``test_state_parts.py`` fails
+for a field of a root, or of the replicated state, that no part has among its ``fields``.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class DatabaseState(NamedTuple):
 
 
 class Holder(NamedTuple):
-    """What may keep deleted values when the files of its database have been rewritten."""
+    """An object that may retain deleted values after its database's files are rewritten."""
 
     kind: str
     name: str
@@ -59,7 +59,7 @@ class Holder(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StatePart:
-    """One part. The texts of ``stuck`` have no values, because operators may not see those."""
+    """A part of the state. The texts of ``stuck`` omit values, which operators may not see."""
 
     name: str
     fields: tuple[str, ...]  # the attributes that hold it
@@ -230,7 +230,7 @@ PARTS: Final = (
         holders=_captured_changes,
         stuck=_none,
     ),
-    # They have a ``memoryLimit`` to themselves.
+    # Projections count against ``memoryLimit`` separately from the graph.
     StatePart(
         name="projections",
         fields=("projections",),
@@ -247,7 +247,7 @@ PARTS: Final = (
         holders=_trigger_holders,
         stuck=_stuck_triggers,
     ),
-    # Its indexes are in the graph's schema, and are rewritten with that. Expired data is data.
+    # TTL indexes are rewritten with the graph's schema. Expired data counts as ordinary data.
     StatePart(
         name="ttl",
         fields=("schema",),
@@ -260,7 +260,7 @@ PARTS: Final = (
         holders=_none,
         stuck=_stuck_expiry,
     ),
-    # Its ``pastLimit`` makes it forget.
+    # The past is trimmed to its ``pastLimit``.
     StatePart(
         name="past",
         fields=("pasts",),

@@ -56,7 +56,7 @@ class Registration:
     description: str
     python: str
     code: bytes
-    right: Right  # what a user needs to call it
+    right: Right  # the right required to call it
     writes: bool = False  # a procedure's queries may write; releases up to 0.6.0 ignore this
 
     def load(self) -> Callable[..., Any]:

@@ -146,10 +146,10 @@ class Watchdog:
 
 
 def _take_back(me: int) -> None:
-    """Replace an exception that is on its way to this thread by another one, and catch that.
+    """Replace this thread's pending asynchronous exception by another one, and catch that.
 
-    To cancel it would leave the interpreter looking for it for ever. That slows all threads down,
-    and Python 3.11 then hangs in the first function that is traced or profiled.
+    Cancelling the exception would leave the interpreter polling for it for ever. That slows all
+    threads down, and Python 3.11 then hangs in the first function that is traced or profiled.
     """
     with suppress(_TakenBack):
         raise_in_thread(me, _TakenBack)

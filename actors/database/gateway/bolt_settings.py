@@ -1,6 +1,6 @@
 """The operator's settings for client connections: encryption, limits and time-outs.
 
-One value that goes from the command line (``bolt_options.py``) to every gateway.
+The settings are passed as one value from the command line (``bolt_options.py``) to every gateway.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class BoltSettings:
     # The limit on the clients of one process, in all and from one address.
     connections_max: int = limits.CONNECTIONS_MAX
     connections_per_address_max: int = limits.CONNECTIONS_PER_ADDRESS_MAX
-    # A client that does nothing for so long, or does not read what it asked for, is disconnected.
+    # The timeout for a client that is idle or does not read its results.
     idle_seconds_max: float = limits.IDLE_SECONDS_MAX
     # Web sites whose pages may connect (WebSocket), besides this machine's own; "*": all.
     origins: tuple[str, ...] = ()
@@ -52,7 +52,7 @@ class BoltSettings:
     # The number of processes follows the host's cores, and the first one deals out the connections
     # (``connections/dealing.py``).
     dealt: bool = True
-    # For Python handles, if several processes must accept the same one; else each draws its own.
+    # The secret for Python handles, if processes must share one. Otherwise each generates its own.
     secret: str = field(default="", repr=False)
 
     @property

@@ -6,10 +6,10 @@ them. So there a ``RemoteActor`` stands for a handle: ``actor.method.remote(...)
 port at which the actor's server listens for other hosts, and that server, the ``Switchboard``,
 passes it on to the actor by Ray.
 
-Only what introduces actors and watches them comes this way; requests and Raft's messages have
-channels of their own. Who calls proves that it knows the cluster's Ray token, which would let it
-run programs by Ray. Here it can call a few methods, with plain values: what is unpickled are those
-and the two classes below.
+The bridge carries only the calls that introduce and watch actors; requests and Raft's messages have
+their own channels. A caller proves that it knows the cluster's Ray token, which would let it run
+programs through Ray. Here it can call only a few methods, and only plain values and the two classes
+below are unpickled.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from rayft.actors.platform.pickled_names import BETWEEN_SERVERS
 __all__ = ["RemoteActor", "Switchboard", "as_seen_from_afar", "bridge_secret"]
 
 
-#: What may be called, of servers and gateways.
+#: The methods of servers and gateways that may be called.
 METHODS = frozenset(
     {
         "introductions",
@@ -203,8 +203,8 @@ def _unavailable(reason: str) -> ActorUnavailableError:
 def as_seen_from_afar(ours: Sequence[Introduction], endpoint: str) -> list[Introduction]:
     """Rewrite this host's introductions so that another Ray cluster can call the actors.
 
-    ``endpoint``: where their server of the first group listens for other hosts. That of a
-    further group is called at its own port.
+    ``endpoint`` is where this host's server of the first group listens for other hosts. A server of
+    another group is called at its own port.
     """
     return [
         one

@@ -53,8 +53,8 @@ __all__ = ["Channels", "Mailbox", "frame_cutter"]
 
 
 LOOPBACK = "127.0.0.1"
-# Who has connected and not proven anything yet: so many at once, for so long. When there are more
-# the oldest goes, since an actor needs a thousandth of that time.
+# The maximum number of unauthenticated connections, and their handshake timeout. Beyond that number
+# the oldest is closed, since an actor needs only a thousandth of the timeout.
 STRANGERS_MAX = 32
 STRANGER_SECONDS_MAX = 5.0
 ACCEPT_SECONDS = 1.0
@@ -110,7 +110,7 @@ class _GatewayChannel:
                 return False
             number = self._sent.add(replies, len(data))
             self._acknowledged = taken = self._mailbox.taken(self._key)
-            # What the connection does not take is among what is sent again when it has ended.
+            # If the send fails, the replies are resent after the connection has ended.
             if not self.connection.send(encode_frame(FrameKind.REPLIES, number, taken, data)):
                 self.connection.close()
         return True

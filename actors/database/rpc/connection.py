@@ -9,7 +9,7 @@ A server has up to two *endpoints*, texts that travel with its introduction:
                      with the same certificates. On systems without such Unix sockets also for a
                      cluster on one machine, on its loopback address
 
-Whoever connects tries them in this order: a Unix socket is found on its own host alone.
+A dialer tries the endpoints in this order. A Unix socket is reachable only on its own host.
 
 A ``Connection`` serves threads. ``send`` never waits: what the socket does not take is written by
 a thread of the connection's own, up to a limit. Its socket is a non-blocking one, because macOS
@@ -48,18 +48,18 @@ __all__ = [
 
 HAS_UNIX_SOCKETS = sys.platform == "linux"
 CONNECT_SECONDS_MAX = 2.0
-# A connection to another host is given up after so long without a sign of life from there. One that
-# is kept waits for TCP's next retransmission, which may be as far off as a partition was long.
+# A connection to a host that is silent for this time is closed. If kept, it would wait for TCP's
+# next retransmission, which can take as long as the partition lasted.
 SILENCE_SECONDS_MAX = 3
 RECEIVE_BYTES = 64 * 1024
-# While so much arrives at once, more is asked for: each call waits for the interpreter's lock.
+# The read size during bulk transfers. It is larger because each call has to wait for the GIL.
 BULK_RECEIVE_BYTES = 2**20
 SEND_BUFFER_BYTES = 2**20
-# What a receiver may leave unread before no more is taken for it.
+# The maximum size of unsent data for one receiver. Beyond it, ``send`` fails.
 BACKLOG_BYTES_MAX = 64 * 2**20
 # How often the thread that waits to write checks whether the connection was closed.
 WRITE_POLL_SECONDS = 1.0
-# Of a stranger's TLS handshake.
+# The maximum size of an unauthenticated peer's TLS handshake.
 HANDSHAKE_BYTES_MAX = 64 * 1024
 
 
@@ -237,7 +237,7 @@ class Connection:
         return self._socket.fileno()
 
     def receive_exactly(self, size: int, silence_seconds: float | None = None) -> bytes:
-        """Wait for so many bytes. Raises ``HandshakeError``: the other end is gone or silent."""
+        """Read ``size`` bytes. Raises ``HandshakeError`` if the peer is gone or silent."""
         data = b""
         while len(data) < size:
             piece = self.receive(silence_seconds)
@@ -248,7 +248,7 @@ class Connection:
         return data[:size]
 
     def receive(self, silence_seconds: float | None = None) -> bytes:
-        """Wait for data and return it; b"" once the connection has ended, or was silent so long."""
+        """Wait for data and return it; b"" if the connection has ended or the wait timed out."""
         while self._rest or self._wait(select.POLLIN, silence_seconds):
             if (data := self.receive_at_once()) is not None:
                 return data

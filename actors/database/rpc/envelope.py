@@ -4,8 +4,8 @@
     | cluster 16 bytes (zeros: not known yet) | directory 8 bytes | format u16 | ...
     | then messages, each length u32 | bytes
 
-The head may grow: what is behind the fields known here is skipped. ``format`` is the newest one
-that the sender reads (``formats.py``).
+The header may grow: unknown trailing fields are skipped. ``format`` is the newest format that the
+sender reads (``formats.py``).
 
 A server takes nothing
 
@@ -42,7 +42,7 @@ _DIRECTORY_BYTES = 8
 
 
 def lost_directory_text(server_id: int) -> str:
-    """What is wrong with a server that comes with another directory, and what to do."""
+    """The error and remedy for a server that returns with a different data directory."""
     return (
         f"Server {server_id} does not have the data directory that it had: the directory was "
         "lost, emptied or exchanged, or another server uses its id. It must not take part again "
@@ -223,7 +223,7 @@ class Sender:
         while (start := offset + _LENGTH.size) <= size:
             offset = start + _LENGTH.unpack_from(data, offset)[0]
             if offset > size:
-                break  # cut short: what came whole may be taken, Raft sends the rest again
+                break  # truncated: keep the complete messages, and Raft resends the rest
             messages.append(data[start:offset])
         return messages
 

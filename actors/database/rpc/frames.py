@@ -7,8 +7,8 @@ dialer with the listener's ``Introduction``, through Ray. Neither sends it:
     listener  nonce 32 bytes | HMAC-SHA256 of both, by the secret
     dialer    HMAC-SHA256 of both, by the secret
 
-So each end has proven itself before anything that it sends is looked at, and a proof fits one
-connection alone. Then frames:
+Each end is thus authenticated before its data is parsed, and a proof is valid for only one
+connection. Frames follow:
 
     length u32 of what follows | kind u8 | number u64 | acknowledged u64 | message
 
@@ -69,7 +69,7 @@ class Caller(IntEnum):
 
 
 class FrameKind(IntEnum):
-    """What a frame carries."""
+    """The type of a frame's payload."""
 
     PEER = 1  # one server's messages to another, as in ``ServerActor.deliver``
     REQUESTS = 2  # of a gateway, as in ``ServerActor.submit``

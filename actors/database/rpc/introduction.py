@@ -25,8 +25,8 @@ class Introduction:
     handle: Any
     # Gateway: where Bolt clients reach it; server: where its Ray node listens. host:port
     address: str = ""
-    key: int = 0  # gateway: names this life of it in requests
-    # Of a server alone; see ``envelope.py``.
+    key: int = 0  # gateway: identifies this incarnation in requests
+    # Set only for servers; see ``envelope.py``.
     directory: str = ""
     cluster_id: str = ""
     peers: tuple[tuple[int, str], ...] = ()  # directories that it knows of others, by server id
@@ -47,7 +47,7 @@ class Introduction:
 
     @property
     def name(self) -> str:
-        """What the operator reads."""
+        """The name shown to the operator."""
         return f"{self.kind} {self.server_id}" + (f" of group {self.group}" if self.group else "")
 
     @staticmethod

@@ -1,13 +1,13 @@
 """Keeps a gateway's messages to a server in order and unique, over a channel or Ray calls.
 
-A channel carries them while one stands, Ray calls do otherwise, and a call that was made before the
-channel stood may arrive after what was sent through it. Order matters: a gateway that drops what a
-connection was doing, and then sends the next client's request under the same number, must not be
-heard the other way round. Nor may a write that was on a broken channel be done twice, or be lost.
+Messages go through a channel while one is open, and otherwise by Ray calls. A call made before the
+channel opened may arrive after later messages. Order matters: a gateway may cancel a connection's
+work and then send the next client's request under the same number, and these must not be swapped. A
+write on a broken channel must be neither duplicated nor lost.
 
-So the gateway numbers its messages (``Sender``) and keeps them until the server has said that it
-has them; when the way changes, what is kept is sent again by the new one. The server (``Receiver``)
-leaves out what it has had, and lets early ones wait for those before them.
+The gateway therefore numbers its messages (``Sender``) and keeps them until the server acknowledges
+them. When the transport changes, it resends them on the new one. The server (``Receiver``) drops
+duplicates, and holds early messages back until their predecessors arrive.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from typing import Generic, TypeVar
 
 __all__ = ["KEPT_BYTES_MAX", "MISSING_SECONDS_MAX", "Receiver", "Sender", "Unacknowledged"]
 
-# Kept of what went by Ray calls, which are not acknowledged: what may still be on its way when a
-# channel opens. Whatever is not kept is waited for.
+# Limits of the resend buffer for Ray calls, which are not acknowledged and may still be in flight
+# when a channel opens. The receiver waits for messages that are no longer in the buffer.
 KEPT_BYTES_MAX = 4 * 2**20
 KEPT_MESSAGES_MAX = 1_000
 # How long the others wait for a message that is missing. It was lost with a connection of Ray's;

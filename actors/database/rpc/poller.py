@@ -56,7 +56,7 @@ class Poller:
             added = self._added.popleft()
             receive = partial(self._receive, *added)
             self._selector.register(added[0], selectors.EVENT_READ, receive)
-            receive()  # what came with the handshake is not in the socket any more
+            receive()  # data that came with the handshake has already left the socket
 
     def _receive(self, connection: Connection, take: Take, ended: Callable[[], None]) -> None:
         data = connection.receive_at_once()

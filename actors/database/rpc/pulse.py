@@ -23,7 +23,7 @@ _FORM = struct.Struct("4q")
 
 
 class Beat(NamedTuple):
-    """What the server loop has written last."""
+    """The latest values that the server loop has written."""
 
     due_ms: int  # the next turn begins by then; 0 before the first turn
     interval_ms: int  # between two heartbeats

@@ -3,7 +3,7 @@
 Ray's head has a table of keys and values. Each gateway writes an ``Entry`` there when it starts,
 and a program reads them all: through the Ray that it is part of, or, given the address of Ray's
 head, by one call there, for which it need not join the cluster. Whoever can read the table can run
-code on every host of the cluster, so the secret in an entry gives nobody more than he has.
+code on every host of the cluster, so the secret in an entry grants no additional access.
 """
 
 from __future__ import annotations

@@ -4,11 +4,10 @@ A message goes through a channel (``channels.py``) where there is one, and else 
 Nothing here waits. A message that cannot be sent is dropped: Raft repeats it, and a gateway whose
 reply is lost asks again.
 
-Whoever is introduced is asked something at once. Its answer shows that it is in sight: Ray's head,
-which knows where it runs, is not needed to reach it any more. Its death is noticed by the ``watch``
-call that follows, which ends in an error when the process goes, some milliseconds later. When only
-the connection breaks the error is another one: the peer may live beyond a partition. It is kept
-then and looked for, because nobody will introduce it again.
+A newly introduced peer is called at once. Its answer shows that it is reachable without Ray's head,
+which knows where it runs. A ``watch`` call follows, and fails some milliseconds after the peer's
+process dies. A broken connection gives a different error, and the peer may be alive beyond a
+partition. The transport then keeps the peer and retries, because nobody will introduce it again.
 """
 
 from __future__ import annotations
@@ -71,7 +70,7 @@ class _Kept:
         self._messages.setdefault(gateway, []).append(replies)
 
     def take(self, gateway: int) -> list[Sequence[Reply]]:
-        """What was kept for a gateway, message by message; it is forgotten here."""
+        """Remove and return the messages that were buffered for a gateway."""
         self._since.pop(gateway, None)
         messages = self._messages.pop(gateway, [])
         self._bytes -= sum(_size(reply) for replies in messages for reply in replies)
@@ -107,7 +106,7 @@ class Transport:
         dials: bool = True,
         group: int = 0,
     ) -> None:
-        # The last argument of calls to gateways. Those of 0.5.0 know one group, and take none.
+        # The last argument of calls to gateways. Gateways of 0.5.0 know one group, and take none.
         self._group = (group,) if group else ()
         self._server_id = server_id
         self._on_down = on_down

@@ -1,1 +1,1 @@
-"""Who executes which statement: the table of rules, and the classification of a text."""
+"""Statement dispatch: the table of rules, and the classification of a statement's text."""

@@ -12,7 +12,7 @@ from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["SERVER_COLUMNS", "checked", "parse_server_action"]
 
-# What SHOW SERVERS shows of each server; docs/guides/membership.md explains them.
+# The columns of SHOW SERVERS; docs/guides/membership.md explains them.
 SERVER_COLUMNS = [
     "id",
     "address",

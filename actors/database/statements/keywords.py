@@ -8,7 +8,7 @@ from typing import Final
 
 __all__ = ["may_write"]
 
-# So much of a text is looked at. What is remembered takes some MiB at most.
+# Only a prefix of this length is searched, which keeps the cache within a few MiB.
 CHARS_MAX: Final = 2_048
 
 # A keyword counts unless it is a property, a label, a parameter or a key of a map.

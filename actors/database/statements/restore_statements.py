@@ -28,8 +28,8 @@
     RESTORE DATABASE DENIALS   one row: the $access that gives a standby this cluster's denials
     RESTORE DATABASE STATUS    stores a standby's $report, or else returns the stored ones, as JSON
 
-They are sent as autocommit statements. ``rayft backup`` and ``restore``, and ``backup`` and
-``restore`` of the Python handle, do the whole of it.
+These are sent as autocommit statements. ``rayft backup`` and ``restore``, and ``backup`` and
+``restore`` of the Python handle, run the whole sequence.
 """
 
 from __future__ import annotations

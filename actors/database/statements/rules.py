@@ -39,7 +39,7 @@ class OpenTo(Enum):
 
 
 class InTransaction(Enum):
-    """What a command does in an explicit transaction."""
+    """How a command behaves in an explicit transaction."""
 
     RUNS = auto()  # at once, and a rollback does not undo it
     DEFERRED = auto()  # until COMMIT; it must be the only change of its transaction
@@ -163,7 +163,7 @@ PROCEDURE_RULES: Final[Mapping[str, Rule]] = {
     "dbms.routing.getroutingtable": _FOR_EVERYBODY,
     "dbms.cluster.routing.getroutingtable": _FOR_EVERYBODY,
     "dbms.showcurrentuser": _ABOUT_ONESELF,
-    # Of other users' connections, only administrators see and close any.
+    # Only administrators can see and close other users' connections.
     "dbms.listconnections": Rule(ExecutedBy.GATEWAY, Right.READ),
     "dbms.killconnection": _KILLS,
     "dbms.killconnections": _KILLS,

@@ -27,7 +27,7 @@ _NOT_A_LINE_END: Final = re.compile(r"[^\r\n]")
 
 @dataclass(frozen=True, slots=True)
 class UseClauses:
-    """What the USE clauses of one statement say."""
+    """The parsed USE clauses of one statement."""
 
     text: str  # the statement with blanks in their place
     names: tuple[str, ...]  # in lower case, each once

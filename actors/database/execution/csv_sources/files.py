@@ -1,8 +1,8 @@
 """Files for LOAD CSV: out of one folder, or from the hosts that ``downloads.py`` may ask.
 
 A name is looked up in the folder that the operator has named, whatever it begins with:
-``file:///a.csv``, ``/a.csv`` and ``a.csv`` are one file. What is opened is the real path, links
-resolved, and it must be a plain file inside the real folder. A file whose name ends in ``.gz`` or
+``file:///a.csv``, ``/a.csv`` and ``a.csv`` are one file. Symbolic links are resolved, and the
+result must be a regular file inside the resolved folder. A file whose name ends in ``.gz`` or
 ``.zip`` is unpacked as it is read, and so is a download that begins like such a file.
 """
 
@@ -32,7 +32,7 @@ FAILED = "Neo.ClientError.Statement.ExternalResourceFailed"
 # The number of lines in a batch.
 LINES = 1_000
 LINE_CHARS_MAX = 2 * RECORD_CHARS_MAX
-# So much text is split at once, while no other thread runs.
+# The number of characters that are split in one call, during which no other thread runs.
 _PIECE_CHARS = 1 << 16
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]+):")
 _ENDINGS = {b"\x1f\x8b\x08": ".gz", b"PK\3": ".zip"}

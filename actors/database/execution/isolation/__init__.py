@@ -1,1 +1,1 @@
-"""What keeps open transactions apart: locks, conflict keys, and read refreshing."""
+"""Transaction isolation: locks, conflict keys, and read refreshing."""

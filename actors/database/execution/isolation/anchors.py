@@ -34,9 +34,9 @@ __all__ = ["Changes", "Reach"]
 
 # A statement with more values is simply run again.
 _VALUES_MAX = 1_000
-# So many nodes may be changed, or be near the changed ones.
+# The maximum number of nodes that are changed or near a changed node.
 _NEAR_MAX = 20_000
-# To take over so many changed nodes costs as much as to run one statement again.
+# Merging this number of changed nodes costs as much as replaying one statement.
 _NODES_PER_STATEMENT = 64
 # Stands for a node's id among property keys.
 _ID = None
@@ -171,7 +171,7 @@ def _is_id(expression: s.Expression, node: s.NodePattern) -> bool:
 
 
 def _id_in(value: Any) -> Any:
-    """The id in an element id. What is none becomes a value that is not plain."""
+    """The numeric id in an element id. A malformed string gives (), which is not a plain value."""
     if type(value) is not str:
         return value
     digits = value.rpartition(":")[2]
@@ -199,7 +199,7 @@ class _Group:
 
 
 class Reach:
-    """What the first ``count`` statements of a transaction can see, and the nodes they touch."""
+    """The read scope of a transaction's first ``count`` statements, and the nodes they touch."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -234,7 +234,7 @@ class Reach:
 
 
 class Changes(NamedTuple):
-    """What has changed between two states of a graph. ``nodes`` has the relationships' ends."""
+    """The entities that differ between two states. ``nodes`` includes the relationships' ends."""
 
     roots: tuple[Root, Root]
     nodes: IntArray
@@ -242,7 +242,10 @@ class Changes(NamedTuple):
 
     @staticmethod
     def between(old: Root, new: Root, statements: int) -> Changes | None:
-        """None if the schemas differ, or it is cheaper to run so many statements again."""
+        """The changes from ``old`` to ``new``.
+
+        Returns None if the schemas differ, or if replaying ``statements`` statements is cheaper.
+        """
         chunks = count()
 
         def check() -> None:
@@ -276,7 +279,7 @@ class Changes(NamedTuple):
         return last
 
     def _near(self, hops: int, types: _Types) -> IntArray | None:
-        """The nodes within so many hops of a changed one; None if there are too many."""
+        """The nodes within ``hops`` hops of a changed one; None if there are too many."""
         nodes = self.nodes
         for _ in range(hops):
             parts = [nodes]

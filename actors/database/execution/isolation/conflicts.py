@@ -1,4 +1,4 @@
-"""What recent transactions have written, to find conflicts at COMMIT.
+"""Tracks the keys that recent transactions have written, to detect conflicts at COMMIT.
 
 ``graph/storage/writes/conflict_keys.py`` defines which writes conflict. Each key of a small
 transaction is looked up in one dictionary, however many transactions were committed meanwhile.
@@ -68,7 +68,7 @@ class ConflictLog:
         self._latest: dict[int, int] = {}  # the last version of each key that came in a set
         self._arrays: tuple[tuple[int, IntArray], ...] = ()
         self._newest = 0  # the last version that has written anything
-        self._horizon = 0  # what was written up to this version is forgotten
+        self._horizon = 0  # writes up to this version are forgotten
         self._folded: _Folded | None = None
 
     def record(self, version: int, keys: ConflictKeys) -> None:

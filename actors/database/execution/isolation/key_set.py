@@ -84,5 +84,5 @@ class KeySet:
 
 
 def as_array(keys: ConflictKeys) -> IntArray:
-    """The keys as an array. Those of a set are in no order."""
+    """The keys as an array, which is unordered if they come from a set."""
     return np.fromiter(keys, np.int64, len(keys)) if isinstance(keys, set) else keys

@@ -36,14 +36,14 @@ __all__ = ["WriteLocks"]
 Resume = Callable[[], None]
 _NO_KEYS = KeySet()
 _TICKET = attrgetter("ticket")
-# Of the transactions in a deadlock, the error names so many.
+# The maximum number of transactions that a deadlock error names.
 _NAMED_MAX = 8
-# After so many statements, the keys that nobody holds any more are forgotten.
+# The interval, in statements, at which keys that are no longer locked are forgotten.
 _SEEN_TICKETS = 512
 
 
 class Owner(Protocol):
-    """What the locks know of a transaction."""
+    """The interface of a transaction that holds or waits for locks."""
 
     autocommit: bool
     deadline: float
@@ -63,10 +63,10 @@ class _Entry(Struct, eq=False):
     statement: int = -1  # the last one that has asked
     ticket: int = 0  # that statement's place in the queue, which it keeps when it runs again
     kept: KeySet = _NO_KEYS  # the locks of earlier statements
-    wanted: KeySet = _NO_KEYS  # those of the last statement, which it holds unless it waits
+    wanted: KeySet = _NO_KEYS  # the last statement's keys, which are held unless it waits
     opposed: KeySet = _NO_KEYS  # the opposites of ``wanted``
     resume: Resume | None = None  # while it waits
-    behind: _Entry | None = None  # it cannot go on before this one changes
+    behind: _Entry | None = None  # the entry that blocks this one
     blocks_since: float = inf
 
     def holds(self, keys: KeySet) -> bool:
@@ -204,7 +204,7 @@ class WriteLocks:
                 yield other
 
     def _first_obstacle(self, entry: _Entry) -> _Entry | None:
-        """Who keeps ``entry`` from its locks. A waiter is preferred, so a release wakes few."""
+        """The entry that blocks ``entry``. A waiter is preferred, so that a release wakes few."""
         queue = self._queue
         if queue and not self._is_awaited(entry):
             for other in reversed(queue):

@@ -59,15 +59,15 @@ from rayft.graph.values.temporal.values import NANOS_PER_DAY, UNIX_EPOCH_ORDINAL
 
 __all__ = ["SHORT_STATEMENTS_MAX", "Answered", "Recording", "Written", "nanoseconds"]
 
-# What keeping a statement takes besides its text and parameters.
+# The memory overhead of a recorded statement, besides its text and parameters.
 STATEMENT_BYTES = 1_024
-# Of a statement's text in an error.
+# The maximum length of a statement's text in an error message.
 SHOWN_CHARS_MAX = 200
-# So many small statements are run again in the short lane.
+# The maximum number of small statements that are replayed in the short lane.
 SHORT_STATEMENTS_MAX = 16
-# At the snapshot level, so many rows of a result that travels as columns can be compared.
+# The maximum number of rows of a columnar result that can be compared under snapshot isolation.
 COLUMN_ROWS_MAX = 10_000
-# The keys of so many statements are kept apart, which takes more memory.
+# The maximum number of statements whose keys are kept unmerged, which takes more memory.
 _UNJOINED_MAX = 4_096
 
 _OUTSIDE = "it has used LOAD CSV, a user's function or a gds procedure, which must not run twice"
@@ -94,7 +94,7 @@ class _Statement(Struct):
         return decode_parameters(raw, DIALECTS[self.request.dialect]) if raw else {}
 
     def rows(self) -> SentRows:
-        """What the client was told of the result."""
+        """The part of the result that was sent to the client."""
         told = self.told
         if isinstance(told, Reply):
             self.told = SentRows(DIALECTS[self.request.dialect], has_more=False, is_open=False)
@@ -141,7 +141,7 @@ class _Inputs(Struct):
 
     def begin(self, work: Transaction, statement: _Statement) -> None:
         self._statement, self._reused, self.taken = statement, 0, []
-        # One for each: rows of an earlier statement may be read while a later one runs.
+        # Each statement has its own generator: its rows may be read while a later one runs.
         work.random = _LazyRandom(statement, self._runtime.rng)  # type: ignore[assignment]
 
     def now(self) -> Moment:

@@ -1,4 +1,4 @@
-"""What happens between the run of a statement that writes, and its answer.
+"""Locking and read refreshing between the run of a writing statement and its answer.
 
 ::
 
@@ -33,17 +33,17 @@ from rayft.actors.database.execution.stages import Event
 
 __all__ = ["Next", "Refresher"]
 
-# A statement that is overtaken so often in a row, without a wait for a lock between, fails.
+# A statement fails after this number of consecutive moves to a newer state without a lock wait.
 MOVES_MAX = 32
 
 
 class Next(Enum):
-    """What the executor does next with a statement."""
+    """The executor's next action for a statement."""
 
     ANSWER = auto()
     WAIT = auto()  # it will be resumed
     RUN_AGAIN = auto()
-    LONG_LANE = auto()  # and ask again there
+    LONG_LANE = auto()  # move to the long lane, and decide again there
 
 
 class Refresher:

@@ -1,4 +1,4 @@
-"""What a client was told of one result, to compare it with another run of the statement."""
+"""Records the rows sent to a client, to compare them with a replay of the statement."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from rayft.graph.values.vector import Vector
 
 __all__ = ["KEPT_BYTES_MAX", "SentRows"]
 
-# So many bytes of records are kept as they are, because most results are never compared.
+# Records up to this total size are kept unhashed, because most results are never compared.
 KEPT_BYTES_MAX = 1_024
 
 

@@ -140,9 +140,9 @@ class Caller:
         return value_of(reply)
 
     async def settle(self, request: Settle) -> Reply:
-        """Ask the leader of the caller's database what became of a transaction.
+        """Ask the leader of the caller's database for the outcome of a transaction.
 
-        ``request.since`` is the number of a bookmark. That of another group proves nothing.
+        ``request.since`` is the number of a bookmark. Another group's bookmark proves nothing.
         """
         group, since = place_of(request.since)
 

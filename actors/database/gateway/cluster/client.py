@@ -52,13 +52,13 @@ class Client:
     number: int = 0  # names the connection in requests; 0 stands for the gateway itself
     login: Login = NOBODY
     impersonated: str = ""  # the user as whom its newest transaction or ROUTE runs
-    database: str = ""  # what USE DATABASE has chosen for the transactions that name none
+    database: str = ""  # set by USE DATABASE, for transactions that name no database
     address: str = ""  # host:port; empty for a Unix socket
     routed: bool = False  # its driver has a routing table, and so can turn to another gateway
     metadata: bytes = b""  # of its newest transaction, as a PackStream map
     gateway_address: str = ""  # host:port at which it has reached the gateway
     connector: str = "bolt"  # or "http", for the Query API
-    agent: str = ""  # what its driver calls itself
+    agent: str = ""  # the driver's user agent
     connected: float = 0.0  # seconds since 1970
     reader: int = 0  # the id of the reader that was last asked for it (``readers.py``)
     system_group: int = 0  # N, while its newest transaction or ROUTE names ``system@N``
@@ -93,7 +93,7 @@ def metadata_of(clients: dict[int, Client]) -> dict[int, bytes]:
 
 
 def connections_of(clients: dict[int, Client]) -> list[dict[str, Any]]:
-    """What ``dbms.listConnections`` shows of the clients, as gateways exchange it."""
+    """The clients' data for ``dbms.listConnections``, in the form that gateways exchange."""
     return [
         {
             "number": number,

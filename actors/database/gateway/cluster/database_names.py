@@ -14,7 +14,7 @@ from typing import Final
 
 __all__ = ["FRESH_SECONDS", "DatabaseNames"]
 
-# An answer is used for so long after it was asked for.
+# The lifetime of a cached answer, counted from the time of the request.
 FRESH_SECONDS: Final = 0.1
 NAMES_MAX: Final = 4_096
 

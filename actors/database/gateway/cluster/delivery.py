@@ -9,9 +9,9 @@ has answered:
   again under the same id, and an explicit transaction fails with a code that drivers retry.
 * If nobody leads until the deadline, the outcome is unknown. Drivers do not retry that code.
 
-So no retry of ours does anything twice, and nothing that may have happened is called undone. A
-statement is not sent again if it was terminated, or if two servers have died under it
-(``suspects.py``).
+The gateway's retries therefore never apply a write twice, and a write that may have committed is
+never reported as failed. A statement is not sent again if it was terminated, or if two servers have
+died while running it (``suspects.py``).
 
 A request has one deadline. The time spent on waiting for a leader is taken from what the next
 server may use. A server answers or refuses, and never passes a request on.
@@ -57,17 +57,17 @@ __all__ = ["READER_GRACE_SECONDS", "Answer", "Delivery"]
 RETRY_SECONDS = 0.02
 # The pause after a read's server has died, in which other deaths are noticed.
 DEATH_SECONDS = 0.05
-# A server that has refused a read gets no other for so long.
+# How long a server gets no reads after it has refused one.
 AVOID_SECONDS = 1.0
 # A gateway offers the leader a read only while it waits for fewer of its answers than this.
 LEADER_READS_MAX = 2
-# While a request waits for a leader, it checks its deadline so often.
+# The interval at which a request checks its deadline while it waits for a leader.
 POLL_SECONDS = 0.25
-# A reader has so long to answer a first statement, or to say that it is long.
+# The time within which a reader must answer a first statement, or report that it is long.
 READER_SECONDS = 0.25
-# A reader commits nothing, so its gateway waits only so long beyond a transaction's timeout.
+# How long a gateway waits beyond a transaction's timeout. It is short: a reader commits nothing.
 READER_GRACE_SECONDS = 1.0
-# A statement that only a reader may run waits so long for one.
+# How long a statement that only a reader may run waits for one.
 NEW_READER_SECONDS = 5.0
 
 
@@ -423,7 +423,7 @@ class Delivery:
         return error_texts.in_group(self.group, text) if self.locator.has_groups else text
 
     def _silence(self, server: int, term: int) -> str:
-        """What this gateway has seen of a server whose answer is overdue."""
+        """Describe a server whose answer is overdue, for an error message."""
         name = f"server {server}" + (f" of group {self.group}" if self.locator.has_groups else "")
         if 0 < term <= self.view.vacant_term:
             return f"{name} has given up the leadership, and has not answered"
@@ -479,7 +479,7 @@ class Delivery:
         """
         view, now = self.view, self._clock()
         deadline -= self._timeout
-        if now >= deadline:  # what was sent now could only become unknown
+        if now >= deadline:  # a request sent now could only end with an unknown outcome
             raise NotLeader(self._in_group(error_texts.OUT_OF_TIME))
         while view.term <= after or not (
             view.serving_leader if with_graph else view.leader in view.responsive

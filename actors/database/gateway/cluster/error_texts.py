@@ -122,7 +122,7 @@ def unknown(observed: str) -> str:
 
 
 def in_group(group: int, text: str) -> str:
-    """One of these texts as it applies to one group of a cluster that has several."""
+    """Adapt one of these error texts to one group of a cluster that has several."""
     return f"Group {group}: {text.replace('the cluster', 'the group')}"
 
 

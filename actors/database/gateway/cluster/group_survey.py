@@ -33,7 +33,7 @@ async def _ask(
 
 
 async def status_of(group: Caller) -> GroupStatus | None:
-    """What a group's leader says, or else any of its servers; None if none answers."""
+    """Ask a group's leader, or else its other servers, for the status; None if none answers."""
     view = group.view
     for server in sorted(view.responsive, key=lambda s: (s != view.leader, not view.may_read(s))):
         request = ReadCatalog(read_only=True, with_counts=True)

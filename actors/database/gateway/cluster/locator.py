@@ -35,7 +35,7 @@ __all__ = ["Locator"]
 
 # Each hint takes some 200 bytes. The oldest is forgotten first.
 HINTS_MAX: Final = 65_536
-# While a database is between two groups, a request is sent so often, with such pauses.
+# The retry limit and the delay between retries while a database moves between two groups.
 REDIRECTS_MAX: Final = 400
 REDIRECT_SECONDS: Final = 0.05
 # A gateway that has just started waits up to this time for the first group before it asks another

@@ -21,16 +21,17 @@ __all__ = ["ReaderChannel", "ReaderPlace", "Readers", "opening_of"]
 FILLED = 64
 # The same for a reader that is short of processor time.
 FILLED_IF_BUSY = 4
-# A statement is long once it has been in a query thread for so long. Many are there for a moment,
-# such as all in their first runs. Spreading those would have every reader plan every text.
+# The time in a query thread after which a statement counts as long. Many statements are there
+# briefly, such as all on their first run. Distributing those would make every reader plan every
+# text.
 LONG_SECONDS = 0.05
 # With fewer readers, their server runs long reads too.
 READERS_ALONE_MIN = 4
-# A text that a reader has declined goes to servers for so many runs.
+# The number of runs for which a query text goes to servers after a reader has declined it.
 DECLINED_RUNS = 15
-# A reader that was late, or found no read index, gets no reads for so long.
+# How long a reader gets no reads after it was late or found no read index.
 AVOID_SECONDS = 0.25
-# In each table of texts. The oldest is forgotten first.
+# The capacity of each table of query texts. The oldest entry is evicted first.
 TEXTS_MAX = 1_000
 
 
@@ -65,7 +66,8 @@ class ReaderPlace(Server):
 class Readers(dict[int, ReaderPlace]):
     """The readers by their ids."""
 
-    # After an explicit transaction has needed the leader, so many that begin alike begin there.
+    # After an explicit transaction has needed the leader, this number of later transactions that
+    # begin alike start on the leader.
     moved_runs = 15
 
     def __init__(self, view: ClusterView) -> None:

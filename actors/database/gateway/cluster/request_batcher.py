@@ -15,7 +15,7 @@ from rayft.actors.database.rpc.requests import Request
 
 __all__ = ["RequestBatcher"]
 
-# A request for which no client waits stays in the outbox for at most so long.
+# The maximum time that a request stays in the outbox if no client waits for it.
 LINGER_SECONDS = 0.004
 
 

@@ -48,7 +48,7 @@ Resume = Callable[[Any], None]
 # Connects to a server's reader at its endpoints. The last argument is called when that has ended.
 Connect = Callable[[Introduction, tuple[str, ...], Callable[[], None]], ReaderChannel]
 
-# A deposed leader may still answer for so long before the new leader is asked.
+# The grace period in which a deposed leader may still answer before the new leader is asked.
 GRACE_SECONDS = 0.05
 _LOST = Status.LOST  # members of an enumeration are slow to look up
 

@@ -39,8 +39,7 @@ __all__ = ["ReaderSocket", "ServerChannel"]
 
 # The pauses between attempts to connect.
 RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)
-# Replies are acknowledged with the next request, or by themselves when so many bytes came, or so
-# many seconds passed.
+# Replies are acknowledged with the next request, or separately when either threshold is reached.
 ACKNOWLEDGE_BYTES = 2**20
 ACKNOWLEDGE_SECONDS = 1.0
 # Requests that a server leaves unread; more are refused as if it were gone.

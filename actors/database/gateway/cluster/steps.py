@@ -31,8 +31,8 @@ class Ask(Step):
     server: int
     request: Request
     deadline: float
-    # Once the server has stepped down as the leader, the reply is awaited for so many seconds.
-    # A reader that says ``Status.RUNNING`` gets so many more.
+    # Seconds to keep waiting for the reply after the server has stepped down as the leader. For a
+    # reader that reports ``Status.RUNNING``, the deadline is extended by this time.
     patience: float
 
 

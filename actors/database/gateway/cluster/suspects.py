@@ -23,7 +23,7 @@ __all__ = ["ReaderSuspects", "Suspects"]
 SUSPECTS_MAX = 10_000
 # Longer than drivers go on with their retries (30 s), and than a statement runs by default.
 REMEMBERED_SECONDS = 900.0
-# For so long a statement under which a reader has died is kept away from servers.
+# How long a statement is kept away from servers after a reader has died while running it.
 KEPT_AWAY_SECONDS = 120.0
 
 

@@ -29,11 +29,11 @@ from rayft.actors.database.rpc.connection import is_same_user
 
 __all__ = ["Dealer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
 
-# The first process keeps so many clients for itself, so that a small application needs no other.
+# The number of clients that the first process keeps, so that a small application needs no other.
 KEPT_MIN = 4
 # A sibling that takes longer to answer is passed over until it does.
 OFFER_SECONDS = 0.25
-# A login waits so long for the first process, which may have a queue of passwords to check.
+# How long a login waits for the first process, which may have a queue of passwords to check.
 QUESTION_SECONDS_MAX = 20.0
 _NUMBER_BYTES = 8
 _QUESTIONS = "-questions"  # ends the name of the socket for them

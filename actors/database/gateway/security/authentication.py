@@ -70,9 +70,10 @@ _PACKER = Packer()
 PROVEN_MAX = 10_000
 # Clients whose passwords wait for being hashed: the last of them waits half a minute.
 WAITING_MAX = 100
-# At an address where the user has logged on, each guess delays the next login by so much.
+# The delay that each wrong password adds to the next login, at an address where the user has logged
+# on before.
 GUESS_SECONDS = 1.0
-# A login waits so long for its turn there. This is less than a sibling waits for its answer.
+# The maximum wait of a login at such an address. It is less than a sibling waits for its answer.
 TURN_SECONDS_MAX = 15.0
 # How long a leader may take to confirm a "no" before the own server's is taken for final.
 CONFIRM_SECONDS = 3.0
@@ -432,7 +433,7 @@ FREE_BY_USER = 3
 FREE_BY_ADDRESS = 30
 WAIT_SECONDS_MIN = 1.0
 WAIT_SECONDS_MAX = 60.0
-# After so long without a mistake all is forgiven.
+# Failed logins are forgotten after this time without another failure.
 FORGET_SECONDS = 600.0
 ENTRIES_MAX = 10_000
 

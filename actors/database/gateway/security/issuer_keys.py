@@ -27,7 +27,7 @@ __all__ = ["IssuerKeys", "Key"]
 
 Key: TypeAlias = Mapping[str, Any]  # a JSON Web Key (RFC 7517)
 
-FRESH_SECONDS: Final = 300.0  # so long a key that the issuer has withdrawn may still count
+FRESH_SECONDS: Final = 300.0  # the cache's lifetime, in which a withdrawn key may still count
 KEPT_SECONDS_MAX: Final = 24 * 3600.0
 RETRY_SECONDS: Final = 30.0  # after a failure, while the kept keys suffice
 DISTANCE_SECONDS: Final = 1.0

@@ -34,9 +34,9 @@ ALGORITHMS: Final = (
     "EdDSA",
 )
 NAME_CHARS_MAX: Final = 256
-# By so much the issuer's clock may be ahead, for the claim ``nbf``.
+# The tolerated clock skew: how far the issuer's clock may be ahead, for the claim ``nbf``.
 SKEW_SECONDS: Final = 60
-# So many groups are remembered, in order to log only once that one has no role.
+# The maximum number of groups remembered so that a group without a role is logged only once.
 _SEEN_GROUPS_MAX: Final = 10_000
 
 

@@ -84,7 +84,7 @@ __all__ = ["NEO4J_VERSION", "Session"]
 NEO4J_VERSION = "5.26.0"
 AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
 
-# Of pipelined requests that need no server, so many are answered before other clients have a turn.
+# The number of pipelined requests answered without a server before other clients get a turn.
 ANSWERS_AT_ONCE_MAX = 64
 _ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"  # Neo4j's code for a second database
 _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
