@@ -1,4 +1,4 @@
-"""One run of a divided read, in the process that has the statement: who gets which part.
+"""Assigns the parts of one run of a parallel read, in the process that has the statement.
 
 This process's threads are one worker, and each helper that has the state is another. A part goes to
 the worker with the fewest for its slots. The coordinator repeats its ``Hold`` while it waits, and
@@ -38,16 +38,17 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Coordinator", "Inbox", "Poll"]
 
-# A ``Hold`` is repeated so often. A helper that answers none for so long has lost its parts.
+# A ``Hold`` is resent every ``REPEAT_SECONDS``. A helper that does not answer for
+# ``SILENT_SECONDS`` loses its parts.
 REPEAT_SECONDS, SILENT_SECONDS = 0.1, 1.5
-# A note may be overtaken by one that left up to so much later.
+# The reordering window: a note may be overtaken by one that was sent up to this much later.
 OVERTAKEN_SECONDS = 0.5
 # A larger task, which has large parameters, is not worth sending with each part.
 TASK_BYTES_MAX = 256 << 10
-# A part that was lost so often may be the cause, and is left to the statement.
+# After this many losses, a part may itself be their cause, and is handed back to the statement.
 LOSSES_MAX = 2
 
-# Has notes, and parts that this process's threads have run, with their two times.
+# Holds notes, and the parts that local threads have run, with their processor and elapsed seconds.
 Inbox = SimpleQueue[PartNote | tuple[Part, float, float]]
 
 
@@ -67,7 +68,7 @@ class Poll:
         return self._clock() - self._began
 
     def repeat(self, seconds: float = REPEAT_SECONDS) -> float | None:
-        """Send the ``Hold`` if the last one is so old; then return its age."""
+        """Resend the ``Hold`` if ``seconds`` have passed, and return the read's age if so."""
         age = self.age_seconds
         if age < self._sent_age + seconds:
             return None

@@ -22,13 +22,13 @@ from rayft.actors.database.rpc.part_notes import Hold, PartNote, Release, RunPar
 
 __all__ = ["Exchange"]
 
-# For so long a statement waits for its helpers' first answers: of all servers, and of its own.
+# The timeouts for the helpers' first answers: when all servers are asked, and only the local one.
 FAR_SECONDS, NEAR_SECONDS = 0.3, 0.05
 _LOOK_SECONDS = 0.01
 
 
 class Exchange:
-    """Thread-safe.
+    """Routes notes to this process's coordinators and to its helper. Thread-safe.
 
     Args:
         send: takes a note for the server's relay.

@@ -30,9 +30,9 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["Helper"]
 
-# A read whose coordinator has been silent for so long is dropped.
+# A read is dropped when its coordinator has been silent for longer than this.
 SILENT_SECONDS = 30.0
-# The reads for which a state is held, and the parts of one of them.
+# The maximum number of reads for which a state is held, and of running parts per read.
 READS_MAX, PARTS_MAX = 64, 64
 
 
@@ -48,7 +48,7 @@ class _Read:
 
 
 class Helper:
-    """Thread-safe.
+    """Runs the parts of other processes' reads. Thread-safe.
 
     Args:
         threads: none in a server that has no graph.
@@ -75,7 +75,8 @@ class Helper:
         return bool(self._reads)
 
     def on_hold(self, sender: Address, hold: Hold, *, is_own: bool) -> None:
-        """``is_own``: this process coordinates the read, and so needs no part sent."""
+        """Answer a ``Hold``. With ``is_own``, this process coordinates the read and takes no
+        parts."""
         views, now = self.views(), self._runtime.clock()
         if self._threads.count and not hold.index:
             self.in_lane(lambda: self._tell(sender, hold, views.watch(hold.database), 0))
@@ -139,7 +140,7 @@ class Helper:
             if not read.is_dropped:
                 outcome = run_task(part.task, root, own.limits, own.runtime.thread_time)
         except (GraphError, OverflowError, UnicodeError):
-            pass  # the coordinator runs the part, and reports what it meets
+            pass  # the coordinator runs the part itself, and reports any error
         except Exception as error:
             log.warning("a part of another process's read is handed back", error=repr(error))
         if not read.is_dropped:

@@ -18,15 +18,15 @@ __all__ = ["Readers", "Relay"]
 Send = Callable[[PartNote], None]
 Readers = Callable[[bool], Mapping[int, Send]]
 
-# Rows share their way with Raft's messages. So no more of them go to other servers in a second, or
-# at once. A part with more is handed back.
+# The rate limit for rows sent to other servers, since they share connections with Raft's messages.
+# A part whose result exceeds the limit is handed back.
 BYTES_PER_SECOND, BURST_BYTES = 32 << 20, 4 << 20
-# A read that has been in parts for so long would gain by further readers.
+# A parallel read that has run for this time would benefit from more readers.
 LONG_SECONDS = 1.0
 
 
 class Relay:
-    """Thread-safe.
+    """Routes notes between a server, its readers and its peers. Thread-safe.
 
     Args:
         own: takes the notes for the server's own process.
@@ -50,11 +50,11 @@ class Relay:
         self._spare_bytes, self._counted_at = float(BURST_BYTES), clock()
 
     def has_long_reads(self, seconds: float) -> bool:
-        """Whether a long read has asked for helpers here in the last so many seconds."""
+        """Whether a long read has asked for helpers here within the last ``seconds``."""
         return self._clock() - self._long_read_at < seconds
 
     def has_helpers(self, is_asked: bool) -> bool:
-        """Whether a read of the server's own process has any other to ask."""
+        """Whether a read in the server's process can ask any other process for help."""
         return bool(self._readers(True) or (is_asked and self._peers()))
 
     def send(self, note: PartNote, reader: int = OWN) -> None:

@@ -21,7 +21,8 @@ __all__ = ["NO_THREADS", "PartThreads", "ThreadGain"]
 
 # Parts hold the interpreter's lock for a third of their time or more, so further threads only wait.
 THREADS_MAX = 4
-# Once parts have run for so long, they must have kept so many cores busy.
+# After parts have run for ``JUDGED_SECONDS`` in total, a statement keeps the threads only if they
+# have kept ``CORES_MIN`` cores busy on average.
 JUDGED_SECONDS, CORES_MIN = 0.4, 1.15
 
 
@@ -33,7 +34,7 @@ class PartThreads:
         self._new_pool, self._pool = new_pool, new_pool(self.count, "part")
 
     def one(self) -> PartThreads:
-        """A further thread of the same kind, unless there are none."""
+        """Return a separate pool with one thread, or with none if this pool has none."""
         return PartThreads(min(self.count, 1), self._new_pool)
 
     def submit(self, task: Task, done: Callable[[float, float], None] = lambda *_: None) -> None:
@@ -67,7 +68,7 @@ class ThreadGain:
         self._elapsed += elapsed
 
     def pays(self) -> bool:
-        """Whether the threads are sooner done than the statement's own, which calls this."""
+        """Whether the threads are faster than the statement's own thread, which calls this."""
         is_judged = self._elapsed > JUDGED_SECONDS
         is_vain = is_judged and self._count * self._seconds < CORES_MIN * self._elapsed
         return self._count > 1 and not is_vain and not has_other_long_tasks()

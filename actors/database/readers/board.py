@@ -61,7 +61,7 @@ class Board:
     def post(self, posting: Posting, entries: Sequence[Entry]) -> None:
         """Publish the server's state, and its newly committed entries."""
         memory, head = self._memory, _HEAD.pack(*posting)
-        # First, so that no reader can show an entry that another one does not know to exist.
+        # The head goes first, so that no reader shows an entry that another does not know of.
         memory[:_HEAD_BYTES] = head + _checksum(head)
         for entry in entries:
             size = len(entry.data)

@@ -38,26 +38,29 @@ from rayft.graph.errors import CorruptionError
 __all__ = ["Fleet"]
 
 
-# Of log entries in one message, which the server loop encodes.
+# The maximum size of the log entries in one message, which the server loop must encode.
 ENTRIES_BYTES_MAX = 2**20
-# A reader is started only where the server's limit leaves its queries so much more.
+# The query memory that must be free under the server's limit for a reader to be started.
 START_BYTES_MIN = 96 * 2**20
-# Readers that are started in one sweep.
+# The maximum number of readers started in one sweep.
 STARTED_AT_ONCE_MAX = 4
 # Readers are started up to these shares of the memory for queries: for reads, and for their parts.
 READS_SHARE, PARTS_SHARE = 0.5, 0.25
-# A read in parts is taken to go on for so long after it has last asked for helpers.
+# A parallel read counts as running for this time after its last request for helpers.
 GOES_ON_SECONDS = 0.5
-# The pauses before a reader is started, after so many in a row have died young.
+# The delay before a reader is started, indexed by the number of consecutive readers that died
+# within ``YOUNG_SECONDS``.
 BACKOFF_SECONDS = (0.0, 0.0, 1.0, 5.0, 30.0, 120.0)
 YOUNG_SECONDS = 10.0
 # The pause after a reader was stopped for lack of memory, which the next one would need as well.
 NO_ROOM_SECONDS = 30.0
-# By then a reader's report is from after the last transaction that gateways have sent it.
+# The sweeps to wait before an unwanted reader is stopped. Its report then includes the last
+# transaction that gateways sent it.
 LEAVING_SWEEPS = 3
-# A gateway waits a second for what the server asks its readers, and sweeps come twice a second.
+# The timeout of the server's requests to its readers. A gateway waits one second for the result,
+# and the sweeps that check the timeout come twice a second.
 INFORMATION_SECONDS = 0.3
-# The lease that the only voter posts. No server can be started again in less.
+# The lease that a sole voter posts. No server can restart within this time.
 ALONE_LEASE_SECONDS = 0.25
 
 
@@ -97,7 +100,7 @@ class Fleet:
         self._board: Board | None = None
         self._demand = Demand()
         self._lock = threading.Lock()  # of changes to the list of links
-        self._gateways: set[int] = set()  # that watch
+        self._gateways: set[int] = set()  # the subscribers to the list of readers
         self._calls = count(1)
         self._has_mapped_files = False
         self._lost_count = 0
@@ -110,7 +113,7 @@ class Fleet:
         return [link for link in self.links if link.is_ready(now)]
 
     def part_takers(self, only_ready: bool) -> dict[int, Callable[[PartNote], None]]:
-        """What takes each reader's notes about parts, by the reader's number."""
+        """The functions that send notes about parts to the readers, by reader number."""
         return {
             link.number: link.send_parts for link in (self.ready() if only_ready else self.links)
         }
@@ -149,7 +152,7 @@ class Fleet:
     # ----------------------------------------------------------------- gateways
 
     def watch(self, gateway: int) -> None:
-        """Name the readers to a gateway from now on."""
+        """Subscribe a gateway to the list of readers."""
         self._gateways.add(gateway)
         if self.links:
             self._announce()
@@ -197,7 +200,7 @@ class Fleet:
     # ----------------------------------------------------------------- twice a second
 
     def sweep(self, servers: int) -> None:
-        """Adjust the number of readers and their memory, on a machine with so many ``servers``."""
+        """Adjust the number of readers and their memory; ``servers`` share this machine."""
         given = self._executor.settings.readers
         most = readers_max(self._cores, servers) if given is None else given
         if self._launcher is None or not (most or self.links) or not self._has_files():
@@ -219,7 +222,7 @@ class Fleet:
         self._want_views([view for link in links for view in link.report.held])
 
     def _wanted_for_parts(self) -> int:
-        """More readers as long as a read in parts goes on, if queries keep enough room."""
+        """The number of readers for parallel reads. It grows while one runs and memory allows."""
         if not self._relay.has_long_reads(KEPT_SECONDS):
             return 0
         wanted = len(self.links) + STARTED_AT_ONCE_MAX * self._relay.has_long_reads(GOES_ON_SECONDS)
@@ -252,7 +255,7 @@ class Fleet:
         return self._has_mapped_files
 
     def _free_bytes(self) -> int:
-        """What queries may still take of the memory limit; negative if they have too much."""
+        """The bytes that queries may still use; negative if they exceed their limit."""
         memory = self._executor.memory
         used = memory.resident_bytes() + sum(link.report.memory_bytes for link in self.links)
         return int(QUERIES_PART * memory.limit_bytes) - used

@@ -1,8 +1,8 @@
 """Keeps a reader up with its server's log, and makes requests wait until it is new enough for them.
 
-A request first learns which log index it needs: from the board, or else by a question to the
-server, which serves all requests that came before it left. Then it waits until that is applied.
-Entries come from the board, or else by a message.
+A request first learns which log index it needs, from the board or else by asking the server. One
+answer serves all requests that arrived before the question was sent. The request then waits until
+that index is applied. Entries come from the board, or else in a message.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from rayft.actors.raft.messages import Entry
 
 __all__ = ["Following", "Waiting"]
 
-# A request that has waited for so long is refused at the next tick.
+# A request that has waited longer than this is refused at the next tick.
 WAIT_SECONDS_MAX = 1.0
 
 
@@ -29,10 +29,10 @@ class Waiting(Struct, eq=False, gc=False):
     """A request, and the state that it needs."""
 
     context: RequestContext
-    # Is called with whether the reader has that state. If not, it will not have it soon.
+    # Called with True when the reader has that state, or with False if it will not have it soon.
     then: Callable[[RequestContext, bool], None]
-    # The writes that were acknowledged so long before the request came must be visible. None asks
-    # only for what the server knows to be committed, even if it has no leader.
+    # The staleness bound: writes acknowledged at least this many seconds before the request must be
+    # visible. None requires only the commits that the server knows of, even if it has no leader.
     staleness_seconds: float | None = None
     index: int = 0  # such as that of a bookmark
 
@@ -63,14 +63,14 @@ class Following:
         self._asked: list[Waiting] | None = None  # None if no question is under way
         self._unapplied: list[Waiting] = []
         self._is_fetching = False
-        self._lacks_checkpoint = False  # the server has neither the next entries nor one, so far
+        self._lacks_checkpoint = False  # the server has neither the next entries nor a checkpoint
 
     def add(self, waiting: Waiting) -> None:
         """Have a request go on in a later call of ``serve``."""
         self._arrived.append(waiting)
 
     def serve(self) -> None:
-        """Apply what is committed, and let the requests go on for which that is enough."""
+        """Apply the committed entries, and resume the requests whose index has been applied."""
         now = self._clock()  # before the board is read (``raft/lease.py``)
         posting = None if self._board is None else self._board.posting()
         if posting is not None and posting.commit_index > self.committed:
@@ -110,7 +110,7 @@ class Following:
             self._changed()
 
     def on_index(self, index: int | None) -> None:
-        """Take the answer to the question that is under way."""
+        """Handle the server's answer to the pending request for a read index."""
         asked, self._asked = self._asked or [], None
         self.committed = max(self.committed, index or 0)
         for waiting in asked:
@@ -131,7 +131,7 @@ class Following:
             self._apply(message.entries)
 
     def sweep(self, committed: int) -> None:
-        """Begin anew if there is a new checkpoint, and refuse what has waited for too long."""
+        """Open a new checkpoint if there is one, and refuse the requests that have timed out."""
         self.committed, self._lacks_checkpoint = max(self.committed, committed), False
         self._open_checkpoint()
         since = self._clock() - WAIT_SECONDS_MAX

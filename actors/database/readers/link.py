@@ -13,7 +13,7 @@ from rayft.actors.database.rpc.replies import Reply
 
 __all__ = ["Call", "Link", "ReaderLauncher", "ReaderProcess"]
 
-# A reader that has not reported for so long gets no further reads.
+# A reader whose last report is older than this gets no further reads.
 SILENT_SECONDS = 2.0
 
 
@@ -58,7 +58,7 @@ class Link:
     report: Report = field(
         default_factory=lambda: Report((), False, 0, 0, 0, False, [], 0, 0.0, [])
     )
-    leaving_sweeps: int = 0  # for so many sweeps it has not been wanted
+    leaving_sweeps: int = 0  # consecutive sweeps in which the reader was not wanted
     allowed_bytes: int = 0
     calls: dict[int, Call] = field(default_factory=dict)
 

@@ -83,7 +83,7 @@ class Tick(_Message):
     """The server's periodic news, which the reader answers with a ``Report``."""
 
     committed: int
-    memory_bytes_max: int  # that the reader may have for itself
+    memory_bytes_max: int  # the limit on the reader's private memory
 
 
 class Report(_Message):
@@ -91,12 +91,12 @@ class Report(_Message):
 
     endpoints: tuple[str, ...]  # where gateways reach it
     is_current: bool  # it keeps up with the log
-    memory_bytes: int  # that it has for itself
+    memory_bytes: int  # private memory
     transactions: int  # that are open
     running: int  # statements in query threads
     is_borrowing: bool  # it has run such a statement lately, and so may use its whole allowance
     held: list[tuple[int, int]]  # the database and log index of each older explicit transaction
-    backups: int  # that it has begun in all
+    backups: int  # the total number begun
     read_seconds: float  # see ``QueryLog.read_seconds``
     totals: list[tuple[int, TextTotals]]  # by the numbers of their databases
     is_busy: bool = False  # its lane takes most of a core

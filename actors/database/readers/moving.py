@@ -1,7 +1,7 @@
 """Moves an explicit transaction from its reader to a server, which goes on with its statement.
 
-One in read mode goes to the reader's own server, which needs no majority for it. It goes to the
-leader only if that server lacks its state.
+A transaction in read mode goes to the reader's own server, which needs no majority for it. It goes
+to the leader only if that server lacks its state.
 
 The reader describes the transaction in its DECLINED reply, and the gateway copies that into a
 ``Begin``. So the description travels between versions: append new fields, with defaults.

@@ -58,13 +58,13 @@ from rayft.graph.storage.store import IdAllocator
 
 __all__ = ["Reader", "ReaderLinks"]
 
-# A reader that has lacked an entry of its server for so long takes no transactions.
+# A reader that lags behind its server by this time or more takes no transactions.
 BEHIND_SECONDS = 0.4
-# The state of an explicit transaction is reported once it is so old (``kept_views.py``).
+# The age at which an explicit transaction's state is reported to the server (``kept_views.py``).
 HELD_SECONDS = 0.03
-# The lane is busy once it takes the first part of a core, and until it takes less than the second.
+# Fractions of a core: the lane becomes busy above the first, and stops being busy below the second.
 BUSY_PARTS = (0.75, 0.3)
-# The number under which the server asks. A gateway's key is odd.
+# The caller id of the server's own requests. A gateway's key is odd.
 SERVER = 0
 
 _TRANSIENT = b"Neo.TransientError."
@@ -72,7 +72,7 @@ _NO_IDS = IdAllocator(0, 0)  # for transactions in write mode, which write nothi
 
 
 class ReaderLinks(Protocol):
-    """A reader's ways to its lane, its server and gateways. Any thread may call the methods."""
+    """Connects a reader to its lane, its server and gateways. Any thread may call the methods."""
 
     @property
     def endpoints(self) -> tuple[str, ...]:
@@ -106,7 +106,7 @@ class Reader(Keeper):
     ) -> None:
         snapshots = SnapshotStore(disk, read_only=True, keeper=self)
         self.follower = LogFollower(snapshots)
-        self.allowed_bytes = 0  # of memory, as the server has last said
+        self.allowed_bytes = 0  # the memory allowance from the server's last tick
         runtime = replace(runtime, log_query=lambda fields: self._send(messages.Logged(fields)))
         self._views = KeptViews(lambda: self.follower.replica, runtime.clock)
         self.parts = reader_exchange(
@@ -133,7 +133,7 @@ class Reader(Keeper):
         self._backup_count = 0
         self._clock = runtime.clock
         self._links = links
-        self._lacking: deque[tuple[float, int]] = deque()  # of ticks: when, and the commit index
+        self._lacking: deque[tuple[float, int]] = deque()  # (time, commit index) of each tick
         self._is_current = False
         self._has_ticked = False
         self._is_busy = False
@@ -218,7 +218,7 @@ class Reader(Keeper):
         self._transactions.close_clients(gateway)
 
     def _waiting(self, context: RequestContext) -> Waiting:
-        """The state that a request needs. All wait for one, so that they meet a revoked right."""
+        """The state that a request needs. Every request waits, so that revoked rights apply."""
         request, transaction = context.request, context.transaction
         if type(request) is Begin or type(request) is Backup:
             self._transactions.open(context)
@@ -234,7 +234,7 @@ class Reader(Keeper):
         return Waiting(context, self._go_on, 0.0 if is_strict else None)
 
     def _answer_server(self, context: RequestContext, _: bool) -> None:
-        """Answer what the server has been asked, and has allowed, for this reader's part."""
+        """Answer a request that the server has authorized and forwarded to its readers."""
         executor, request = self.executor, context.request
         value: list[Any]
         if type(request) is requests.Terminate:
@@ -333,7 +333,7 @@ class Reader(Keeper):
             self._report(is_borrowing=True)
 
     def _failure(self, context: RequestContext, error: Exception) -> Reply | None:
-        """Decline a statement that has lacked memory, a thread or an index, as a server may not."""
+        """Decline a statement that lacked memory, a thread or an index: a server may have them."""
         reply = context.failure(error)
         has_lacked = context.prepared is not None and reply.head.startswith(_TRANSIENT)
         # A server would look for the database by its name, and might find its successor.

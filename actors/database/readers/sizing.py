@@ -13,13 +13,13 @@ from rayft.actors.platform.process_memory import cgroup_folders
 
 __all__ = ["Demand", "gateways_afforded", "gateways_wanted", "readers_max", "usable_cores"]
 
-# Where a server may have so many readers, one runs without any load: for the first long read.
+# If a server may have at least this many readers, one is kept ready for the first long read.
 PLENTY = 4
-# The weight of one look in the average number of readers that reads would keep busy.
+# The weight of one sample in the moving average of the readers that reads would keep busy.
 WEIGHT = 0.25
-# So much of that average gets no reader. It is more than one look at one read can add.
+# Subtracted from that average before rounding up, so one sample of one read starts no reader.
 SLACK = 0.3
-# Small reads get another reader when each is busy with them for this part of its time.
+# The utilization of each reader above which small reads get another one.
 BUSY_PART = 0.6
 # A gateway takes about a third of a typical small read's processor time, and none of a long one's.
 CORES_PER_GATEWAY = 4
@@ -27,7 +27,7 @@ CORES_PER_GATEWAY = 4
 GATEWAYS_MAX = 8
 # A further process takes 50 MiB and more, out of the tenth of the memory that servers leave free.
 BYTES_PER_GATEWAY = 2**30
-# A reader is kept for so long after it was last needed.
+# The idle timeout: how long a reader is kept after it was last needed.
 KEPT_SECONDS = 300.0
 
 
@@ -48,34 +48,34 @@ def _quotas(root: Path) -> Iterator[int]:
 
 
 def gateways_wanted(cores: int, servers: int, readers: int | None = None) -> int:
-    """The gateway processes of each of a machine's ``servers``, beside so many ``readers``."""
+    """The number of gateway processes per server, given the number of ``readers`` per server."""
     wanted = max(cores // servers // CORES_PER_GATEWAY, (readers or 0) // 2, 1)
     return min(wanted, GATEWAYS_MAX)
 
 
 def gateways_afforded(machine_bytes: int, servers: int) -> int:
-    """The most gateway processes for each of the ``servers`` that share so much memory."""
+    """The maximum number of gateway processes per server if ``servers`` share ``machine_bytes``."""
     return max(machine_bytes // servers // BYTES_PER_GATEWAY - 1, 1)
 
 
 def readers_max(cores: int, servers: int) -> int:
-    """The most readers for each of a machine's ``servers``, which leave gateways their cores."""
+    """The maximum number of readers per server that leaves the gateways their cores."""
     gateways = gateways_wanted(cores, servers)
     return max((cores - 1) // servers - gateways, 0)
 
 
 class Demand:
-    """Turns regular looks at the reads of a server and its readers into a number of readers."""
+    """Computes the wanted number of readers from periodic samples of the read load."""
 
     def __init__(self) -> None:
         self._average = 0.0
         self._looked = -inf, 0.0  # the time, and ``read_seconds`` then
-        self._peaks: deque[tuple[float, int]] = deque()  # when, and how many; fewer towards the end
+        self._peaks: deque[tuple[float, int]] = deque()  # (time, readers), by falling readers
 
     def wanted(self, running: int, read_seconds: float, most: int, now: float) -> int:
-        """Take one look into account, and return how many of at ``most`` readers are wanted.
+        """Add one sample, and return the number of readers wanted, up to ``most``.
 
-        ``running`` long reads run now, and the small ones have taken ``read_seconds`` so far.
+        ``running`` counts the current long reads; ``read_seconds`` is the small ones' total time.
         """
         (then, before), self._looked = self._looked, (now, read_seconds)
         busy = (read_seconds - before) / max(now - then, 0.001) / BUSY_PART

@@ -4,22 +4,22 @@ The ``Administrator`` belongs to the server loop's thread and receives all event
 introductions of servers and gateways, what the core proposed or refused, and, after each batch of
 events, that time has passed (``turn``). It knows no thread, socket or clock.
 
-What becomes of a statement. A *change* is proposed as one entry of the log and answered when that
-entry is committed. While another change is on its way, or the new leader's first entry is, it waits
-for its turn, ``PATIENCE_SECONDS`` at most. If the leadership is lost before the statement was
-proposed, the answer is NOT_LEADER and the gateway asks the next leader; if after, there is no
-answer, and the gateway sends it again to a leader of a later term with ``cursor`` 1: "an earlier
-leader may have done it". That leader, once its own first entry is committed, has the change in its
-membership or never will, so it says what is so, or does it.
+A *change* is proposed as one log entry, and answered when that entry is committed. While another
+change or the new leader's first entry is uncommitted, the statement waits, for at most
+``PATIENCE_SECONDS``. If the leadership is lost before the statement was proposed, the answer is
+NOT_LEADER and the gateway asks the next leader. If it is lost afterwards, there is no answer, and
+the gateway resends the statement to a leader of a later term, marked as ``repeated``. Once that
+leader's first entry is committed, its membership either has the change or never will. So it reports
+success, or makes the change.
 
 ``ADD SERVER`` and ``REPLACE SERVER`` wait until the new server has introduced itself, because its
 data directory's name goes into the membership with its address (``addresses.py``). Whoever starts
 servers finds in ``wanted`` which ones are asked for. One that is to be a witness is notified first
 (``KindWanted``): it starts again, without a graph, before it is sent any data.
 
-For the members that a cluster began with, whose names are in no entry, the leader adds address and
-directory by itself once it has met them; and a member that introduces itself, with its own
-directory, from another address than before has moved, which is noted in the same way.
+No entry names the directories of a cluster's initial members, so the leader records their addresses
+and directories once it has met them. It likewise records the new address of a member that
+introduces itself from another address with the same directory.
 """
 
 from __future__ import annotations
@@ -82,9 +82,9 @@ __all__ = [
 # gateway waits for its answer.
 PATIENCE_SECONDS = 15.0
 START_PATIENCE_SECONDS = 45.0
-# Statements under way at once on one leader.
+# The maximum number of pending statements on one leader.
 STATEMENTS_MAX = 64
-# Between two tries: of a statement that must wait, and of the leader's own notes.
+# The retry intervals for a waiting statement, and for recording a member's address.
 RETRY_SECONDS = 0.05
 NOTE_RETRY_SECONDS = 1.0
 
@@ -240,7 +240,7 @@ class Administrator:
             elif isinstance(event, GatewayMet):
                 known.bolt_address, known.open = event.address, event.open
                 known.gateways.add(event.key)
-            else:  # the one that the id belongs to may be there all the same
+            else:  # the rightful owner of the id may still be running
                 known.note = event.note
 
     def connected(self, server_id: int, note: Connected) -> None:
@@ -482,7 +482,7 @@ class Administrator:
                 continue
             recorded = Place.of(member.address)
             place = Place(known.place.address or recorded.address, known.place.directory)
-            # Another directory than the noted one is a stranger's; the envelope refuses it.
+            # A directory other than the recorded one is not the member's; the envelope refuses it.
             if recorded == place or recorded.directory not in ("", place.directory):
                 continue
             token = self._new_token()

@@ -1,6 +1,6 @@
 """The rows of SHOW SERVERS, and the error texts for refused changes of membership.
 
-Plain functions over the core's state and over whom this server has met; used by the leader alone.
+Only the leader uses these functions, which read the core's state and the records of its peers.
 """
 
 from __future__ import annotations
@@ -123,8 +123,8 @@ def _missing_connections(
 ) -> list[str]:
     """Describe the live followers that cannot reach each other to elect a new leader.
 
-    One that was just started speaks with the leader some tenths of a second before it does with
-    the others.
+    A server that has just started connects to the leader some tenths of a second before it connects
+    to the others.
     """
 
     def reaches(one: int, other: int) -> bool:

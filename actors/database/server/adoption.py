@@ -26,7 +26,7 @@ from rayft.graph.storage.stored.roots import adopt
 
 __all__ = ["Adoption"]
 
-# Adoption holds up writes. After this time, it lets them go first before the next database.
+# Adoption blocks writes. After this time it yields to them before it takes the next database.
 STEP_SECONDS = 0.02
 
 

@@ -163,10 +163,11 @@ class Assembly(Keeper):
         self.post, self.post_applied = mailbox.post, mailbox.post_applied
         self.submit = mailbox.machine.submit
         self._around = surroundings
-        self._leader_logged = -1  # the last that the log has
-        self._told: dict[Callable[..., None], tuple[Any, ...]] = {}  # the last news of each kind
-        self._unheard_due = False  # once for each sweep, since it takes some time to find out
-        self._reporting = threading.Lock()  # of damage, which two threads may find at once
+        self._leader_logged = -1  # the leader that was logged last
+        # the last announcement of each kind
+        self._told: dict[Callable[..., None], tuple[Any, ...]] = {}
+        self._unheard_due = False  # set once per sweep, because finding silent members takes time
+        self._reporting = threading.Lock()  # two threads may report damage at once
         self._repairer: Repairer | None = None  # until the directory has been opened
         self._build(inform, self._open())
         self._repairer = self.upkeep.repairer
@@ -234,7 +235,7 @@ class Assembly(Keeper):
         return unarchived_log(recovered.entries, self.replica.archived.index, mark)
 
     def _judge_damage(self, stored: StoredLog, recovered: Recovered) -> str:
-        """Refuse a log whose damage cannot be repaired; else say what is done about it, if any."""
+        """Raise if the log's damage is irreparable; else return a warning, or "" if undamaged."""
         if recovered.torn_bytes:
             log.warning("the log ends in a write that did not complete", size=recovered.torn_bytes)
         if not recovered.damage:
@@ -323,7 +324,7 @@ class Assembly(Keeper):
         self._repairer.on_missing(name, what)
 
     def on_rot(self, what: str) -> None:
-        """Restart, because memory may hold what was read of a block after it went bad."""
+        """Restart, because memory may hold data that was read from a block after its corruption."""
         if self._repairer is not None:
             self._around.fail(Restart(f"{what}, and was in use"))
 
@@ -641,7 +642,7 @@ class Assembly(Keeper):
             self.post(SendNote(leader, Connected(self._links.connected(), unapplied)))
 
     def _tell(self, tell: Callable[..., None], *news: Any) -> bool:
-        """Tell the gateways something unless they know it, and return whether it was new."""
+        """Announce a value to the gateways if it has changed, and return whether it has."""
         told = self._told  # ``announce_again`` may replace it meanwhile
         if is_new := told.get(tell) != news:
             told[tell] = news

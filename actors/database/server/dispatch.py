@@ -90,7 +90,7 @@ class Dispatcher:
         self._transactions = machine.executor.transactions
         self._inform = inform
         self._backups = Backups(machine.executor)
-        # What one message brings is passed on together.
+        # The reads and writes of one message are passed on as batches.
         self._reads: list[RequestContext] = []
         self._writes: list[RequestContext] = []
 
@@ -180,7 +180,7 @@ class Dispatcher:
             self._machine.writer.submit([context])
 
     def _way_of(self, context: RequestContext) -> Callable[[RequestContext, View], Any] | None:
-        """How a transaction goes on once it has a view; None if it goes to the writer instead."""
+        """Return the callback for a transaction's view; None if the writer runs the transaction."""
         request: Any = context.request
         if request.moved:
             return partial(adopt, self._executor, self._machine.kept_views)
@@ -267,7 +267,7 @@ class Dispatcher:
         self._read(context, lambda *_: machine.host.submit(answer))
 
     def _with_readers(self, context: RequestContext, answer: Callable[[list[Any]], Any]) -> None:
-        """Ask the readers too, and reply with ``answer`` of their values: None of a silent one."""
+        """Ask the readers, and reply with ``answer`` of their values (None for a silent reader)."""
 
         def reply(replies: list[Reply | None]) -> None:
             values = [one and unpack(one.body, 0, RESULTS)[0] for one in replies]
@@ -281,7 +281,7 @@ class Dispatcher:
     def _show_transactions(self, context: RequestContext) -> None:
         def answer(of_readers: list[Any]) -> list[Any]:
             own = running_transactions.transaction_rows(self._executor, context.request)
-            # One that has moved here may still have results in its reader.
+            # A transaction that has moved here may still have open results in its reader.
             rows = chain(*filter(None, of_readers), own)
             return list({row[ROW.index("transaction")]: row for row in rows}.values())
 
@@ -519,7 +519,7 @@ class Dispatcher:
 
 
 def _check_before_first_copy(request: Request) -> None:
-    """Refuse what needs users or databases, of which a new group knows none yet."""
+    """Refuse requests that need users or databases, which a new group does not know yet."""
     if type(request) in _IN_DATABASE or type(request) is requests.BackupLog:
         raise GraphError(
             f"Group {request.group} has no databases yet: it is starting, or has lost its "
@@ -539,7 +539,7 @@ def _own_bytes(branch: Database | None) -> int:
     """The bytes of the chunks that a branch shares with nobody. A closed one has none."""
     if branch is None or branch.base is None or not branch.is_open:
         return 0
-    # After a restart the base stays closed, and what is shared is shared with the parent.
+    # After a restart the base stays closed, and the branch shares its chunks with the parent.
     other = branch.base if branch.base.is_open else branch.parent
     shared = other.recent_root() if other is not None and other.is_open else Root.empty()
     return own_bytes(shared, branch.recent_root())

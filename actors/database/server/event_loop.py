@@ -5,9 +5,8 @@ of the disk and of the state machine. It steps the core, and hands what comes ou
 ``Log`` (the disk), ``Machine`` (the state machine) and ``Network``. It touches no thread, clock or
 socket, so a simulator can drive the very same code.
 
-The contract of a Ready (``raft/ready.py``) is kept here and nowhere else: persisted things first go
-to the log, and what must wait for them is kept in ``_held`` until the log says that they are
-durable.
+Only this module implements the contract of a Ready (``raft/ready.py``): state to persist goes to
+the log first, and the messages that depend on it wait in ``_held`` until it is durable.
 """
 
 from __future__ import annotations
@@ -214,7 +213,7 @@ class RaftServer:
         self._dismiss = dismiss
         self._dismissed_ms: dict[int, int] = {}
         self._now_ms = 0
-        self._news = False  # of this batch of events: see ``advance``
+        self._news = False  # the result of ``advance`` for the current batch of events
         sender.set_members(directories_of(core.membership))
         self._committed = core.membership
         self._note_committed()
@@ -343,20 +342,20 @@ class RaftServer:
         self.core.step(ReadIndex(self._last_question, witness=peer if agrees else 0))
 
     def _send_note(self, peer: int, note: Note) -> None:
-        if isinstance(note, FreshnessAsked):  # the term is a promise of this very moment
+        if isinstance(note, FreshnessAsked):  # the term must be current at the time of sending
             note = replace(note, term=self.core.term & TERM_MASK)
         self._network.send(peer, self._sender.seal([encode_note(note)]))
 
     def _propose(self, proposal: Proposal) -> None:
         if proposal.generation == self._refused_generation:
-            return  # the refusal that was told takes back everything behind it
+            return  # the reported refusal also covers the later proposals of its generation
         if self.core.role is not Role.LEADER or self.core.term != proposal.term:
             self._refused_generation = proposal.generation
             self._machine.proposal_refused(proposal.token, RefusalReason.NOT_LEADER)
             return
         before = self.core.last_index
         self.core.step(Propose(proposal.token, proposal.payloads, proposal.more_follows))
-        if self.core.last_index == before:  # refused; so must be all that was built on it
+        if self.core.last_index == before:  # refused, so proposals built on it must be, too
             self._refused_generation = proposal.generation
 
     def _persisted(self, event: Persisted) -> None:
@@ -432,7 +431,7 @@ class RaftServer:
             return
         self._writes_under_way += 1
         self._log.write(ready.sequence, ready.hard_state, ready.log_reset, ready.entries)
-        # After the term that they came in: see ``Log.receive_chunk``.
+        # Chunks are written after the term in which they arrived: see ``Log.receive_chunk``.
         for chunk in ready.snapshot_chunks:
             self._log.receive_chunk(chunk)
 

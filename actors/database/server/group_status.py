@@ -1,4 +1,4 @@
-"""What a server tells a gateway about its group: the catalog, its room, and its archive."""
+"""A server's report to a gateway about its group: the catalog, free space, and the archive."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ __all__ = [
     "storage_info",
 ]
 
-# Each one becomes two series of metrics.
+# The number of databases whose sizes are reported. Each becomes two series of metrics.
 LARGEST_DATABASES = 20
 
 

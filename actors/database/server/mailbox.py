@@ -23,8 +23,9 @@ from rayft.actors.raft.messages import Applied, Tick, Unreachable
 
 __all__ = ["Finish", "Lane", "Mailbox", "RunStep"]
 
-# A step takes no further task after so long. The other lanes then have their turn, and the replies
-# of small statements leave, so that the gateway and its clients work beside the server.
+# The time slice of a step, after which it starts no further task. The other lanes then have their
+# turn, and the replies of small statements leave, so that the gateway and its clients work beside
+# the server.
 STEP_SECONDS_MAX = 0.001
 STEP_TASKS_MAX = 256
 PUT_OFF_SECONDS = 0.5
@@ -45,8 +46,8 @@ class Lane:
         self.name = name
         self._seconds_max = seconds_max
         self.due = inf  # when the next step is wanted
-        self.is_long = False  # a waiting task is known to be, so its step does not hold the loop
-        self.is_taken = False  # for a step that has not ended
+        self.is_long = False  # a queued task is long, so the step runs outside the loop's thread
+        self.is_taken = False  # a step is in progress
         self._mailbox = mailbox
         self._tasks: deque[Task] = deque()
 
@@ -92,7 +93,7 @@ class Lane:
 
 
 class Mailbox:
-    """Everything that waits for the server loop. Any thread may bring something.
+    """The events and tasks that wait for the server loop. Any thread may add to them.
 
     ``wake`` ends the loop's sleep, and ``clock`` returns monotonic seconds.
     """
@@ -197,7 +198,7 @@ class Mailbox:
         return messages
 
     def skip_missing(self) -> None:
-        """Give up on messages that others have long waited for, in the lane of requests."""
+        """Skip missing messages that have long blocked later ones. Runs in the request lane."""
         for gateway, receiver in self._receivers.items():
             self._messages.setdefault(gateway, []).extend(receiver.sweep(self.clock()))
 

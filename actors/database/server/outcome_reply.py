@@ -1,7 +1,7 @@
 """The answer to a gateway that asks whether a write was committed (``requests.Outcome``).
 
-Its leader was lost before it had answered. The question came through a linearizable read, so what
-is not in the replicated table by now was never committed, and never will be.
+The write's leader was lost before it answered. The request has passed a linearizable read, so a
+write that is not in the replicated table by now was never committed, and never will be.
 """
 
 from __future__ import annotations

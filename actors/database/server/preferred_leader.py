@@ -1,4 +1,4 @@
-"""Which server should lead, where the operator has said so (``--preferred_leader 2,1``).
+"""Moves the leadership to the server that the operator prefers (``--preferred_leader 2,1``).
 
 The leader looks once a second whether a server that the list names before it could lead as well: a
 voter that answers, has the log, has applied it, and has been so for ``WELL_SECONDS``. Then it
@@ -21,10 +21,10 @@ __all__ = ["PreferredLeader"]
 
 LOOK_SECONDS = 1.0
 WELL_SECONDS = 30.0
-# So long the leader waits, in addition, for a moment without open transactions.
+# The maximum extra wait for a moment without open write transactions.
 QUIET_SECONDS = 60.0
 WAIT_SECONDS_MAX = 3_600.0
-# An attempt so long ago does not count any more.
+# The backoff is reset when the last attempt is older than this.
 FORGET_SECONDS = 6 * 3_600.0
 
 

@@ -45,13 +45,13 @@ from rayft.graph.storage.cells.stored_values import DECODED
 __all__ = ["ReaderActor"]
 
 
-# Servers and gateways go first where cores are short: nice(2).
+# The nice(2) increment, which gives servers and gateways priority when cores are scarce.
 NICENESS = 3
-# Of strings and lists that were decoded from mapped files. A server keeps more, but every reader
-# would have a copy. A scan of more strings than this takes about half as long again.
+# The size of the cache of strings and lists decoded from mapped files. It is smaller than a
+# server's, because every reader has its own. A scan that exceeds it takes about 50 % longer.
 DECODED_BYTES_MAX = 4 * 2**20
-# Of the memory that its server allows a reader, this part may hold copies of the graph's arrays.
-# Without them, each count over a whole graph would build its matrices anew.
+# Cached copies of the graph's arrays may use a reader's memory allowance divided by this. Without
+# them, each count over a whole graph would build its matrices anew.
 COPIES_PARTS = 3
 # The pause between two acknowledgements of the gateways' requests that have no reply.
 ACKNOWLEDGE_SECONDS = 1.0

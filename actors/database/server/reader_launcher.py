@@ -59,7 +59,7 @@ class _Process:
 class ActorLauncher:
     """Starts the readers of one server. It is a ``ReaderLauncher``, for one thread at a time.
 
-    ``channels`` returns the server's, once it listens.
+    ``channels`` returns the server's channels, once the server listens.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class ActorLauncher:
         arguments = number, slot, process, "" if board is None else board.path
         try:
             threading.Thread(target=self._keep, args=arguments, name="actor", daemon=True).start()
-        except RuntimeError:  # the system allows no more; the fleet gives up on a silent reader
+        except RuntimeError:  # no more threads are allowed; the fleet times the reader out
             self._forget(number, slot)
         return process
 

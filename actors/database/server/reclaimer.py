@@ -1,7 +1,7 @@
 """How a server gets its memory back: by itself from time to time, and at once on FREE MEMORY.
 
-A graph holds in memory what was written since the last checkpoint, so one is taken when that has
-used up a part of the room that was left.
+A graph holds the writes since the last checkpoint in memory, so a checkpoint is taken when they
+have used a fraction of the remaining memory.
 
 Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
 compacts (``graph/storage/writes/compaction.py``). The log since the last snapshot is in memory, so
@@ -39,32 +39,35 @@ from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["Reclaimer", "servers_on_host"]
 
-# The log since the last snapshot may take one part in so many of the limit.
+# The log since the last snapshot may use the memory limit divided by this.
 _LOG_PARTS = 16
-# So may the strings and lists that were decoded from mapped files, and are kept for the next read.
+# The same divisor for the cache of strings and lists decoded from mapped files.
 _DECODED_PARTS = 16
 # The same for flat copies of adjacency lists, and for parts converted from an older format.
 _COPIES_PARTS = 8
-# What stays of the log beside large writes: one part in so many of the data, or this.
+# During large writes, the retained log is limited to the data size divided by ``_CALM_LOG_PARTS``,
+# or to ``_CALM_LOG_BYTES_MIN`` if that is more.
 _CALM_LOG_PARTS = 8
 _CALM_LOG_BYTES_MIN = 16 * 2**20
-# Writes have calmed down when so many seconds have brought less than this. So much stays then.
+# Writes are calm when the log has grown by less than ``_CALM_BYTES`` in ``_CALM_SECONDS``. At most
+# ``_CALM_BYTES`` of log are retained then.
 _CALM_SECONDS = 5.0
 _CALM_BYTES = 4 * 2**20
-# A last checkpoint waits so long for its entry, which a server without a leader never gets.
+# The timeout for a last checkpoint's log entry, which a server without a leader never gets.
 _ENTRY_SECONDS_MAX = 5.0
-# A checkpoint is taken when data has grown by one part in so many of its room, and by this.
+# A checkpoint is taken when data has grown by more than both its memory headroom divided by
+# ``_ROOM_PARTS``, and ``_GROWN_BYTES_MIN``.
 _ROOM_PARTS = 4
 _GROWN_BYTES_MIN = 2 * 2**20
-# Above this part of the limit, checkpoints do not wait for writes to end, and do not pause.
+# Above this fraction of the memory limit, checkpoints neither wait for writes to end nor pause.
 _SHORT_PART = 0.6
-# Nor do they when so many databases wait for one. Those cannot be closed, and the garbage collector
-# stops the server for as long as it takes to visit all open ones.
+# The same holds above this number of unsaved databases. They cannot be closed, and the garbage
+# collector stops the server for as long as it takes to visit all open ones.
 _UNSAVED_DATABASES_MAX = 2_048
 # Compaction holds up writes. It begins no further piece after this time.
 _COMPACTION_SECONDS = 0.05
-# A large column is compacted on a fork. If it was written meanwhile, that was in vain, and is not
-# tried again for so long.
+# A large column is compacted on a fork. A concurrent write to the column wastes that work, and the
+# next attempt waits for this delay.
 _FORK_AGAIN_SECONDS = 10.0
 
 
@@ -100,11 +103,11 @@ class Reclaimer:
         self._machine = thread.machine
         self._pool = thread.machine.executor.memory
         self._clock = clock
-        self._busy_at, self._busy_bytes = clock(), 0  # when the log last grew much, and to what
+        self._busy_at, self._busy_bytes = clock(), 0  # time and log size at the last burst
         self._least = -1, 0  # the count of snapshots, and the least data since the last one
         self._saved_count = 0  # of snapshots, at the last sweep
         self._last_due = inf  # when large work will have ended for long enough
-        self._last_index = 0  # that the last checkpoint waits for; 0 if none is wanted
+        self._last_index = 0  # the log index that the last checkpoint waits for; 0 if none
         self._last_deadline = inf
         self._current: set[Database] = set()  # open ones that need no conversion any more
         self._seen_open: set[Database] = set()  # those that were asked whether they need packing
@@ -113,7 +116,7 @@ class Reclaimer:
         self._fork_from = clock()  # when a column may be compacted on a fork
         self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
         self._freeing: list[Callable[[], None]] = []
-        self._freed = False  # all that FREE MEMORY can free has been let go of
+        self._freed = False  # FREE MEMORY has dropped all the references that it can
         self._limit_cache()
 
     def _limit_cache(self) -> None:
@@ -148,7 +151,7 @@ class Reclaimer:
         self._thread.lane.submit(partial(self._compact, thorough=bool(self._freeing)))
 
     def _after_snapshot(self) -> None:
-        """Give back what a snapshot has freed, and in a user's program the pages that a load read.
+        """Release the memory that a snapshot freed and, if embedded, the pages that a load read.
 
         The merges of a load read many mapped blocks once, which are garbage afterwards.
         """
@@ -195,10 +198,10 @@ class Reclaimer:
             if database in self._packing or not self._fits_on_disk(database):
                 waiting[database] = None
                 continue
-            # What its branches still read is no garbage, and a compacted column would be a copy.
+            # Data that branches still read is not garbage, and compaction would duplicate it.
             is_thorough = thorough and not databases.directory.branches_of(database.record)
             if long_writes.of(database) and not (thorough or self._pool.refusing):
-                # Their new values would count as garbage here. They compact their own forks.
+                # Long writes compact their own forks. Here their new values would count as garbage.
                 waiting[database] = None
                 continue
             is_large = takes_long(database.head)
@@ -318,7 +321,7 @@ class Reclaimer:
         self._thread.lane.submit(adopt)
 
     def _has_grown(self) -> bool:
-        """Whether data has taken so much of its room that a checkpoint should free it."""
+        """Whether data has used enough of the memory headroom to call for a checkpoint."""
         data, thread = self._pool.measured.data_bytes, self._thread
         count, least = self._least
         least = min(least, data) if count == thread.saved_count else data

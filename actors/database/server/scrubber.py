@@ -15,10 +15,10 @@ from rayft.graph.errors import CorruptionError
 
 __all__ = ["Scrubber"]
 
-# The first pass begins so long after the start, which has better uses for the disk.
+# The delay before the first pass, which leaves the disk to the server's startup.
 FIRST_SECONDS = 60.0
 PASS_SECONDS = 24 * 3600.0
-# What is read in one step. Steps follow the server's sweeps, two a second.
+# The limits on the data read in one step. Steps follow the server's sweeps, two a second.
 STEP_BYTES = 4 * 2**20
 STEP_BLOCKS = 4_000
 

@@ -22,7 +22,7 @@ from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 
 __all__ = ["ServerLoop", "run_here"]
 
-# A tenth of a heartbeat interval, and some times what a batch of small writes takes.
+# A tenth of a heartbeat interval, and several times the duration of a batch of small writes.
 PATIENCE_SECONDS = 0.01
 STOP_SECONDS_MAX = 10.0
 
@@ -61,7 +61,7 @@ class ServerLoop:
         lanes = mailbox.lanes
         self._threads = [new_thread("server", partial(self._serve, self._jobs)) for _ in lanes]
         self._threads.append(new_thread("log", partial(self._serve, self._syncs)))
-        self._lock = threading.Lock()  # of the rest
+        self._lock = threading.Lock()  # guards the fields below
         self._began = threading.Condition(self._lock)
         self._step: Lane | None = None  # whose step the loop's thread is running
         self._began_at = -inf  # of the last step
@@ -73,7 +73,7 @@ class ServerLoop:
             thread.start()
 
     def stop(self) -> None:
-        """End the threads. Unless the server has ended before, take a last turn for what waits."""
+        """End the threads. Unless the server has already ended, run a last turn for queued work."""
         with self._lock:
             is_sound = not self._ended.is_set()
             self._ended.set()

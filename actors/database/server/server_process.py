@@ -80,7 +80,7 @@ EXIT_STATUS_FAILURE = 70  # sysexits.h: internal software error
 EXIT_STATUS_RESTART = 75  # sysexits.h: temporary, try again
 HANDOVER_POLL_SECONDS = 0.005
 HANDOVER_TRIES = 4
-# Whoever stops this server waits somewhat longer (``supervisor.py``).
+# The timeout of the snapshot at shutdown. The supervisor waits somewhat longer (``supervisor.py``).
 LAST_SNAPSHOT_SECONDS_MAX = 20.0
 
 
@@ -196,7 +196,7 @@ class ServerProcess:
         self._query_threads.start()
         self._transport.start()
         self._actor = ray.get_runtime_context().current_actor
-        # No method of the actor: Ray would trace each turn.
+        # The turn is not an actor method, because Ray would trace each call.
         turn, tick = self._assembly.turn, self._send_tick
         self._loop = ServerLoop(self._mailbox, self._poller, turn, tick, self._fail, self._stopping)
         self._loop.start()
@@ -239,7 +239,7 @@ class ServerProcess:
                 return
             self._mailbox.post(TransferLeadership(NOBODYS_TOKEN))
             deadline = time.monotonic() + patience_s
-            # Until the next leader has been heard: then it has told the gateways, too.
+            # Wait to hear from the next leader, which by then has told the gateways, too.
             while time.monotonic() < deadline:
                 if core.term > term and core.leader not in (0, core.server_id):
                     log.info("leadership transferred", leader=core.leader, term=core.term)
@@ -256,7 +256,7 @@ class ServerProcess:
             self._directory.mark_removed()
         self._verdict = {"kind": kind, "reason": reason}
         self._stopping.set()
-        # In a thread of its own: it may be the server loop that has found out.
+        # Close in a separate thread, because the caller may be the server loop itself.
         threading.Thread(target=self._close, name="end", daemon=True).start()
 
     # ----------------------------------------------------------------- mailbox

@@ -1,6 +1,6 @@
-"""What the lanes of the log and of the state machine do (``mailbox.py``).
+"""The tasks of the log's lane and of the state machine's lane (``mailbox.py``).
 
-Each owns what it works on. What they have to tell the Raft core goes back into the mailbox.
+Each lane owns its data, and reports to the Raft core through the mailbox.
 """
 
 from __future__ import annotations
@@ -63,14 +63,14 @@ RUN_BYTES_MAX = 64 * 1024
 READ_RUN_BYTES_MAX = 8 * 1024
 # A larger run would hold up a follower's acknowledgements for some milliseconds.
 LONG_RUN_BYTES = 4 * 1024
-# With more, the server would count as busy in an election.
+# With more unapplied entries, the server would count as busy in an election.
 RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 # The delay after the last append before the commit index is written by itself.
 NOTE_SECONDS = 0.1
 # A piece of an image for a server in quarantine: as large as Raft's own for snapshots.
 IMAGE_CHUNK_BYTES = 256 * 1024
-# After each piece of a snapshot its thread rests for so many times as long as the piece took, but
-# no longer than this: a snapshot takes four times as long, and writes beside it hardly longer.
+# After each piece of a snapshot, its thread sleeps ``PAUSE`` times as long as the piece took, up to
+# ``PAUSE_SECONDS_MAX``. A snapshot then takes four times as long, but hardly slows writes.
 PAUSE = 3.0
 PAUSE_SECONDS_MAX = 0.5
 PIECE_SECONDS_MIN = 0.0005
@@ -205,9 +205,9 @@ class LogThread:
 class MachineThread:
     """The state machine's thread, which also takes and installs snapshots.
 
-    A snapshot is written by a thread of its own from a root, which costs nothing to take. What is
-    computed for it takes turns with everything else in the interpreter, so that thread pauses after
-    each piece for ``PAUSE`` times as long as the piece took (``pause`` does nothing by default).
+    A snapshot is written by a thread of its own from a root, which costs nothing to take. That
+    thread competes with all others for the interpreter, so it pauses after each piece for ``PAUSE``
+    times as long as the piece took (``pause`` does nothing by default).
     """
 
     def __init__(
@@ -235,13 +235,13 @@ class MachineThread:
         size = snapshots.size(newest) if newest is not None else 0
         copies = isinstance(machine, WitnessMachine)
         self._compaction = Compaction(threshold, snapshot_index, server_id, size, copies=copies)
-        self._last = threading.Event()  # the snapshot before the end is there, or not wanted
+        self._last = threading.Event()  # set once the shutdown snapshot is done or not needed
         self._ending = False
         self._saving = False
         self._awaits_whole = False  # a snapshot is due, and the replica is amid a transaction
         self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
         self._wanted = 0  # somebody needs a snapshot of at least this index
-        self._needed = 0  # likewise, another server
+        self._needed = 0  # the same, for a snapshot that is not optional
         self._is_owed = False  # a snapshot is wanted even if the log has not grown
         self._building_seen = -1  # ``BUILDING.progress`` at the last look for new indexes
         self._spawn = spawn
@@ -252,7 +252,7 @@ class MachineThread:
         self._applied_at = clock()
         self._run: deque[Entry] = deque()  # the loop appends, and a task of the lane removes
         self._run_bytes = 0
-        self.is_short = False  # of memory: checkpoints come sooner, and do not pause
+        self.is_short = False  # memory is short, so checkpoints come sooner and do not pause
         self.saved_count = 0
         self.may_have_followers = True  # so the log keeps some entries behind a snapshot
         self._dropped_count = machine.replica.databases.dropped_count  # in the snapshot
@@ -359,7 +359,7 @@ class MachineThread:
         self._maybe_save()
 
     def _note_built_indexes(self) -> None:
-        """Owe a checkpoint for the indexes that threads have built, which no log entry shows."""
+        """Schedule a checkpoint for indexes built in the background, which no log entry shows."""
         replica, progress = self.machine.replica, BUILDING.progress
         can_store = self._compaction.incremental and replica.format >= formats.STORED_SEARCHES
         if can_store and progress != self._building_seen and not self._saving:
@@ -370,9 +370,9 @@ class MachineThread:
                     self._is_owed = True
 
     def _save_once_more(self) -> bool:
-        """Before the end, begin the snapshot that is wanted; return whether one will come.
+        """At shutdown, begin a snapshot if one is wanted; return whether one will come.
 
-        One that is owed may need an empty entry, on which only a single server can count.
+        An owed snapshot may need an empty entry, which only a single server is sure to commit.
         """
         self._note_built_indexes()
         self._maybe_save()
@@ -527,7 +527,7 @@ class MachineThread:
         membership = meta.decoded_membership()
         self._post(SnapshotSaved(meta.index, meta.term, keep_from, membership))
         self.upkeep.saved(meta.index)
-        # The one that was under way may be older than what is wanted.
+        # The snapshot that has just finished may be older than the one that shutdown needs.
         if self._ending and not self._save_once_more():
             self._last.set()
 

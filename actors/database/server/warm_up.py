@@ -19,12 +19,12 @@ from rayft.graph.storage.stored.warming import warm
 
 __all__ = ["warm_up"]
 
-# A start takes at most so much longer. What is left is done at its first use.
+# The maximum time that warm-up adds to a start. The remaining blocks are prepared at first use.
 SECONDS_MAX = 5.0
-# Statements have soon read smaller files by themselves.
+# Smaller checkpoints get no warm-up, because statements read them quickly enough.
 BYTES_MIN = 2**30
 _THREADS_MAX = 4
-# The views of blocks take about one part in so many of the blocks' bytes.
+# The approximate ratio of the blocks' size to the memory that their views take.
 _VIEW_PARTS = 16
 
 

@@ -41,9 +41,9 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["Erasure"]
 
-# One round rewrites so many databases, and begins no further one after so many bytes.
+# A round rewrites at most ``ROUND_DATABASES``, and starts no further one after ``ROUND_BYTES``.
 ROUND_DATABASES, ROUND_BYTES = 256, 128 * 2**20
-# So long a server waits to catch up, and for others to be done with its old files.
+# The timeout for catching up with the leader, and for others to release this server's old files.
 PATIENCE_SECONDS = limits.SNAPSHOT_LEASE_SECONDS + 10.0
 ARCHIVE_SECONDS = 3 * NOTE_SECONDS
 _PAUSE_SECONDS = 1.0
@@ -159,7 +159,7 @@ class Erasure:
     def _rewrite(
         self, purged: PurgedGraphs, numbers: list[int], holders: list[_Holder]
     ) -> Job[int]:
-        """Replace the graphs of the first of these databases by new ones; return of how many."""
+        """Purge as many of these databases as fit in one round, and return their number."""
         graphs, format = StoredGraphs(purged.base), self._replica.format
         side = SideReplica(graphs, purged.index, format, set(numbers))
         used = {database.record.number for database in self._replica.databases.open}
@@ -193,7 +193,7 @@ class Erasure:
 
 
 def _remaining(holders: list[Holder], database: Database) -> list[_Holder]:
-    """Those of a database's holders that have not let go of their values meanwhile."""
+    """Return the holders in a database that still retain their values."""
     if holders:
         with suppress(CorruptionError):
             later = database.state(opened(database.committed() or Root.empty(), unfilled_index))

@@ -31,19 +31,19 @@ from rayft.graph.storage.base.blocks import Directory, block_name
 
 __all__ = ["Fetching", "NoAnswer", "PartialCopy"]
 
-# A question is repeated at this interval, until its server counts as silent.
+# A request is resent every ``REPEAT_SECONDS``, and times out after ``SILENT_SECONDS``.
 REPEAT_SECONDS = 0.5
 SILENT_SECONDS = 5.0
-# So long another server may take to write a checkpoint.
+# The timeout for another server to write a checkpoint.
 CHECKPOINT_SECONDS_MAX = 300.0
-# Blocks that are looked up or listed at once. The other server's offer is renewed after as many.
+# The number of blocks looked up or listed in one batch. Each batch renews the peer's offer.
 _STEP_NAMES = 2_048
 
 _Answer = TypeVar("_Answer", BlocksFound, CheckpointOffered)
 
 
 class NoAnswer(GraphError):
-    """Another server is silent. So is one that is too far behind to take the wanted checkpoint."""
+    """A peer does not answer, possibly because it lags too far to take the wanted checkpoint."""
 
 
 class Fetching:
@@ -112,8 +112,8 @@ class Fetching:
 class PartialCopy:
     """Copies some databases of another server's checkpoint, without the blocks that are good here.
 
-    The blocks go to a file that no manifest lists. It counts as left, so the next checkpoint takes
-    over what is used of it.
+    The blocks go to a file that no manifest lists. The file is marked ``is_left``, so the next
+    checkpoint takes over the blocks that are in use.
     """
 
     def __init__(

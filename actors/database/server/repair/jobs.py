@@ -36,7 +36,7 @@ class Runner:
         self.resume()
 
     def resume(self) -> None:
-        """Let the job look whether it can go on."""
+        """Run the job until it next yields or ends."""
         if self._job is not None:
             try:
                 next(self._job)

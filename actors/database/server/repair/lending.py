@@ -19,7 +19,7 @@ from rayft.graph.errors import CorruptionError
 
 __all__ = ["NAMES_MAX", "Lending"]
 
-# What one answer holds at most. Raft's messages wait behind it.
+# The size limits of one answer, which delays the Raft messages that are queued behind it.
 ANSWER_BYTES_MAX = 512 * 1024
 NAMES_MAX = 256
 

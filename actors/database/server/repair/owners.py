@@ -17,7 +17,7 @@ __all__ = ["owners_of"]
 def owners_of(names: Set[bytes], checkpoint: Checkpoint) -> set[int]:
     """The numbers of the databases that need one of the blocks. This reads all directories.
 
-    None needs those of a search index, which the next checkpoint replaces.
+    The blocks of a search index have no owner, because the next checkpoint replaces them.
     """
 
     @cache

@@ -25,9 +25,9 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Rebuilder", "SideReplica"]
 
-# A side replica applies entries for so long before the server's own work goes on.
+# The time slice in which a side replica applies entries before it yields to the server's work.
 STEP_SECONDS = 0.05
-# So long a rebuilt database waits for a moment at which the leader has no write to it under way.
+# The timeout for a rebuilt database to find a moment without uncommitted writes on the leader.
 QUIET_SECONDS_MAX = 120.0
 
 
@@ -67,7 +67,7 @@ class Rebuilder:
         self._entries.extend(entries)
 
     def trim(self, snapshot_index: int) -> None:
-        """Let go of the entries that a snapshot has, unless a job needs them and they are few."""
+        """Drop the entries that a snapshot covers, except pinned ones within a size limit."""
         entries, last = self._entries, min([snapshot_index, *self._pins])
         most = min(limits.LOG_BYTES_MAX, self._machine.executor.memory.limit_bytes // 8)
         if last < snapshot_index and sum(len(entry.data) for entry in entries) > most:
@@ -77,7 +77,7 @@ class Rebuilder:
 
     @contextmanager
     def keeping(self, after: int) -> Iterator[None]:
-        """Keep the entries behind an index, whatever checkpoints are taken meanwhile."""
+        """Pin the entries after an index, whatever checkpoints are taken meanwhile."""
         self._pins.append(after)
         try:
             yield
@@ -85,7 +85,7 @@ class Rebuilder:
             self._pins.remove(after)
 
     def recall(self, stored: Sequence[Entry]) -> int:
-        """Put older applied entries before the kept ones, and return the index before them."""
+        """Prepend older applied entries, and return the index before the first kept entry."""
         entries = self._entries
         first = entries[0].index if entries else self._machine.replica.applied_index + 1
         for entry in reversed(stored):
@@ -100,7 +100,7 @@ class Rebuilder:
         return database.version == database.view_version and not writer.long_writes.of(database)
 
     def take_over(self, side: SideReplica, numbers: Collection[int]) -> Job[set[int]]:
-        """Bring a side replica up to date, and take these databases from it; return which were.
+        """Catch a side replica up, take these databases from it, and return those taken.
 
         Raises ``GraphError`` if it cannot be brought up to date.
         """

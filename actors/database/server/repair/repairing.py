@@ -36,23 +36,26 @@ from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["Repairer"]
 
-# The pause after a failed attempt doubles from the first of these to the second.
+# The initial and the maximum delay of the exponential backoff after a failed attempt.
 RETRY_SECONDS, RETRY_SECONDS_MAX = 0.5, 60.0
-# Damage counts as lost after so many attempts, since the others may be repairing it, too.
+# The number of failed attempts after which damaged data counts as lost. One is not enough, because
+# the other servers may be repairing it, too.
 ATTEMPTS = 3
 # Good copies wait in memory for a checkpoint. Beyond this, the database is copied through a file.
 COPIES_BYTES_MAX = 32 * 2**20
-# A leader whose repair takes longer hands over to a healthy server, and asks again after as long.
+# A leader whose repair exceeds this time hands over to a healthy server, and retries at this
+# interval.
 HAND_OVER_SECONDS = 5.0
-# A checkpoint ends the chance to replay a suspended database's writes. None is taken until that was
-# tried, for the first of these times at most; then for the second only those that are needed.
+# After a checkpoint, a suspended database's writes can no longer be replayed. So necessary
+# checkpoints wait up to ``HOLD_SECONDS`` for the replay to be tried, and optional ones wait up to
+# ``HOLD_SECONDS_MAX``.
 HOLD_SECONDS, HOLD_SECONDS_MAX = 15.0, 3600.0
 _NAMED_MAX = 5
 _REMEDY = "Restore a backup of it (rayft restore --database NAME --replace), or drop it"
 
 
 class Repairer:
-    """One server's repair. It belongs to the state machine's thread, but for ``on_missing``.
+    """Repairs one server. All but ``on_missing`` runs in the state machine's thread.
 
     ``members`` gives the ids of the other members, and ``connected`` those that can be reached.
     """
@@ -260,7 +263,7 @@ class Repairer:
         self._damage.mend(name, data)
 
     def _owners_key(self) -> object:
-        """What changes when the newest checkpoint's damage does."""
+        """A cache key that changes whenever the newest checkpoint's damaged blocks change."""
         table = self._snapshots.blocks.base.table
         return {row for name in list(self._damage.missing) if (row := table.get(name))}
 
@@ -290,7 +293,7 @@ class Repairer:
                 yield from self._rebuild(base, index, needed, numbers)
 
     def _copy(self, peer: int, numbers: set[int]) -> Job[set[int]]:
-        """Rebuild databases from another server's checkpoint, and return which were."""
+        """Rebuild databases from another server's checkpoint, and return those rebuilt."""
         applied, host = self._machine.replica.applied_index, self._machine.host
         try:
             with ExitStack() as kept:

@@ -25,13 +25,13 @@ __all__ = ["Space"]
 DEAD_PART = 0.05
 # The pause between two rounds on a full disk, in which deletions gather.
 PAUSE_SECONDS = 1.0
-# A checkpoint that has not begun by then lacks a leader, or waits for the end of a restore.
+# The timeout for a checkpoint to begin. It expires without a leader, or during a restore.
 BEGIN_SECONDS_MAX = 60.0
-# A file with fewer live bytes is sooner copied than it gets holes.
+# Copying a file with fewer live bytes than this is faster than punching holes in it.
 PUNCHED_BYTES_MIN = 2**20
-# So long transactions and readers may take to let go of renumbered files, before those are copied.
+# The time that transactions and readers get to release renumbered files, before those are copied.
 RELEASE_SECONDS = 5.0
-# Before that, a digest that is being taken of an earlier state may take so long.
+# The maximum wait, before that, for a running digest of an earlier state.
 DIGEST_SECONDS_MAX = 120.0
 
 
@@ -74,7 +74,7 @@ class Space:
         self._due_at = self._clock() + PAUSE_SECONDS
 
     def close_old_files(self) -> None:
-        """Collect garbage if that may hold a removed file, whose space is not free before."""
+        """Run the garbage collector if a removed file is still open, and so still uses space."""
         if self._blocks.has_old_files_open():
             self._machine.executor.memory.release()
 
@@ -132,7 +132,7 @@ class Space:
         return clean | punched
 
     def empty_files(self, dead_part: float, kept: Iterable[int] = ()) -> Job[frozenset[int]]:
-        """Empty the files of which more than a part is dead; return those that had no room."""
+        """Empty the files whose dead fraction exceeds ``dead_part``; return those that remain."""
         blocks, manifest = self._blocks, self._blocks.base.manifest
         sizes = manifest.lengths.items()
         left = frozenset(n for n, size in sizes if size - manifest.used[n] > dead_part * size)
