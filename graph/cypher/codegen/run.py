@@ -37,9 +37,9 @@ _STEP_BYTES = 512
 _CHECK_STEPS = 8
 # Steps take microseconds, unless stored values are huge. Then the clock ends the run.
 _SECONDS_MAX = 0.05
-# Reading a whole node or relationship takes so many steps longer than the operators need for it.
+# The extra cost in steps, compared with the operators, of reading a whole node or relationship.
 _ENTITY_STEPS = 2
-# The types of so many members of a map are checked in the time of one step.
+# The number of map members whose types can be checked in the time of one step.
 _MEMBERS_PER_STEP = 16
 # Values of these types leave the engine as they are.
 _SCALARS = frozenset((type(None), bool, int, float, str, bytes))

@@ -29,8 +29,8 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]
 
-# To create an entity, and to change or delete one, takes so many steps longer than it takes the
-# operators, with what it costs to apply the change.
+# The extra cost in steps, compared with the operators, of creating an entity and of changing or
+# deleting one. It includes applying the change.
 _CREATE_STEPS = 12
 _CHANGE_STEPS = 5
 _SINGLE_PROPERTY = ("property", "dynamic_property")

@@ -157,7 +157,7 @@ def _appended(operator: str, left: Vector, right: Vector, length: int) -> ListVe
 
 
 def _joined(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
-    """Concatenate strings without nulls, unless one may be so long that it has to be counted."""
+    """Concatenate strings without nulls, unless a result may exceed ``LARGE_VALUE``."""
     kinds = _JOINED_KINDS.get(operator, ())
     if left.kind not in kinds or right.kind not in kinds:
         return None

@@ -15,7 +15,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["BloomFilter"]
 
-# The filter has at least so many slots of a byte for each member, up to a limit.
+# The one-byte slots per member, the minimum number of slots, and the log2 of the maximum.
 _SLOTS_PER_MEMBER, _SLOTS_MIN, _SLOT_BITS_MAX = 16, 1 << 15, 22
 # Fibonacci hashing multiplies by 2**64 divided by the golden ratio.
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)

@@ -40,7 +40,7 @@ __all__ = [
 
 
 def _is_struct(length: int, width: int) -> bool:
-    """Whether so many lists or maps of so many values are held as a vector for each value."""
+    """Whether ``length`` lists or maps of ``width`` values are stored as one vector per field."""
     return length >= NESTED_ROWS_MIN and 0 < width <= VECTORS_MAX
 
 

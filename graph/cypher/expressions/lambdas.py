@@ -286,7 +286,7 @@ class QuantifierNode(Compiled):
 
 
 def quantify(quantifier: str, trues: int, falses: int, nulls: int) -> bool | None:
-    """The value of a quantifier whose predicate was true, false and null so many times."""
+    """The value of a quantifier, given how often its predicate was true, false and null."""
     if quantifier == "all":
         return False if falses else None if nulls else True
     if quantifier == "any":

@@ -28,7 +28,7 @@ __all__ = ["Members", "MembershipNode", "is_member"]
 
 # Values of these types are their own group keys.
 _OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
-# A column is sooner compared with each of so many members than it is looked up among them.
+# Up to this number of members, comparing a column with each is faster than a lookup.
 _COMPARED_MEMBERS_MAX = 24
 
 

@@ -32,11 +32,11 @@ from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
 
 __all__ = ["members_by_columns"]
 
-# So many elements are compared with a value in the time that it is looked up.
+# The number of element comparisons that cost the same as one lookup.
 _COMPARED_PER_ROW = 6
-# What a pair takes in the tables of an index.
+# The memory of one pair in the tables of an index.
 _PAIR_BYTES = 40
-# An index is made anew once it has so many pairs that were only asked for, and more than members.
+# An index is rebuilt once its pairs that were only probed outnumber its members by this margin.
 _STRANGERS_MAX = 1 << 17
 
 
@@ -112,7 +112,7 @@ class _Index:
         self._is_usable = True
         self._members = 0
         self._filter: BloomFilter | None = None  # once a list is entered
-        # So many elements are compared before any is entered, which takes longer.
+        # The number of elements to compare directly before indexing any, which is slower.
         self.credit = 2 * int(table.sizes.sum())
 
     @property

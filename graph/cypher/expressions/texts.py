@@ -29,14 +29,14 @@ __all__ = ["for_each_text", "in_case", "is_coded", "searched", "text_codes", "un
 
 Operation = Callable[[Vector], Vector]
 
-# One operation keeps so many results for later chunks, and strings of so many characters in all.
+# Limits on one operation's cache for later chunks: results, and total characters of strings.
 _KEPT_MAX = 32_768
 _KEPT_CHARS_MAX = 1 << 20
-# What that takes as a rule, and what all operations of a run may take with their tables by code.
+# The typical size of that cache, and the limit for all caches and code tables of a run.
 _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
-# A table by code is made only if it has at most so many places for each row of the chunk.
+# The maximum number of entries in a code table, per row of the chunk.
 _PLACES_PER_ROW = 4_096
-# A column with at most so many strings has each converted to another case once.
+# Up to this number of strings in a column, the case of each is converted only once.
 _FEW_TEXTS = 4_096
 # An operation's first rows are not worth a table, unless their strings must repeat.
 _FIRST_ROWS = 4_096
@@ -115,7 +115,7 @@ def for_each_text(
 
 
 def _is_small(node: Compiled, vector: TextVector, context: Context) -> bool:
-    """Whether an operation has met so few rows that each string is sooner handled by itself."""
+    """Whether an operation has seen too few rows for a code table to pay off."""
     rows = context.cache[node, _is_small] = context.cache.get((node, _is_small), 0) + len(vector)
     return bool(rows < min(_FIRST_ROWS, 4 * vector.dictionary.code_count))
 

@@ -1,4 +1,4 @@
-"""The union of several ways to nodes or relationships: alternatives of labels, or of predicates."""
+"""The union of several access paths, for alternative labels or predicates."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ __all__ = ["AccessUnionOperator"]
 
 
 class AccessUnionOperator(Operator):
-    """Each input row with what any of the parts finds for it, once.
+    """Joins each input row with the distinct entities that any of the parts finds for it.
 
     No part finds anything twice for a row, so only the finds of earlier parts are remembered.
     An early union remembers all finds, because it repeats a part that has failed.
@@ -54,7 +54,7 @@ class AccessUnionOperator(Operator):
                 yield from self._rows(execution, chunk, waiting)
 
     def _pairs(self, execution: Execution, chunk: Chunk) -> Iterator[IntArray]:
-        """What the parts find, each as ``id * chunk.length + row``."""
+        """Yield the results of the parts, each encoded as ``id * chunk.length + row``."""
         budget, seen = execution.budget, np.zeros(0, dtype=np.int64)
         # Each task is a part, or None for the fallback scan, and a range of the chunk's rows.
         tasks: list[tuple[Operator | None, int, int]]

@@ -1,7 +1,8 @@
 """Aggregation and DISTINCT: hash grouping over vectors, which spills (``spilling/groups.py``).
 
-Where outer rows are kept apart (``Execution.partition``), their numbers are further keys, so that
-groups never mix them; and an aggregation without keys gives a row for each of them, rows or none.
+In an inner plan (``Execution.partition``), the number of the outer row is an additional key, so
+that groups never mix outer rows. An aggregation without keys returns one row for each outer row,
+even if that has no input.
 """
 
 from __future__ import annotations
@@ -38,13 +39,14 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["AggregateColumn", "AggregationOperator", "DistinctOperator"]
 
-# The groups of so many entities are kept, at so many bytes each. Then keys are read for each row.
+# The maximum number of entities whose group is cached, and the bytes of a cache entry. Once the
+# cache is full, keys are read for each row.
 _ENTITIES_MAX, _ENTITY_BYTES = 1 << 20, 40
-# The keys of fewer rows are sooner read than their entities are told apart.
+# For a chunk with fewer rows, reading the keys is faster than deduplicating the entities.
 _ENTITY_ROWS_MIN = 4_096
-# More groups are finished early where that is possible (``ordered_groups.py``).
+# Above this number, groups are finished early if possible (``ordered_groups.py``).
 _HELD_GROUPS = 1 << 16
-# What the state of an aggregate takes for a group, roughly.
+# The approximate size of one aggregate's state for one group.
 _STATE_BYTES = 24
 
 
@@ -156,7 +158,7 @@ class _Groups:
         self._states = self._new_states()
         has_repeats = not carried and grouper is Grouper
         self._by_entity = _EntityGroups(subject, budget) if subject and has_repeats else None
-        # Once the table is given up: the keys of its groups, and all later rows.
+        # Set after spilling: the keys of the table's groups, and all later rows.
         self._known: Sorter | None = None
         self._deferred: DeferredRows | None = None
 
@@ -267,7 +269,7 @@ class _Groups:
 
 
 class _EntityGroups:
-    """The group of each node or relationship, so that its keys are read only for its first row."""
+    """Caches the group of each entity, so that its keys are read only for its first row."""
 
     __slots__ = ("_budget", "_counter", "_entities", "_groups", "_highest", "_name")
 
@@ -306,7 +308,7 @@ class _EntityGroups:
 def _kept_counts(
     asked: tuple[str | None, str] | None, execution: Execution
 ) -> tuple[Vector, IntArray] | None:
-    """The values that are ``asked``, and how many nodes have each, where the store keeps that."""
+    """The store's value counts for the label and key in ``asked``, if it has usable ones."""
     context = execution.context
     if asked is None or execution.carried or execution.profile is not None:
         return None
@@ -321,7 +323,7 @@ def _counted(
     keys: tuple[tuple[str, Compiled], ...],
     aggregates: tuple[AggregateColumn, ...],
 ) -> tuple[str | None, str] | None:
-    """Label and key, if all that is asked is how many nodes have each value of a property."""
+    """The label and key, if the aggregation only counts nodes by the value of one property."""
     if not isinstance(input, NodeScanOperator) or type(input.input) is not ArgumentOperator:
         return None
     if len(keys) != 1 or input.equal is not None:

@@ -31,11 +31,12 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["KeepOrderOperator", "OptionalOperator", "RollUpOperator", "SemiApplyOperator"]
 
-# Rows that are held to be put in order. If a chunk gives more, fewer of its rows run at a time.
+# The maximum number of rows buffered for sorting. A chunk that produces more is split.
 _ORDERED_ROWS_MAX = 65_536
-# Unless a LIMIT may need few of them, so many times more are held while memory is plentiful.
+# The buffer may be ``_ROOMY_FACTOR`` times larger if there is no LIMIT above, and while it takes at
+# most 1 / ``_MEMORY_SHARE`` of the remaining memory.
 _ROOMY_FACTOR, _MEMORY_SHARE = 16, 16
-# Fewer rows are sooner passed over than an inner plan is begun anew.
+# Skipping fewer rows than this is faster than restarting the inner plan.
 _RESTART_ROWS = 128
 
 
@@ -74,7 +75,7 @@ class OptionalOperator(Operator):
     def _rest(
         self, chunk: Chunk, found: BoolArray, last: Chunk | None, size: int
     ) -> Iterator[Chunk]:
-        """The rows that found nothing, together with the last ones that did if both fit."""
+        """Yield ``last`` and the unmatched rows, in one chunk if they fit."""
         if found.all():
             if last is not None:
                 yield last
@@ -180,12 +181,12 @@ class SemiApplyOperator(Operator):
 def exists(
     execution: Execution, inner: Operator, row: str, chunk: Chunk, ordered: bool
 ) -> BoolArray:
-    """For which rows the inner plan gives anything; stops as soon as it has for all.
+    """Return a mask of the rows for which the inner plan has a result. Stop once all have one.
 
-    ``ordered``: it gives rows in the order of its argument. Then a row that fills a large chunk
-    after it has been found is left there, and the plan begins anew behind it: a hub with a million
-    relationships costs no more than two chunks. For a single row, and behind such a hub, the plan
-    begins with small pieces of work.
+    ``ordered`` says that the plan keeps the order of its argument. If a row that has already
+    matched then fills a large chunk, the plan is restarted at the next row, so a hub with a million
+    relationships costs at most two chunks. For a single row, and after such a restart, the plan
+    begins with small batches.
     """
     budget, found = execution.budget, np.zeros(chunk.length, dtype=np.bool_)
     start, used, many = 0, budget.used_bytes, min(_RESTART_ROWS, execution.chunk_rows // 2)
@@ -206,7 +207,7 @@ def exists(
             last = int(rows[-1])
         if start == begun:
             break
-    # What was left in the middle has not given back what it held.
+    # Operators that were stopped early have not released their memory.
     budget.release(budget.used_bytes - used)
     return found
 

@@ -1,4 +1,4 @@
-"""What all operators share: the protocol, one run's state, and helpers on chunks.
+"""The operator protocol, the state of one run, and helper functions for chunks.
 
 An operator is immutable and is used by many threads at once. ``run(execution)`` is a generator
 of chunks; whatever one run needs lives in the generator's locals or in ``Execution``. Parents
@@ -45,14 +45,14 @@ __all__ = [
 
 # The input of a statement that stands alone.
 ONE_ROW = Chunk({}, 1)
-# Work on so many rows costs most operators little more than work on one.
+# For most operators, a batch of this size costs little more than a single row.
 FEW_ROWS = 64
-# By how much each piece of work below a LIMIT is larger than the one before.
+# The factor by which successive batches grow below a LIMIT.
 _GROWTH = 4
-# A small statement does not pay for a look at the sizes of its values.
+# Value sizes are not checked in chunks up to this length, which keeps small statements cheap.
 _UNWEIGHED_ROWS = 32
-# With chunks of ``CHUNK_ROWS``, half the time of a scan is the fixed cost of its calls. A statement
-# that may use less memory keeps those.
+# The chunk length for bulk input, and the free memory that it requires. With chunks of
+# ``CHUNK_ROWS``, half the time of a scan is the fixed cost of its calls.
 _BULK_ROWS, _BULK_BYTES_MIN = 4 * CHUNK_ROWS, 64 << 20
 
 
@@ -65,24 +65,23 @@ class Execution:
     argument: Chunk
     chunk_rows: int
     writer: StatementWriter | None = None
-    # What each operator does is measured; only for PROFILE.
+    # Measures each operator. Set only for PROFILE.
     profile: Profile | None = None
-    # The column that numbers the argument's rows, where these are to be kept apart: the outer
-    # rows of an inner plan. Aggregation, DISTINCT, ORDER BY, SKIP and LIMIT then work within
-    # each; None: there is one row outside.
+    # The column that numbers the outer rows of an inner plan. Aggregation, DISTINCT, ORDER BY, SKIP
+    # and LIMIT work separately for each outer row. None if there is a single outer row.
     partition: str | None = None
     # Hidden columns that every row carries on: the partitions of this and of outer plans.
     carried: tuple[str, ...] = ()
-    # A LIMIT or EXISTS above may stop the run after so many rows, so work begins with pieces of
-    # that size (``page_sizes``). 0: all rows are needed.
+    # The number of rows after which a LIMIT or EXISTS above may stop the run. It is the size of the
+    # first batch (``page_sizes``). 0 means that all rows are needed.
     soon: int = 0
-    # The greatest number of repetitions for now, while shortest paths are looked for; ``cut`` tells
-    # for which rows of the argument it turned anything away (None: for all).
+    # The current depth limit of a search for shortest paths, in repetitions. ``cut`` records the
+    # argument rows for which the limit cut off a trail (None: all rows).
     hops_max: int | None = None
     cut: list[IntArray | None] = field(default_factory=list)
-    # Of a read in parts: the scan that is divided (``parts.py``), its first id, and its end.
+    # In a parallel read: the scan that is divided (``parts.py``), and its range of ids.
     part: tuple[Operator, int, int] | None = None
-    # In a plan that runs in stages: the rows of the stage before the one at work.
+    # In a plan that runs in stages: the rows of the previous stage.
     previous: Sequence[Chunk] = ()
     # While some walks are tried for each row of the argument: the relationships that its trails may
     # use, as ascending ``relationship * argument.length + row``.
@@ -103,14 +102,14 @@ class Execution:
         return self.hops_max
 
     def cut_off(self, maximum: int | None, depth: int, chunk: Chunk, rows: IntArray) -> None:
-        """Trails of ``depth`` repetitions, which belong to ``rows``, were not followed."""
+        """Record that trails of ``rows`` were cut off at ``depth`` repetitions."""
         if self.hops_max is None or (maximum is not None and depth >= maximum) or not len(rows):
             return
         partition = self.partition
         self.cut.append(None if partition is None else chunk.columns[partition].data[rows])
 
     def inner(self, argument: Chunk, row: str) -> Execution:
-        """The same run, as an inner plan sees it whose argument's rows are numbered in ``row``."""
+        """The execution for an inner plan, whose argument rows are numbered in column ``row``."""
         return replace(
             self,
             argument=argument,
@@ -164,8 +163,8 @@ class Operator:
 
     __slots__ = ("bulk_keys", "keys_read", "number")
     number: int
-    keys_read: tuple[str, ...] | None  # of those that cut their input with ``by_bytes``
-    bulk_keys: tuple[str, ...] | None  # of those that take their input ``in_bulk``
+    keys_read: tuple[str, ...] | None  # for operators that split their input with ``by_bytes``
+    bulk_keys: tuple[str, ...] | None  # for operators that read their input ``in_bulk``
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         raise NotImplementedError
@@ -187,9 +186,9 @@ class ArgumentOperator(Operator):
 
 
 def page_sizes(execution: Execution, least: int = 1) -> Iterator[int]:
-    """The sizes of an operator's pieces of work, without end: they grow from small below a LIMIT.
+    """An endless sequence of batch sizes. Below a LIMIT, they start small and grow.
 
-    ``least``: so many rows cost the operator no more than one.
+    ``least`` is the minimum size: a batch that costs the operator no more than a single row.
     """
     if not execution.soon:
         return repeat(execution.chunk_rows)
@@ -227,7 +226,7 @@ def _cut(chunks: Iterator[Chunk], sizes: Iterator[int]) -> Iterator[Chunk]:
 def by_bytes(
     chunks: Iterator[Chunk], keys: tuple[str, ...] | None, execution: Execution
 ) -> Iterator[Chunk]:
-    """The same rows, in smaller chunks if their entities have large values for ``keys``, or any."""
+    """Split chunks whose entities have large values for ``keys`` (None: for any key)."""
     return chunks if keys == () else _by_bytes(chunks, keys, execution)
 
 
@@ -259,7 +258,7 @@ def slices(chunk: Chunk, rows: int) -> Iterator[Chunk]:
 
 
 def pick(chunk: Chunk, rows: IntArray, added: dict[str, Vector]) -> Chunk:
-    """The chunk's rows at ``rows`` with columns added that have one element for each of them."""
+    """Take ``rows`` from the chunk, and add columns that have one value for each row taken."""
     if chunk.length == 1 and len(rows) == 1:
         return Chunk({**chunk.columns, **added}, 1)
     columns = {

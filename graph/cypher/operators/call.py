@@ -82,7 +82,7 @@ class ProcedureCallOperator(Operator):
                     yield row
 
     def _together(self, execution: Execution, call: Call, chunk: Chunk) -> Iterator[Chunk]:
-        """The rows of a chunk with what the procedure gives for each."""
+        """Call the procedure for each row of a chunk, and yield the joined results in batches."""
         give = self.procedure.rows
         assert give is not None, "asked only where there is one"
         columns = [boxed(a.evaluate(chunk, execution.context)) for a in self.arguments]

@@ -50,15 +50,15 @@ __all__ = [
 
 DIRECTIONS = {Direction.OUT: "out", Direction.IN: "in", Direction.BOTH: "both"}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
-# So few relationships are walked sooner than the degrees at the other end are counted.
+# Up to this number of relationships, expanding is faster than reading the other end's degrees.
 _FEW_ROWS = 1 << 10
-# What it costs to sort a relationship, if to compare its end costs 1.
+# The cost of sorting one relationship, relative to comparing its end node.
 _SORTED = 4
-# So many pairs of nodes are sooner connected one by one.
+# Up to this number of node pairs, looking up each pair separately is faster.
 _FEW_PAIRS = 16
-# So many relationships are found and filtered in the time that one more expansion takes.
+# The number of relationships that can be read and filtered for the cost of one more expand call.
 _ROWS_PER_CALL = 64
-# Longer lists of relationships are sooner hashed than compared position by position.
+# For longer lists of relationships, hashing is faster than comparing each position.
 _POSITIONS_MAX = 16
 _FIRST: BoolArray = np.ones(1, dtype=np.bool_)
 
@@ -68,7 +68,7 @@ Found = tuple[IntArray, IntArray, IntArray]  # positions, relationships, neighbo
 def differs(
     chunk: Chunk, names: tuple[str, ...], rows: IntArray, relationships: IntArray
 ) -> BoolArray | None:
-    """Where a found relationship is none of those in the columns; ``None``: everywhere."""
+    """A mask of the relationships that do not occur in the row's ``names`` columns (None: all)."""
     mask: BoolArray | None = None
     for vector in [each for name in names for each in _by_position(chunk.columns[name])]:
         if vector.kind is Kind.RELATIONSHIP:
@@ -156,7 +156,7 @@ class ExpandOperator(Operator):
     def _by_types(
         self, execution: Execution, chunk: Chunk, ids: IntArray
     ) -> Iterator[tuple[Chunk, IntArray, tuple[str, ...] | None]]:
-        """Cut the rows where the types that they name change, unless all types are sooner read."""
+        """Split the rows into runs with equal dynamic types, unless reading all types is faster."""
         context = execution.context
         if not len(ids):
             return
@@ -202,7 +202,7 @@ class ExpandOperator(Operator):
 
 
 class DegreeOperator(Operator):
-    """How many relationships nodes have, without a look at them."""
+    """Adds the degree of each node, without reading its relationships."""
 
     __slots__ = ("direction", "every", "input", "name", "source", "types")
 
@@ -331,7 +331,7 @@ def relationships_between(
             return
     from_target = there < degrees
     if from_target.any() and not from_target.all():
-        # Some rows from here, some from there: a hub on one side must not be walked.
+        # Expand each row from its end with the lower degree, to avoid walking a hub.
         found: list[tuple[IntArray, IntArray]] = []
         for mask, begin, end, way in (
             (~from_target, sources, targets, direction),

@@ -4,8 +4,9 @@ Rows leave in the order of the parts, whichever ends first, so the answer does n
 workers. The statement's thread keeps each worker supplied, and runs a part itself if that has come
 back undone or if there is no worker.
 
-The memory of all parts counts towards the statement's limit. While the statement waits, it adds up
-what they hold. If that is more than it has left, it stops them and goes on alone.
+The memory of all parts counts towards the statement's limit. While the statement waits, it sums
+their memory. If the sum exceeds its remaining budget, it stops the workers and runs the rest
+itself.
 """
 
 from __future__ import annotations
@@ -42,18 +43,18 @@ __all__ = ["DividedRun", "GatherOperator", "NotDivided", "Task"]
 _LINEAR_PARTS, _OTHER_PARTS, _PARTS_MAX = 16, 4, 1_024
 # A part takes a millisecond or two to begin, and so should not be shorter than this.
 _PART_SECONDS_MIN = 0.015
-# No further part is begun while the rows of finished ones take so much.
+# No further part starts while the buffered rows of finished parts exceed this size.
 _WAITING_BYTES_MAX = 64 << 20
-# So often the statement looks at its limits while it waits.
+# The interval at which a waiting statement checks its limits.
 _LOOK_SECONDS = 0.02
 
 
 class NotDivided(Exception):
-    """The statement is to run in one piece after all. None of its rows has left."""
+    """The statement must fall back to serial execution. It has not yielded any row yet."""
 
 
 class Task(Struct, array_like=True):
-    """A part as another process gets it."""
+    """A part, serialized for another process."""
 
     plan: bytes
     ids: IdRange
@@ -66,12 +67,12 @@ class Task(Struct, array_like=True):
 
 
 class Trial(Protocol):
-    """Says by one part from the middle whether dividing pays. Its methods raise ``NotDivided``."""
+    """Decides from the middle part whether dividing pays. Its methods raise ``NotDivided``."""
 
     is_doubtful: bool  # no other part is begun before that one has been judged
 
     def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
-        """The part, which is one of ``count``, has not ended so far."""
+        """Called repeatedly while the trial part, one of ``count``, is still running."""
 
     def judge(self, plan: Gather, count: int, outcome: Outcome | None) -> None: ...
 
@@ -85,13 +86,13 @@ class _Flag:
 
 @dataclass(slots=True)
 class DividedRun:
-    """What the gathers of one run share. It stands in the cache of the run's context."""
+    """The state shared by the gathers of one run. It is stored in ``Context.cache``."""
 
     queue: PartQueue
     limits: QueryLimits
     thread_seconds: Callable[[], float]
     trial: Trial | None  # None: the statement is divided whether that pays or not
-    seconds: float  # that it has taken in one piece; 0 if that is not known
+    seconds: float  # the time of a serial run; 0 if unknown
     workers_seconds: float = 0.0  # of processor time
     stops: list[_Flag] = field(default_factory=list)  # of each gather
 
@@ -149,7 +150,7 @@ class _Part:
         run = self._run = gathering.new_run(worker)
         try:
             self._outcome = run.outcome(gathering.input, self.ids, gathering.shared.thread_seconds)
-        except Exception:  # the statement's thread will meet it, too, unless it was a limit
+        except Exception:  # the statement's thread reruns the part, and raises any real error
             self._run = None
 
     def task(self) -> bytes:
@@ -159,7 +160,7 @@ class _Part:
         self.worker, self._sent = worker, outcome
 
     def outcome(self) -> Outcome | None:
-        """What a part that is back has given; None if it is undone."""
+        """The result of a returned part; None if the worker did not complete it."""
         if self._sent and self._outcome is None:
             with suppress(GraphError, ValueError):
                 self._outcome = Outcome.decode(self._sent)
@@ -183,7 +184,7 @@ class _Gathering:
             disk_bytes_max=0,  # a part that does not fit comes back, and spills in this thread
             memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
         )
-        self._parts: list[_Part] = []  # whose rows have not left
+        self._parts: list[_Part] = []  # those whose rows have not been yielded yet
         self._undone = 0
 
     @cached_property

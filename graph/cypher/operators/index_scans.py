@@ -1,8 +1,9 @@
 """Leaves that find nodes or relationships through an index, for each row of their input.
 
-An index is named by what it is on, and looked up in the root that the query runs on. What an index
-cannot tell is scanned for instead, and a filter above decides: text indexes asked for what is no
-string. Below a LIMIT, ranges and keys that many entities share are read in pages that begin small.
+An index is identified by its label and keys, and looked up in the root that the query runs on. If
+the index cannot answer, as when a text index is asked for a number, the operator scans and a filter
+above decides. Below a LIMIT, ranges and keys that many entities share are read in pages that begin
+small.
 """
 
 from __future__ import annotations
@@ -53,12 +54,12 @@ __all__ = [
 ]
 
 _TAKEN: dict[str, type] = {TEXT: str, POINT: Point}
-# Below a LIMIT, keys are read one by one and in pages if each has so many entities on average.
+# Below a LIMIT, keys are read one by one, in pages, if they average more entities than this.
 _PAGED_ROWS = 64
 
 
 class Members:
-    """What an index is on, the column that its finds go to, and the timing of the lookup."""
+    """The label and keys of an index, the output column, and the timing of the lookup."""
 
     __slots__ = ("entity", "keys", "kind", "label", "timing", "variable", "vector")
 
@@ -149,7 +150,7 @@ def _with_key(execution: Execution, index: IndexInfo, values: list[Any]) -> Iter
 
 
 def _worth_paging(execution: Execution, index: IndexInfo, keys: int) -> bool:
-    """Whether so many keys are better read one by one, since a LIMIT may end that early."""
+    """Whether to read the ``keys`` keys one by one, so that a LIMIT can stop the lookup early."""
     if not execution.soon or index.constraint is not None:
         return False
     counts = counts_of(execution.context.root)
@@ -257,8 +258,7 @@ class IndexRangeOperator(_RowsOperator):
 
 
 class IndexSearchOperator(_RowsOperator):
-    """Strings by how they begin or end or by what they contain; equality in an index that has
-    strings or points only."""
+    """Prefix, suffix and substring search, and equality lookups in text and point indexes."""
 
     __slots__ = ("comparison",)
 
@@ -298,7 +298,7 @@ class IndexAreaOperator(_RowsOperator):
         if first is None or second is None:
             return
         if not isinstance(first, Point):
-            # The function above refuses it, if there is a row to refuse.
+            # The filter above raises the type error, if any row reaches it.
             yield from _everything(execution, index)
         elif self.shape == "box":
             if isinstance(second, Point) and len(first) == len(second):

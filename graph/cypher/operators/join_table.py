@@ -25,7 +25,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
 __all__ = ["JoinTable"]
 
 _INTEGER_KINDS = {Kind.INT: int, Kind.NODE: NodeRef, Kind.RELATIONSHIP: RelationshipRef}
-# What a row takes in the arrays, and with its key in a dictionary.
+# The bytes per row with integer keys (arrays only), and with other keys (a dictionary).
 _ARRAY_BYTES, _ENTRY_BYTES = 40, 120
 _NO_CODE = -1
 
@@ -52,7 +52,7 @@ class JoinTable:
 
     @staticmethod
     def size_bytes(keys: Sequence[Vector]) -> int:
-        """What the table of these keys takes."""
+        """Estimate the memory of a table for these keys."""
         return len(keys[0]) * (_ARRAY_BYTES if _are_integers(keys) else _ENTRY_BYTES)
 
     def matches(self, keys: Sequence[Vector], most: int) -> Iterator[tuple[IntArray, IntArray]]:

@@ -1,4 +1,4 @@
-"""Nodes by labels that are values, and relationships by such types.
+"""Scans by dynamic labels and dynamic relationship types.
 
 Nodes are found by the ordinary scans and index lookups, run on each chunk of the input: one for
 each label. A node that has several of the labels is given by the first of them only, which is seen
@@ -39,7 +39,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = ["DynamicLabelOperator", "DynamicTypeOperator"]
 
 
-# So few rows are crossed with all nodes of a label, and the filter above tells them apart.
+# Up to this number of rows are cross-joined with all nodes of a label, and filtered above.
 _CROSSED_ROWS_MAX = 4
 # One scan of all nodes is better than a scan for each of more labels than this.
 _LABELS_MAX = 16
@@ -64,10 +64,10 @@ def _kept(chunk: Chunk, mask: BoolArray) -> Iterator[Chunk]:
 
 
 class DynamicLabelOperator(Operator):
-    """Nodes that have the labels which a value names, by index where one covers the properties.
+    """Finds nodes by dynamic labels, through an index if one covers the properties.
 
-    ``values``: what properties must equal, by key. They decide how nodes are looked for; a filter
-    above has the last word on them, but not on the labels.
+    ``values`` maps property keys to their required values, and determines the access path. A filter
+    above rechecks the properties, but not the labels.
     """
 
     __slots__ = ("every", "input", "names", "values", "variable")
@@ -176,7 +176,7 @@ class DynamicLabelOperator(Operator):
 
 
 class DynamicTypeOperator(Operator):
-    """Relationships of the types that a value names. A filter above has the last word."""
+    """Finds relationships by dynamic types. A filter above rechecks them."""
 
     __slots__ = ("every", "input", "names", "variable")
 

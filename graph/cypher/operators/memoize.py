@@ -1,8 +1,8 @@
 """Runs an inner plan once for each distinct key of the input rows, and joins its rows with them.
 
-The operator counts how often keys come again. While they seldom do, the inner plan runs for every
-row and nothing is held. So a wrong estimate costs little. The rows of known keys take a small part
-of the statement's memory, and are forgotten when that is full.
+The operator counts how often keys repeat. While repeats are rare, the inner plan runs for every row
+and nothing is cached, so a wrong estimate costs little. The cache may use a small share of the
+statement's memory, and is cleared when it is full.
 
 Keys are the same only if no expression can tell them apart: 1 is not 1.0, and lists and other
 objects are compared by identity.
@@ -40,11 +40,11 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["MemoShape", "MemoizeOperator"]
 
-# The keys of a small statement are not looked at.
+# The cache is bypassed until this number of input rows has arrived.
 _ROWS_MIN = 16
-# Rows are held once there have been so many for each distinct key.
+# Caching starts at this ratio of input rows to distinct keys.
 _REPEATS_MIN = 1.25
-# A memo takes at most this part of the memory that is left, and so many bytes.
+# A memo uses at most 1 / ``_MEMORY_SHARE`` of the remaining memory, and at most ``_BYTES_MAX``.
 _MEMORY_SHARE, _BYTES_MAX = 8, 64 << 20
 _KEY_BYTES = 80
 
@@ -62,7 +62,7 @@ class MemoShape:
 
 
 class _Memo:
-    """The rows of the keys so far.
+    """The cached rows of the keys seen so far.
 
     Each key has a code. The rows of a *bucket* lie together: those of a code, or with an equality,
     those of a code and a value. The memo holds as long as its ``basis`` consists of the same
@@ -242,7 +242,7 @@ class MemoizeOperator(Operator):
 
 
 def _identities(vector: Vector, basis: list[Any]) -> Vector:
-    """Values that are equal where a key is the same. ``basis`` gets what they refer to."""
+    """A vector that is equal for identical keys. Adds the objects it depends on to ``basis``."""
     if vector.kind is Kind.FLOAT:
         basis.append(Kind.FLOAT)
         return Vector(Kind.INT, vector.data.view(np.int64), vector.valid)

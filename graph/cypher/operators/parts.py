@@ -41,7 +41,7 @@ __all__ = [
 
 # The first id of a part, and the one before which it ends.
 IdRange = tuple[int, int]
-# A part with more rows is left to the statement's own thread, which need not hold them.
+# A part with a larger result is left to the statement's own thread, which can stream it.
 ROWS_BYTES_MAX = 16 << 20
 _SAMPLED_ROWS, _SAMPLED_LEVELS = 8, 3
 _PAGE_IDS = 1 << 17
@@ -122,7 +122,7 @@ class _PackedOutcome(Struct, array_like=True):
 
 
 class Outcome(Struct):
-    """What a part has given."""
+    """The result of one part."""
 
     rows: list[Chunk]
     values_bytes: int  # of the long strings and lists in the rows

@@ -1,11 +1,10 @@
 """PROFILE: rows, time and memory of each operator, measured while the statement runs.
 
-Operators are generators that pull from one another, so whoever was asked last is at work. The
-profile keeps the operators that have been asked and have not answered as a stack; time and memory
-belong to the one on top. What an operator's inputs take is theirs, not its own.
+Operators are generators that pull from one another. The profile keeps a stack of the operators that
+have been called and have not yet yielded, and attributes time and memory to the top one. So an
+operator's figures exclude those of its inputs.
 
-Memory is what operators charge to the budget: what they hold beyond the rows on their way. Of an
-operator the most that it held at one time is kept.
+An operator's memory is the peak of its charges to the budget. Rows in transit do not count.
 """
 
 from __future__ import annotations

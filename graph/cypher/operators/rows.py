@@ -209,7 +209,7 @@ class UnwindOperator(Operator):
         if self.bounds is not None and chunk.length == 1:
             values = [boxed(bound.evaluate(chunk, context))[0] for bound in self.bounds]
             step = values[2] if len(values) == 3 else 1
-            # Near the ends of 64 bits the numbers behind the last one do not fit: rather a list.
+            # Near the 64-bit limits, the end of the range could overflow, so a list is used.
             if all(type(value) is int and abs(value) < 1 << 62 for value in values) and step != 0:
                 start, end = values[0], values[1]
                 return range(start, end + (1 if step > 0 else -1), step)

@@ -97,7 +97,7 @@ class TopOperator(Operator):
         assert limits is not None
         wanted = max(limits, default=0) + max(skips or (), default=0)
         sorter = _sorter(self.items, execution)
-        last: Chunk | None = None  # of the rows that are wanted so far
+        last: Chunk | None = None  # the last of the top rows so far
         for chunk in self._candidates(execution, wanted):
             execution.budget.check()
             if sorter.count > max(2 * wanted, _TOP_ROWS_HELD) and partition is None:
@@ -121,7 +121,7 @@ class TopOperator(Operator):
         sorter.close()
 
     def _candidates(self, execution: Execution, wanted: int) -> Iterator[Chunk]:
-        """The rows of the input, but for some that cannot be among the first ``wanted``."""
+        """Yield the input, possibly without rows that cannot be among the first ``wanted``."""
         argument = execution.argument
         if self.presorted and (execution.partition is None or argument.length == 1):
             yield from self._first_groups(execution, wanted)
@@ -160,7 +160,7 @@ def _first_rows(sorter: Sorter, wanted: int) -> Iterator[Chunk]:
 
 
 def _maybe_before(chunk: Chunk, last: Chunk, items: SortItems) -> IntArray:
-    """The rows of a chunk, but for some that do not sort before the one row of ``last``."""
+    """The positions of the rows that may sort before the single row of ``last``."""
     kept = np.zeros(chunk.length, dtype=np.bool_)
     tied = np.arange(chunk.length)
     for name, descending in items:
@@ -179,7 +179,7 @@ def _maybe_before(chunk: Chunk, last: Chunk, items: SortItems) -> IntArray:
 
 
 def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None:
-    """Where values sort before the single value ``one``, and where with it; None if not known."""
+    """Masks of the values that sort before, and equal to, ``one``; None if that is not known."""
     if isinstance(vector, TextVector):
         codes, places = distinct_codes(vector.codes)
         compared = _compared(vector.decoded(codes), one)
@@ -281,8 +281,8 @@ def row_counts(expression: Compiled | None, execution: Execution, clause: str) -
 class LimitOperator(Operator):
     """SKIP and LIMIT. Stops pulling as soon as it has enough, unless something below writes.
 
-    ``ordered``: the input works through the outer rows in their order. Then one that has enough,
-    and fills a whole chunk more, is left there, and the input begins anew behind it.
+    ``ordered`` says that the input processes the outer rows in order. If an outer row has reached
+    its limit and fills another whole chunk, the input is restarted at the next one.
     """
 
     __slots__ = ("exhaust", "input", "limit", "ordered", "skip")
@@ -330,7 +330,7 @@ class LimitOperator(Operator):
 
 
 def _behind(execution: Execution, chunk: Chunk, window: Window) -> Execution | None:
-    """The run for the outer rows behind that of ``chunk``, if it is of one only, which is done."""
+    """The execution for the later outer rows, if all of ``chunk`` belongs to a finished one."""
     assert execution.partition is not None and window.limits is not None
     numbers = chunk.columns[execution.partition].data
     if numbers[0] != numbers[-1] or window.limits[numbers[0]]:

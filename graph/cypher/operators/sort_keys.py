@@ -31,11 +31,11 @@ __all__ = ["SortItems", "permutation", "sorting_bytes"]
 
 SortItems = tuple[tuple[str, bool], ...]
 Keys = list[npt.NDArray[Any]]
-# Lists are sorted position by position if that takes at most so many vectors.
+# The maximum number of key vectors for sorting lists position by position.
 _LIST_KEYS_MAX = 32
 # An element of a list or map in an order key: a pair in a tuple.
 _KEY_BYTES = 64
-# What sorting takes for each row: for a key in NumPy, and to rank strings or other objects first.
+# Sort memory per row: for each NumPy key, and for ranking strings or other objects first.
 _SORTED_BYTES, _RANKED_BYTES = 24, 220
 
 

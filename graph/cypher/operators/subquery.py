@@ -34,7 +34,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = ["ApplyOperator", "ApplyShape", "RowOrderOperator"]
 
-# Rows of an inner plan that are kept for all outer rows; of more it is run again.
+# The maximum number of cached rows of an uncorrelated subquery. With more, it is run again.
 _HELD_ROWS_MAX = 65_536
 
 

@@ -76,7 +76,7 @@ class Sort(Step):
 class Top(Step):
     """Sort, then only the first ``limit`` (after ``skip``) rows, held as a bounded heap.
 
-    ``presorted``: the input is sorted by so many of the first items already.
+    ``presorted`` is the number of leading items by which the input is already sorted.
     """
 
     items: tuple[tuple[str, bool], ...]

@@ -24,7 +24,7 @@ _NODES_MAX = 1_024
 _RELATIONSHIPS_MAX = 16_384
 # Fewer ends of relationships say little about their labels and degrees.
 _ENDS_MIN = 64
-_ENDS_MAX = 2_048  # about so many are kept
+_ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
 _ARRIVALS_MAX = 256
 # The values of a property that are read, and of one that may have large ones.
 _VALUES_MAX, _LARGE_MAX = 255, 16
@@ -32,15 +32,16 @@ _VALUES_MAX, _LARGE_MAX = 255, 16
 _RESTRICTED_MAX = 64
 # A sampled node is replaced by one of this many next ids, which breaks any period up to 6.
 _JITTER_IDS = 60
-# A property that a sample lacks is taken to have so many values.
+# The assumed number of distinct values of a property that does not occur in the sample.
 _UNSEEN_VALUES = 10.0
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
-# Relationships are sampled in runs of so many ids: at most so many, of which so many should fit.
+# Relationships are sampled in runs of consecutive ids: the length of a run, the maximum number of
+# runs, and the number of runs that should have the wanted types.
 _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 # The samples of a large graph serve later statements, until they hold more than this.
 _KEPT_RELATIONSHIPS_MIN, _KEPT_ARRAYS_MAX, _KEPT_NUMBERS_MAX = 10_000, 128, 4_096
-_DRIFT_PARTS = 128  # or until a count that they rest on has changed by one part in so many
-# A value is common if so many of a sample have it.
+_DRIFT_PARTS = 128  # or until an underlying count has changed by more than 1 / _DRIFT_PARTS
+# Values count as common if they occur this number of times in a sample, on average.
 _COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}

@@ -55,15 +55,15 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["count_matches"]
 
-# So many rows are listed in the time that the fixed cost of a link or of a term takes.
+# The fixed cost of a link or a term, as the number of rows that can be listed in that time.
 _FIXED_ROWS = 2_000
 # From fewer nodes than this, ``ends.py`` finds the ends of a chain sooner.
 _FEW_SOURCES = 64
-# The first of so many matches is found sooner than all of them are counted by intersections.
+# From this number of matches, finding the first is faster than counting all by intersections.
 _MANY_MATCHES = 500
-# A relationship is measured in the time that so many of its matches are listed.
+# The cost of measuring one relationship, in listed matches.
 _MEASURED_ROWS = 3
-# An equality that fewer pairs pass is sooner hashed than tested for each pair that was counted.
+# Below this selectivity, a hash join is faster than testing the equality on each counted pair.
 _JOINED_SHARE = 0.05
 # The steps whose variables are never null.
 _MATCHING: tuple[type, ...] = (p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)

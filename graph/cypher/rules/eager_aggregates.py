@@ -35,7 +35,7 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["eager_aggregates"]
 
-# A branch must have so many rows for each of so many input rows.
+# The minimum fan-out of a branch (output rows per input row), and its minimum input rows.
 _FAN_OUT_MIN, _ROWS_MIN = 16, 16
 
 

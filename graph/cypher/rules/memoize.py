@@ -56,9 +56,9 @@ _ENTITIES_MIN = 2_000
 _WORK_MIN, _GAIN_MIN = 8.0, 3.0
 # A first step with less work leads to the node at which the work begins, which repeats more often.
 _FIRST_WORK_MIN = 2.0
-# A row of a search takes as long as so many of an expansion.
+# The cost of a row of a search, relative to a row of an expansion.
 _SEARCH_WORK = 4.0
-# Where the first row is enough, a branch with more is sooner left than finished.
+# If the first row is enough, stopping early beats finishing a branch with more rows than this.
 _FEW_ROWS = 16.0
 # Nodes with no more relationships in the mean count as having one.
 _ONE_DEGREE_MAX = 1.5

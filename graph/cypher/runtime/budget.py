@@ -38,11 +38,12 @@ TERMINATED = "Neo.ClientError.Transaction.Terminated"
 # An object in a column: the pointer and a small Python object. An estimate on the low side for
 # long strings, which is why budgets must leave room.
 _OBJECT_BYTES = 64
-# A statement reports to the shared memory when it holds so much more or less, and at each check
-# after so many.
+# A statement reports to the shared memory when its usage has changed by ``_REPORT_BYTES``, and at
+# every check once it has made ``_REPORT_CHECKS`` of them.
 _REPORT_BYTES = 1 << 20
 _REPORT_CHECKS = 8
-# Rows are not worth a file below one part in so many of the limit, and below this size.
+# Rows are not spilled while they are below both 1 / ``_SPILLED_PARTS`` of the memory limit and
+# ``_SPILLED_BYTES``.
 _SPILLED_PARTS, _SPILLED_BYTES = 64, 4 << 20
 
 
@@ -50,7 +51,7 @@ class Loan(Protocol):
     """A statement's part of the shared memory. It is given back when nothing refers to it."""
 
     def resize(self, size_bytes: int, /) -> None:
-        """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
+        """Set the size of the loan. Raises ``GraphError`` if the statement must stop."""
 
     def reserve(self, size_bytes: int, /) -> None:
         """Reserve ``size_bytes`` more for a moment, or release them with 0.
@@ -63,12 +64,12 @@ class SharedMemory(Protocol):
     """The memory that all statements of a server draw on."""
 
     refusing: bool  # whether even a small write must ask ``admit``
-    admit: Callable[[int], None]  # raises ``GraphError`` if the graph may not grow by so many bytes
+    admit: Callable[[int], None]  # raises ``GraphError`` if the graph may not grow by these bytes
 
     def borrow(self, owner: object, /) -> Loan: ...
 
     def spare_bytes(self) -> int:
-        """What statements can still take before one of them is stopped."""
+        """The bytes that statements can still allocate before one of them is stopped."""
 
 
 class Caller(NamedTuple):
@@ -91,12 +92,12 @@ class Caller(NamedTuple):
     aliases: tuple[str, ...] = ()  # the other names of the database
     metadata: dict[str, Any] | None = None  # in a trigger, of the transaction that has fired it
     roles: tuple[str, ...] = ()  # the user's, without PUBLIC
-    # In a trigger that has its owner's rights, whom the transaction that has fired it ran for.
+    # In a trigger that runs with its owner's rights: the caller of the triggering transaction.
     invoker: Caller | None = None
 
 
 class QueryLimits(Struct, eq=False, frozen=True):
-    """What one statement may use, and what it may call."""
+    """The resource limits and permissions of one statement."""
 
     # Gives seconds that only grow (time.monotonic); None: no deadline.
     clock: Callable[[], float] | None = None
@@ -110,7 +111,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
     chunk_rows: int = CHUNK_ROWS
     # Checks the rights of the user at each call of a procedure; None: everything is allowed.
     authorize: Authorize | None = None
-    # What all statements draw on, and by what it knows this one's transaction.
+    # The server's shared memory, and the key that identifies this statement's transaction there.
     memory: SharedMemory | None = None
     owner: object = None
     # Told how many rows a step is about to work on at once. It may raise ``LimitError``.
@@ -121,9 +122,9 @@ class QueryLimits(Struct, eq=False, frozen=True):
     restrictions: Restrictions | None = None
     # Whether it may store maps and nested lists as property values.
     nested_properties: bool = False
-    # Who runs the parts of a long read (``division.py``); None: it runs in one piece.
+    # The workers for a parallel read (``division.py``). With None, reads run serially.
     workers: Workers | None = None
-    # Where rows go that do not fit in memory, and how much of them; without either, it fails.
+    # The files and the disk limit for spilling. Without both, rows that exceed memory are an error.
     temporary_files: TemporaryFiles | None = None
     disk_bytes_max: int = 0
 
@@ -211,9 +212,9 @@ class Budget:
         return left if self._memory is None else min(left, self._memory.spare_bytes())
 
     def should_spill(self, needed_bytes: int, charged_bytes: int, share: float = 0.5) -> bool:
-        """Whether rows that need so much, of which a part is charged, should go to a file.
+        """Whether rows that need ``needed_bytes``, including ``charged_bytes``, should spill.
 
-        They may take a ``share`` of what others leave, or all of it if the disk has no room.
+        They may use ``share`` of the available memory, or all of it if the disk has no room.
         """
         if not self.may_spill or needed_bytes < min(self._max // _SPILLED_PARTS, _SPILLED_BYTES):
             return False
@@ -325,7 +326,7 @@ class Budget:
             memory.outer = None
 
     def admit(self, growth_bytes: int) -> None:
-        """Count a write that adds so much to the graph. Raises ``GraphError`` without room."""
+        """Account for the graph's growth by a write. Raises ``GraphError`` if there is no room."""
         if self._memory is not None and growth_bytes:
             self._written += growth_bytes
             self._memory.admit(self._written)
@@ -339,7 +340,7 @@ class Budget:
 
     @contextmanager
     def timebox(self, seconds: float) -> Iterator[None]:
-        """Stop what runs within after so many seconds, without an error, if there is a clock."""
+        """Stop the block after ``seconds``, without an error. This requires a clock."""
         before = self._clock, self._deadline
         limit = inf if self._time is None else self._time() + seconds
         if self._time is not None and (self._clock is None or limit < self._deadline):
@@ -367,7 +368,7 @@ class Budget:
         self._count(size_bytes)
 
     def expect(self, size_bytes: int, /) -> None:
-        """Raise ``LimitError`` unless there is room for what one operation needs meanwhile."""
+        """Raise ``LimitError`` unless a temporary allocation of this size fits."""
         if self.used_bytes + size_bytes > self._max or size_bytes > _REPORT_BYTES:
             try:
                 self._count(size_bytes)
@@ -375,13 +376,12 @@ class Budget:
                 self.used_bytes -= size_bytes
 
     def spent(self, size_bytes: int, /) -> None:
-        """Give back what was lent for values that are gone before their chunk is."""
+        """Release the lent memory of values that are freed before their chunk."""
         self.lent_bytes -= size_bytes
         self.release(size_bytes)
 
     def returned(self, size_bytes: int, holdings: int) -> None:
-        """Give back what was lent for a chunk, if nothing was charged since there were so many
-        ``holdings``."""
+        """Release a chunk's lent memory, unless ``charge`` has run since ``holdings`` was read."""
         if size_bytes and self.holdings == holdings:
             self.release(size_bytes)
 

@@ -1,4 +1,4 @@
-"""What evaluating an expression needs, and what a compiled expression is.
+"""Compiled expressions, and the context in which they are evaluated.
 
 ``compile_expression`` turns a syntax tree into a tree of small slotted ``Compiled`` objects,
 immutable and shared by all runs of a plan. ``evaluate(chunk, context)`` gives a vector as long as
@@ -71,9 +71,9 @@ CASE_COLUMN = "@case"
 # In the body of a comprehension or quantifier: the row that an element belongs to.
 ROW_COLUMN = "@row"
 _KEPT_COLUMNS = frozenset({CASE_COLUMN, ROW_COLUMN})
-# Characters or elements from which on a value counts, beside the chunk that it stands in.
+# A value with more characters or elements than this is charged separately from its chunk.
 LARGE_VALUE = 1_000
-# Rows between two looks at the deadline: in the beginning, and at most. One row needs none.
+# The initial and maximum number of rows between deadline checks. A single row needs no check.
 _FIRST_PIECE, _PIECE = 2, 256
 # Pieces of rows grow while they take less time than this.
 _PIECE_SECONDS = 0.004
@@ -121,13 +121,13 @@ class Budget(Protocol):
         """Count a large value that is made for one chunk."""
 
     def expect(self, size_bytes: int, /) -> None:
-        """Raise LimitError unless there is room for what one operation needs meanwhile."""
+        """Raise LimitError unless a temporary allocation of this size fits."""
 
     def seconds(self) -> float:
         """The time on the statement's clock."""
 
     def spent(self, size_bytes: int, /) -> None:
-        """Give back what was lent for values that are gone before their chunk is."""
+        """Release the lent memory of values that are freed before their chunk."""
 
     def release(self, size_bytes: int, /) -> None:
         """Count memory as given back."""
@@ -199,9 +199,9 @@ class Context:
     prepare: Callable[[str, bool], Any] | None = None
     # How many statements this one runs within.
     nesting: int = 0
-    # What the run has met that its client should know.
+    # Notifications for the client.
     notifications: list[Notification] = field(default_factory=list)
-    # Sums and averages fail at a float: in parts, they would round otherwise than in one piece.
+    # Makes sums and averages fail on floats, which a parallel run would round differently.
     refuses_float_sums: bool = False
 
     def virtual_ids(self) -> Iterator[int]:
@@ -222,7 +222,7 @@ class Context:
         return replace(self, cache={Context.virtual_ids: self.virtual_ids()})
 
     def notify(self, notifications: Iterable[Notification]) -> None:
-        """Add notifications to the result, each once and no more than a person reads."""
+        """Add notifications to the result, without duplicates, up to ``_NOTIFICATIONS_MAX``."""
         distinct = dict.fromkeys((*self.notifications, *notifications))
         self.notifications[:] = islice(distinct, _NOTIFICATIONS_MAX)
 
@@ -337,7 +337,7 @@ def counted_lists(lists: ListVector | None, context: Context) -> ListVector | No
 
 
 def counted(values: Iterable[Any], context: Context) -> list[Any]:
-    """The values, which are made meanwhile, within the statement's time and memory.
+    """Collect lazily computed values, checking the statement's deadline and memory budget.
 
     Long strings and lists are counted one by one, and the rest by a sample of each piece.
     """
@@ -362,7 +362,7 @@ def counted(values: Iterable[Any], context: Context) -> list[Any]:
 
 
 def in_pieces(rows: Iterable[_Row], context: Context) -> Iterator[Sequence[_Row]]:
-    """The rows, with a look at the deadline between pieces of them."""
+    """Yield the rows in batches, and check the deadline between batches."""
     rest = iter(rows)
     for size in _piece_sizes(context):
         piece = tuple(islice(rest, size))
@@ -392,9 +392,9 @@ def _piece_sizes(context: Context) -> Iterator[int]:
 
 
 def without_operands(result: Vector, lent_bytes: int, context: Context) -> Vector:
-    """The result of an operation, for whose operands so much was lent.
+    """Release the ``lent_bytes`` of an operation's operands, and return its result.
 
-    Only a list can hold on to a part of them.
+    They stay charged if the result has objects, since a list can refer to parts of the operands.
     """
     if lent_bytes and result.kind is not Kind.OBJECT:
         context.budget.spent(lent_bytes)

@@ -39,14 +39,14 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["Grouper", "RowGrouper", "first_rows", "value_counts"]
 
-# Up to so many rows are sooner made distinct by a dictionary.
+# Up to this number of rows, a dictionary is the faster way to remove duplicates.
 _FIRST_ROWS = 512
-# What a key of a group costs, roughly: in tables of integers, and in a dictionary.
+# The approximate bytes per group key: in tables of integers, and in a dictionary.
 _CODED_KEY_BYTES, _KEY_BYTES = 56, 120
 # Pairs are numbered like the cells of a table while that has few columns or few cells. Beyond that
 # the table has room for all codes at once.
 _NARROW_WIDTH, _SMALL_CELLS, _FULL_WIDTH = 8, 1 << 22, 1 << 31
-# So many strings are decoded between two chances for other threads.
+# The number of strings decoded in one batch. Other threads can run between batches.
 _DECODED_AT_ONCE = 16_384
 
 _pack_float, _unpack_bits = Struct("=d").pack, Struct("=q").unpack

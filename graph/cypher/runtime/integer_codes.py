@@ -19,12 +19,12 @@ __all__ = ["Codes", "Counter", "IntegerCodes"]
 
 # A chunk with fewer rows does not pay for a table.
 _TABLE_ROWS_MIN = 256
-# Integers are their own slots if they span no more than the largest of these: a few; so many for
-# each row so far, up to a limit; so many for each distinct one.
+# Integers index the table directly if their span is below the largest of: a fixed minimum, an
+# allowance per row seen (with a cap), and an allowance per distinct integer.
 _SPAN_MIN = 1 << 14
 _SPAN_PER_ROW, _SPAN_BY_ROWS_MAX = 128, 1 << 22
 _SPAN_PER_INTEGER = 8
-# A new table is filled in pieces, so that what this takes for a moment stays small.
+# A new table is filled in batches of this size, which keeps temporary arrays small.
 _MOVED_AT_ONCE = 65_536
 # Marks an empty slot of a hash table. As a key it has the last slot, which no probe reaches.
 _EMPTY = -(2**63)

@@ -1,4 +1,4 @@
-"""What a procedure is, and what it gets when it is called.
+"""The definition of a procedure, and the context of a call.
 
 A procedure takes values and gives rows. It reads the root and changes nothing, unless it says that
 it ``writes``. An engine may be given more of them than the built-in ones.
@@ -27,7 +27,7 @@ __all__ = ["NOT_FOUND", "Call", "Procedure", "Procedures", "Rows", "find_procedu
 
 NOT_FOUND = "Neo.ClientError.Procedure.ProcedureNotFound"
 
-# What a value of a kind is. Maps of options and the elements of lists are left to the procedure.
+# The Python types of each kind. The procedure itself checks option maps and list elements.
 _TYPES: dict[str, type | tuple[type, ...]] = {
     "boolean": bool,
     "float": (float, int),
@@ -46,9 +46,8 @@ Rows = Iterable[tuple[Any, ...]]
 class Call:
     """What ``compute`` may use besides its arguments.
 
-    Rows of one CALL share it, and the root is not changed meanwhile: what is expensive and the
-    same for several rows may be kept in ``memo``. ``wanted`` are the outputs that are yielded;
-    chunks need no others.
+    All rows of one CALL share this object, and the root does not change meanwhile, so expensive
+    results may be cached in ``memo``. ``wanted`` names the yielded outputs; chunks need no others.
     """
 
     root: GraphReads
@@ -57,7 +56,7 @@ class Call:
     memo: dict[str, Any] = field(default_factory=dict)
     # The run that the call belongs to, for procedures that evaluate functions or statements.
     execution: Any = None
-    # Of a procedure that writes: what it changes the graph with, and reads it through
+    # The object through which a writing procedure reads and changes the graph
     # (``operators/writes/procedure_writes.py``).
     changes: Any = None
 

@@ -33,7 +33,7 @@ class TemporaryFiles(Protocol):
         """A new, empty file. Raises ``GraphError``."""
 
     def has_room(self, size_bytes: int, /) -> bool:
-        """Whether so much could be written now."""
+        """Whether ``size_bytes`` could be written now."""
 
 
 class StatementFiles:

@@ -1,4 +1,4 @@
-"""What a statement asks of those who run its parts. Threads and processes are the caller's.
+"""The interfaces of the workers of a parallel read. The caller owns the threads and processes.
 
 The statement's own thread puts parts into a queue, and takes them out again when they are done. A
 worker may always hand a part back undone, and then the statement's thread runs it. So no failure of
@@ -26,7 +26,7 @@ class Part(Protocol):
         """
 
     def finish(self, worker: str, outcome: bytes) -> None:
-        """Take what another process has made of the task; nothing if it has handed it back."""
+        """Accept the result from another process. It is empty if the task was not completed."""
 
 
 class PartQueue(Protocol):

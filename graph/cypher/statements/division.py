@@ -37,16 +37,17 @@ __all__ = ["Division", "one_part"]
 LONG_SECONDS = 0.2
 # One with fewer expected rows in each of its steps is not tried on its first run.
 _MANY_ROWS = 500_000
-# A first run fills caches, which parts would be compared with. In so long a one they do not matter.
+# A first run fills caches, so it is a poor baseline for parts, unless it takes at least this time.
 _WARM_SECONDS = 5.0
-# The statement's thread takes about so long for a row of a part, and may take this share of all.
+# The time that the statement's thread needs to merge one row of a part, and the maximum share of
+# the total time that merging may take.
 _MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
 # Parts that repeat work must promise to end within this share of the time of one piece. They take
 # longer, since threads wait for the interpreter's lock, and the middle part has no hubs.
 _TIME_SHARE = 0.65
 # Parts that keep fewer cores busy may be slower than one piece, by the work that they repeat.
 _CLEAR_GAIN = 2
-# After dividing has not paid, so many runs are in one piece, and more after each further time.
+# The number of serial runs after dividing has not paid off. It doubles each time, up to a maximum.
 _PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
 
 
@@ -91,7 +92,7 @@ class _Timer:
 
 
 class _Trial:
-    """Judges parts for so many ``workers``, against the ``seconds`` of a run in one piece, or 0."""
+    """Compares parts on ``workers`` workers with the ``seconds`` of a serial run (0: unknown)."""
 
     __slots__ = ("_seconds", "_workers", "is_doubtful")
 

@@ -24,16 +24,17 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Matches", "matches"]
 
-# The arrays of so many rows stay in the second-level cache.
+# The rows of a batch, chosen so that its arrays stay in the second-level cache.
 _PIECE_ROWS = 1 << 15
-# A table of marks has one for each pair of nodes if that takes at most so many bytes for an entry.
-# Otherwise pairs share marks, and it has at least so many for an entry, up to its limit.
+# A lookup table has one flag for each pair of nodes if that takes at most ``_EXACT_BYTES`` per
+# entry. Otherwise pairs share flags, with at least ``_SHARED_BYTES`` per entry up to the table's
+# limit.
 _EXACT_BYTES, _SHARED_BYTES = 256, 16
 _TABLE_BYTES_MAX = 1 << 25
 
 
 class Matches(NamedTuple):
-    """``length`` rows: for some variables the places of their nodes, and products (None: all 1)."""
+    """A batch of matches: node positions by variable, and each row's product (None: all 1)."""
 
     places: dict[int, IntArray]
     values: Floats | None
@@ -65,7 +66,7 @@ def matches(network: Network, wanted: tuple[int, ...], room: Room) -> Iterator[M
 
 
 class _Lookup:
-    """Finds pairs among the entries of a factor. A table of marks turns most others away."""
+    """Looks up pairs in a factor. A table of flags rejects most absent pairs before the search."""
 
     __slots__ = ("_is_exact", "_keys", "_marks", "_values", "width")
 
@@ -116,7 +117,7 @@ class _Join:
         least = {variable: reduce(np.minimum, way.values()) for variable, way in ways.items()}
         variable = min(least, key=lambda variable: (least[variable].sum(), -len(ways[variable])))
         fewest = least[variable]
-        # One source for all rows spares a table of marks, if it does not walk much more.
+        # Using one source for all rows saves a lookup table. Do so unless it walks much more.
         totals = {source: degrees.sum() for source, degrees in ways[variable].items()}
         source = min(totals, key=totals.__getitem__)
         if 2 * totals[source] <= 3 * (fewest.sum() + rows.length):

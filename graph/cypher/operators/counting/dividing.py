@@ -24,9 +24,9 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Counts", "counted_in_pieces"]
 
-# A piece that does not fit is tried again with this part of its relationships.
+# When a piece does not fit, its maximum number of relationships is divided by this factor.
 _SHRINKING = 3
-# More pieces are not tried: each of them would reach most of the graph, as the whole does.
+# The maximum number of pieces. Smaller pieces would still each reach most of the graph.
 _PIECES_MAX = 256
 _PAGE_NODES = 1 << 16
 
@@ -51,7 +51,7 @@ def counted_in_pieces(
     execution: Execution,
     room: Room,
 ) -> Counts | None:
-    """What ``count`` gives for the ``given`` first nodes, or for all; None if there is no match.
+    """Run ``count`` in pieces over the ``given`` first nodes, or all. None means no match.
 
     Other nodes than the first may have a row from each piece.
 
@@ -97,7 +97,7 @@ def _fitting(counts: Iterator[Counts], room: Room) -> list[Counts]:
 def _beginnings(
     pattern: CountedPattern, given: Weights | None, execution: Execution, room: Room
 ) -> tuple[IntArray, IntArray]:
-    """The first nodes that may have relationships of the first link, and at most how many each."""
+    """The candidate start nodes of the first link, and an upper bound on the degree of each."""
     root, link = execution.context.root, pattern.links[0]
     label = next((label for node, label in pattern.labels if node == link.source), None)
     nodes, sizes = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]

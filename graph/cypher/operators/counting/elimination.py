@@ -37,7 +37,8 @@ __all__ = ["Axes", "counted", "pair_bounds", "simplify", "zero"]
 # The variables by which matches are counted, each with all nodes that it may have. A count is a
 # number, a vector or a sparse matrix, for no axis, for one and for two.
 Axes = Sequence[tuple[int, IntArray]]
-# A product with few cells adds up so many paths in the time that another takes to make an entry.
+# The number of paths that a product with few cells sums in the time that a larger product takes to
+# create one entry.
 _PATHS_PER_ENTRY = 8
 
 
@@ -48,7 +49,7 @@ def zero(axes: Axes) -> Any:
 
 
 def simplify(network: Network, kept: Sequence[int], room: Room) -> None:
-    """Sum out what can be, without a factor that is larger than those which it replaces."""
+    """Eliminate variables while the new factor is no larger than the factors that it replaces."""
     while True:
         room.check()
         network.sum_leaves(kept)
@@ -62,7 +63,7 @@ def simplify(network: Network, kept: Sequence[int], room: Room) -> None:
 
 
 def counted(network: Network, axes: Axes, room: Room) -> Any:
-    """The count of a network, which is used up."""
+    """Compute the count of a network. This consumes the network."""
     kept = [variable for variable, _ in axes]
     with room.scope():
         network.sum_leaves(kept)
@@ -90,7 +91,7 @@ def counted(network: Network, axes: Axes, room: Room) -> Any:
 
 
 def pair_bounds(network: Network, one: int, other: int) -> Floats:
-    """For each node of ``one`` in an aligned network, at most how many of ``other`` go with it."""
+    """Bound the number of ``other`` nodes paired with each ``one`` node of an aligned network."""
     most = float(len(network.weights[other].nodes))
     bounds: dict[int, Floats | None] = {other: None}
     queue = [other]

@@ -1,8 +1,8 @@
 """The factors of a count: a number for each node, and one for each pair of nodes.
 
-A factor names its nodes by ascending ids, so it is as large as what it says, whatever the graph's
-size. A node or pair that it lacks has the number 0. Numbers are floats, which hold integers exactly
-below ``EXACT_MAX``. SciPy is imported by the first count, because that takes 0.1 s.
+A factor lists its nodes by ascending id, so its size does not depend on the size of the graph. An
+absent node or pair has the value 0. Values are floats, which hold integers exactly below
+``EXACT_MAX``. SciPy is imported by the first count, because that takes 0.1 s.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ Floats = npt.NDArray[np.float64]
 Sparse = Any  # a CSR array of SciPy
 
 EXACT_MAX = 2.0**53
-# So many cells of a table by id are filled in the time that one id is searched for.
+# The number of lookup table cells that can be filled in the time of one binary search.
 _CELLS_PER_ID = 32
 
 
@@ -34,7 +34,7 @@ def csr(values: Floats, columns: Any, starts: Any, width: int) -> Sparse:
 
 
 def sparse_of(values: Floats, rows: Any, columns: Any, shape: tuple[int, ...]) -> Sparse:
-    """The matrix with these entries, of which those in one cell are added."""
+    """Build a sparse matrix. Entries for the same cell are summed."""
     from scipy.sparse import csr_array
 
     return csr_array((values, (rows, columns)), shape=shape)

@@ -34,15 +34,16 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = ["CompiledPattern", "Factors"]
 
-# Candidates are tested in chunks of so many rows, since they have few columns.
+# The chunk length for testing candidates. It is large because they have few columns.
 _TESTED_ROWS = 1 << 17
-# Rows are copied out of a matrix if they are at most this part of it, judged by a sample. Otherwise
-# it is sooner multiplied whole. A larger part is copied if that spares tests of its targets.
+# Rows are copied out of a matrix if a sample puts them below 1 / ``_COPIED_SHARE`` of its entries.
+# Otherwise multiplying the whole matrix is faster. ``_TESTED_SHARE`` applies instead if copying
+# saves tests of the targets, or if the pattern is counted in pieces.
 _COPIED_SHARE, _TESTED_SHARE = 12, 2
 _SAMPLED_NODES = 256
-# What each relationship of a link takes that is a variable: its ids, and a row in two factors.
+# The bytes per relationship of a link that becomes a variable: ids, and a row in two factors.
 _OPENED_BYTES = 64
-# Links that are one relationship: the number of each, and whether it lies the other way round.
+# Links that match the same relationship: the number of each, and whether it is reversed.
 Members = tuple[tuple[int, bool], ...]
 Terms = Mapping[Term, int]
 
@@ -97,7 +98,7 @@ class Factors:
         room: Room,
         is_piece: bool = False,
     ) -> None:
-        """``is_piece``: there are many like it, so none should take a pass over a whole matrix."""
+        """``is_piece`` marks one of many pieces, which should avoid a pass over a whole matrix."""
         self._compiled, self._room, self._is_piece = compiled, room, is_piece
         terms = compiled.terms_in(execution.context.root)
         if terms is None:
@@ -106,7 +107,7 @@ class Factors:
         size = execution.chunk_rows
         size = _TESTED_ROWS if size > CHUNK_ROWS else size  # else its values may be large
         self._execution = replace(execution.alone(), chunk_rows=size)
-        self._matrices: dict[int, AdjacencyMatrix] = {}  # of the links that have one of the store
+        self._matrices: dict[int, AdjacencyMatrix] = {}  # the store's matrices, by link
         links, names = compiled.pattern.links, compiled.pattern.nodes
         self._ends = [(names.index(link.source), names.index(link.target)) for link in links]
         self._pairs: dict[Members, Pairs] = {}
@@ -166,7 +167,7 @@ class Factors:
         return network, self._columns(number, edges, dict(members)[number])
 
     def values(self, value: Compiled, rows: Chunk) -> Vector:
-        """What an expression gives for each of some rows."""
+        """Evaluate an expression for each row."""
         found = []
         for part in self._evaluated(value, rows):
             self._room.hold(vector_bytes(part))
@@ -221,7 +222,7 @@ class Factors:
         return Weights.of(nodes, totals if totals.max() > 1 else totals > 0)
 
     def _narrow(self, number: int, loaded: int) -> None:
-        """Where a link leaves less than half of an end's nodes, drop the others, and go on."""
+        """If a link keeps under half of an end's nodes, drop the rest and propagate the change."""
         if self._compiled.pattern.links[number].role == "none":
             return
         ends, pairs = self._ends[number], self._pairs[((number, False),)]
@@ -248,7 +249,7 @@ class Factors:
         return self._loops[members]
 
     def _ways(self, members: Members) -> tuple[list[Link], list[Direction], Direction]:
-        """Some links, the direction of each as the first one lies, and the one that fits all."""
+        """The links, their directions relative to the first, and the direction that fits all."""
         links = [self._compiled.pattern.links[number] for number, _ in members]
         ways = [
             flipped(link.direction) if is_turned else link.direction
@@ -257,7 +258,7 @@ class Factors:
         return links, ways, next((w for w in ways if w is not Direction.BOTH), Direction.BOTH)
 
     def _pairs_of(self, members: Members) -> Pairs:
-        """The relationships that fit all of some links, as they lie for the first of those."""
+        """The factor of the relationships that match all ``members``, oriented like the first."""
         if members in self._pairs:
             return self._pairs[members]
         links, ways, direction = self._ways(members)
@@ -312,7 +313,7 @@ class Factors:
         return pairs
 
     def _fitting(self, members: Members, nodes: IntArray | None) -> Iterator[Edges]:
-        """The relationships of some nodes, or of all, that fit all of some links."""
+        """Yield the relationships of ``nodes`` (None: all nodes) that match all ``members``."""
         links, _, direction = self._ways(members)
         for edges in self._edges(nodes, direction, common_types(links)):
             for number, is_turned in members:

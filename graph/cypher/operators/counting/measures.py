@@ -25,7 +25,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["Measurer"]
 
-# To subtract terms would round floats, unless they are whole multiples of this, as 3.5 is.
+# Subtracting terms would round floats, unless they are multiples of this unit, as 3.5 is.
 _FLOAT_UNIT = 2.0**-10
 
 
@@ -40,7 +40,7 @@ class _Part(NamedTuple):
 
 
 class Measurer:
-    """Aggregates for the nodes of the variable ``axis`` that have matches, as many as ``counts``.
+    """Computes aggregates for the nodes of ``axis``, whose match counts are in ``counts``.
 
     ``networks`` has the terms that may have matches, the whole pattern first.
     """
@@ -114,7 +114,7 @@ class Measurer:
         return self._counts if all(map(np.all, present)) else self._weighed(parts, present)
 
     def _sum(self, parts: list[_Part], values: list[Vector]) -> Vector:
-        """Null where there is no value."""
+        """The sum for each node, or null for a node without values."""
         kinds = {vector.kind for vector in values if not vector.null_mask().all()}
         if not kinds:
             return Vector.nulls(Kind.INT, len(self._nodes))
@@ -151,7 +151,7 @@ class Measurer:
         return values.take(np.where(is_found, order.take(found), is_null.argmax()))
 
     def _weighed(self, parts: list[_Part], numbers: Sequence[Floats | BoolArray]) -> Floats:
-        """The count in which each node of the measured variable counts as its number."""
+        """The count with each node of the measured variable weighted by its ``numbers`` entry."""
         total = np.zeros(len(self._nodes))
         for part, own in zip(parts, numbers, strict=True):
             network = part.network.copy()

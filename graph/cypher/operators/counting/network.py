@@ -45,7 +45,7 @@ class Network:
         self.weights[variable] = self.weights[variable].times(weights)
 
     def link(self, one: int, other: int, pairs: Pairs) -> None:
-        """Add a factor between two variables, which multiplies one that is there."""
+        """Add a factor between two variables. An existing factor is multiplied by it."""
         known = self.links[one].get(other)
         if known is not None:
             sources, targets = (

@@ -45,7 +45,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["CountMatchesOperator"]
 
-# A batch of input rows takes at most this part of the memory that is left, and so many bytes.
+# An input batch ends at 1 / ``_BATCH_SHARE`` of the remaining memory, or at ``_BATCH_BYTES_MAX``.
 _BATCH_SHARE = 16
 _BATCH_BYTES_MAX = 1 << 26
 
@@ -164,7 +164,7 @@ class CountMatchesOperator(Operator):
         axes: Sequence[str],
         counts: Counts,
     ) -> Iterator[Chunk]:
-        """Each input row with the counts of its first node; ``firsts`` has these, ``numbered``."""
+        """Join each input row with its first node's counts. ``firsts`` comes from ``numbered``."""
         heads = np.flatnonzero(np.diff(counts.nodes[0], prepend=-1))
         found = places_in(counts.nodes[0].take(heads), firsts[0]).take(firsts[1])
         some = np.flatnonzero(found >= 0)

@@ -9,7 +9,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 
 __all__ = ["CannotCountError", "NoRoomError", "Room"]
 
-# An entry of a sparse product takes so much while it is made and added to others.
+# The peak memory for one entry of a sparse product, while it is computed and added to others.
 _ENTRY_BYTES = 96
 # A product cannot be interrupted, and larger ones are no faster.
 _ENTRIES_MAX = 1 << 19
@@ -24,9 +24,10 @@ class NoRoomError(CannotCountError):
 
 
 class Room:
-    """What a count holds. It leaves as much again for passing arrays and for other operators.
+    """Tracks the memory of a count, and leaves as much free for temporaries and other operators.
 
-    Once rows ``have_left``, the count can no longer be given up, and may take all that is left.
+    Once rows have been yielded (``have_left``), the count cannot fall back to listing, and may use
+    all remaining memory.
     """
 
     __slots__ = ("_budget", "_held_bytes", "check", "have_left")
@@ -53,7 +54,7 @@ class Room:
 
     @contextmanager
     def scope(self, *, of_all: bool = False) -> Iterator[None]:
-        """Release at the end what was held; ``of_all``: also what failed operators have left."""
+        """Release the block's memory on exit. ``of_all`` includes that of failed operators."""
         before, used_bytes = self._held_bytes, self._budget.used_bytes
         try:
             yield

@@ -98,7 +98,7 @@ class Accumulator:
         self._execution.budget.release(state.charged_bytes())
 
     def charged_bytes(self) -> int:
-        """What is still charged for values that are in the results."""
+        """The bytes still charged for values in the results."""
         return self._state.charged_bytes()
 
 

@@ -1,4 +1,4 @@
-"""What chunks weigh in memory, and their bytes in a temporary file.
+"""Estimates the memory of chunks, and serializes them for temporary files.
 
 A column keeps its form: numbers are arrays, stored strings stay codes, and dates, lists and maps
 are the vectors that they consist of. Only the statement that wrote the bytes reads them. So they
@@ -41,9 +41,10 @@ __all__ = ["ColumnCodec", "is_stored_text"]
 _VECTOR_BYTES, _STRING_BYTES, _ELEMENT_BYTES = 200, 64, 32
 # Objects are weighed by a sample of rows, and of the members of each list or map.
 _SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
-# A table of lists is pinned if each list stands in so many chunks, or, if it is long, so many rows.
+# A table of lists is pinned once its lists occur in this number of chunks on average. If it has a
+# long list, this number of rows per list in one chunk is enough.
 _SHARING_ROWS = 8
-# Shared values may take one part in so many of the memory that is left.
+# Pinned shared values may use 1 / ``_PINNED_PARTS`` of the remaining memory.
 _PINNED_PARTS = 4
 # Extension types of MessagePack, beside those of ``part_codec.py``.
 _PINNED, _TEXT = 64, 65
@@ -124,7 +125,7 @@ class ColumnCodec:
         return size if size > LARGE_VALUE * len(vector) else 0
 
     def mean_bytes(self, vector: Vector) -> int:
-        """What a value of a column takes as an object, by a sample."""
+        """The mean size of a column's values as Python objects, estimated from a sample."""
         values = _sample(vector).data.tolist()
         return self._values_bytes(values) // max(len(values), 1)
 

@@ -184,7 +184,7 @@ class DistinctRows:
 
     @property
     def is_due(self) -> bool:
-        """Whether so many rows are deferred that they may be enough for the reader."""
+        """Whether enough rows are deferred that they may satisfy the reader's limit."""
         return self._deferred is not None and 0 < self._due_rows <= self._deferred.count
 
     def catch_up(self, sizes: Iterator[int]) -> Iterator[Chunk]:

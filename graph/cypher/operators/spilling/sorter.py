@@ -28,11 +28,12 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 __all__ = ["Sorter", "batches", "lent"]
 
-# So many runs are merged at once. Their blocks take less memory than one run did.
+# The fan-in of a merge, and the target number of blocks in a run. The blocks that a merge holds
+# take less memory than one run did.
 _RUNS_MAX, _RUN_BLOCKS = 32, 64
 # A smaller block is not worth its calls, and a larger one holds the interpreter's lock too long.
 _BLOCK_BYTES_MIN, _BLOCK_BYTES_MAX = 4 << 10, 4 << 20
-# A merge looks at so many rows of each block to see how far it can go.
+# The number of rows that a merge samples from each block to find how far it can advance.
 _PROBES = 16
 # Rows that operators do not pass on come in chunks of at most this size.
 _INNER_ROWS = 4 * CHUNK_ROWS
@@ -47,7 +48,7 @@ class _Block(NamedTuple):
 class Sorter:
     """Takes chunks with the same columns, and gives their rows in the order of ``items``.
 
-    ``row_bytes`` is what the reader will need for each row of a chunk that it gets.
+    ``row_bytes`` is the additional memory that the consumer needs for each output row.
     """
 
     def __init__(self, budget: Budget, items: SortItems = (), row_bytes: int = 0) -> None:
@@ -55,7 +56,7 @@ class Sorter:
         self._codec = ColumnCodec(budget)
         self.held: list[Chunk] = []  # the rows that are in no run
         self.count = 0  # of all rows
-        # What is charged for the held rows, and what they take while they are sorted and read.
+        # The bytes charged for the held rows, and the bytes needed to sort and read them.
         self._charged_bytes = self._needed_bytes = 0
         self._file: TemporaryFile | None = None
         self._runs: list[list[_Block]] = []
@@ -264,7 +265,7 @@ def batches(chunks: Iterable[Chunk], name: str) -> Iterator[tuple[bool, Chunk]]:
 def lent(chunks: Iterable[Chunk], budget: Budget) -> Iterator[Chunk]:
     """Pass on rows that were held. Their large values stay counted if an operator holds them.
 
-    Unless they come from a file, no more of them is new than expressions have made.
+    Unless the statement has spilled, the charge is capped at the bytes that expressions allocated.
     """
     codec, counted = ColumnCodec(budget), 0
     for chunk in chunks:

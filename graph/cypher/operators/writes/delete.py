@@ -23,12 +23,12 @@ __all__ = ["DeleteOperator"]
 
 # Entities in one step of the write set. Every server needs memory for one step at a time.
 _STEP_ROWS = 65_536
-# What it takes to find the distinct ones among ids, and to delete an entity, for each of them.
+# The memory per id for deduplication, and per entity for deletion.
 _JOINED_BYTES, _DELETED_BYTES = 24, 100
 
 
 class DeleteOperator(Operator):
-    """Deletes what the expressions give; null and what is deleted already are passed over."""
+    """Deletes the entities that the expressions return. Skips nulls and deleted entities."""
 
     __slots__ = ("detach", "expressions", "input")
 

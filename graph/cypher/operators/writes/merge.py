@@ -60,9 +60,9 @@ __all__ = [
 ]
 
 SEMANTIC_ERROR = "Neo.ClientError.Statement.SemanticError"
-# What the keys, tables and lists of a MERGE of many rows take for each row.
+# The memory per row of the keys, tables and lists of a batched MERGE.
 _ROW_BYTES = 850
-# Up to this degree, a node's relationships of all types are sooner read than those of one.
+# Up to this degree, reading a node's relationships of all types is faster than reading by type.
 _ALL_TYPES_DEGREE_MAX = 512
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
@@ -196,8 +196,8 @@ class BatchMergeOperator(Operator):
     def joined(self, execution: Execution, chunk: Chunk) -> tuple[Chunk, list[bool]] | None:
         """Each row with what it has found or created, and which rows have created it.
 
-        ``None``, with nothing done: the rows must go one by one. Many rows are joined in parts,
-        since each makes several Python objects, and no other thread runs while those are freed.
+        Returns None, without any change, if the rows must run one by one. Many rows are joined in
+        batches, since each creates several Python objects, and freeing those blocks other threads.
         """
         columns = self._pattern_values(execution, chunk)
         if not self.actions.keep(execution, chunk, columns):

@@ -1,8 +1,8 @@
-"""What procedures do to the graph, one entity at a time.
+"""Batches the writes of procedures.
 
-A procedure that writes says what happens to one node or relationship after the other; ``Changes``
-puts what is alike into common operations of a write set, which is applied before anybody reads the
-graph again. So ten thousand rows that each create a node leave one operation in the log.
+A procedure changes one node or relationship at a time. ``Changes`` combines similar changes into
+single operations of a write set, which is applied before the graph is next read. So ten thousand
+rows that each create a node leave one operation in the log.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Changes"]
 
-# Entities that wait for a common operation at most.
+# The maximum number of pending changes before a flush.
 _PENDING_MAX = 10_000
 _Key = tuple[Any, ...]
 
@@ -39,7 +39,7 @@ class Changes:
         self._execution = execution
         self._context = execution.context
         self._writer = writer_of(execution)
-        # What happens -> ids, and values or ends where there are any.
+        # For each kind of change: the ids, with their values or end nodes if any.
         self._pending: dict[_Key, list[Any]] = {}
         self._phase = ""
         self._rows = 0
@@ -130,7 +130,7 @@ class Changes:
         self._writer.apply(step)
 
     def apply(self, step: WriteSet) -> None:
-        """Do what a write set says, after all that was done so far."""
+        """Flush the pending writes, and then apply a write set."""
         self.flush()
         self._writer.apply(step)
 
@@ -152,7 +152,7 @@ class Changes:
         self._writer.apply(step)
 
     def _add(self, phase: str, key: _Key, row: _Key) -> None:
-        # What happens in one phase has the same result in any order.
+        # The changes of one phase can be applied in any order.
         if phase != self._phase or self._rows >= _PENDING_MAX:
             self._execution.budget.check()
             self.flush()

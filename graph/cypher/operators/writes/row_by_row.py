@@ -19,12 +19,12 @@ from rayft.graph.values.vector import Chunk
 
 __all__ = ["RowByRow"]
 
-# Fewer rows do not pay for generating a function. The first piece has so many, and the next ones
-# double, so that little is lost with a piece that is given up.
+# Fewer rows do not pay for generating a function. This is also the size of the first batch. Later
+# batches double in size, so that an abandoned batch wastes little work.
 _ROWS_MIN = 8
 # Some reads of an overlay look at all of its changes.
 _ROWS_MAX = 128
-# After so many pieces in a row were given up, the operators run the rest of the chunk.
+# After this number of consecutive abandoned batches, the operators run the rest of the chunk.
 _FAILURES_MAX = 2
 
 

@@ -85,7 +85,7 @@ class StatementWriter:
         if step.empty:
             return
         self._budget.before_rows(step.rows)
-        # Before it is applied: its values would stay in heaps that other roots share.
+        # Check for memory first: once applied, values stay in heaps that other roots share.
         self._budget.admit(growth_bytes(stored_root(self.root), step))
         self.applied += 1
         try:

@@ -1,10 +1,9 @@
 """SET and REMOVE, as if row after row ran through all items.
 
-Rows that cannot notice one another run together, an item at a time. Rows notice one another when
-one writes an entity that another reads or writes too. Such rows go in *waves*: where every item
-writes and reads one variable only, the k-th row of each entity goes in the k-th wave; in the rare
-rest each row is a wave of its own. ``SET n.count = n.count + 1`` over rows that repeat ``n`` thus
-counts every row.
+Independent rows run together, one item at a time. Rows conflict if one writes an entity that
+another reads or writes. Conflicting rows run in *waves*. If all items write and read only one
+variable, the k-th row of each entity runs in the k-th wave. In the rare other cases, each row is
+its own wave. So ``SET n.count = n.count + 1`` counts every row, even if ``n`` repeats.
 """
 
 from __future__ import annotations
@@ -228,7 +227,7 @@ def _add(
     """Add what one item writes to ``ids`` (one for each row of the chunk) to ``pending``."""
     counters = writer_of(execution).counters
     if counters.nodes_deleted or counters.relationships_deleted:
-        # What the statement itself has deleted takes properties and forgets them, as in Neo4j.
+        # Property writes to entities that this statement has deleted are ignored, as in Neo4j.
         root = execution.context.root
         alive = root.nodes_alive(ids) if kind is Kind.NODE else root.relationships_alive(ids)
         if not alive.all() and step.action not in ("add_labels", "remove_labels"):

@@ -25,7 +25,7 @@ from rayft.graph.cypher.syntax.variables import (
 
 __all__ = ["automaton_of"]
 
-# Each repetition that a lower bound demands takes states of its own, up to so many.
+# The maximum number of repetitions of a lower bound that are unrolled into their own states.
 _COPIES_MAX = 4
 
 

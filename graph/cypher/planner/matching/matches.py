@@ -19,7 +19,7 @@ from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
 __all__ = ["apart_from_rows", "continues_pattern", "may_join"]
 
-# For so many rows, one search for all paths costs less than one for a part of them for each row.
+# From this number of rows, one search for all paths is cheaper than a narrower search per row.
 _MANY_ROWS = 10
 
 

@@ -91,13 +91,13 @@ _ALIKE = 10.0
 # With more starts, those with long scans are not looked at.
 _COMPARED_MAX = 32
 
-# A lookup that is expected to find at most so many is like one by a unique key.
+# A lookup with at most this estimated number of rows is treated like one by a unique key.
 _SINGLE_ROWS = 1.5
 # Another way than the plain one is taken if it is expected to cost less by this factor.
 _CLEARLY = 2.0
 # A scan can stop at a LIMIT or give an order, so a semi-join must save much more.
 _SEMI_JOIN_GAIN = 4.0
-# What a row in the table of a hash join costs, if one that an index finds costs 1.
+# The cost of a row in a hash join's table, relative to a row from an index lookup.
 _HASHED = 3.0
 # Rows expected in the argument of an inner plan.
 _OUTER_ROWS = 10.0
@@ -374,7 +374,7 @@ class PatternSolver:
         return self.estimates.fan_out(edge, self._source(edge))
 
     def _worth_finding(self, edge: Edge) -> bool:
-        """Whether the free end of a search has so few nodes that they should be found first.
+        """Whether the free end of a search has few enough candidates to look them up first.
 
         A search from one end sees all that can be reached; one between two nodes sees little.
         """
@@ -690,7 +690,7 @@ class PatternSolver:
         return alone if self.plan.rows > 1 and (is_filtered or is_range) else set()
 
     def _cheaper_joined(self, lookup: AccessPath) -> bool:
-        """Whether a lookup for each row finds so much more than a hash join would give."""
+        """Whether a hash join is cheaper than a lookup for each row."""
         keys = self.graph.join_keys(self.bound, {lookup.variable})
         if not keys or lookup.entity != NODE or lookup.rows <= _SINGLE_ROWS:
             return False
