@@ -1,4 +1,4 @@
-"""Rows by columns, for clients that asked for them: what RECORD messages say, in a few buffers.
+"""Columnar results for clients that ask for them: the data of RECORD messages in a few buffers.
 
 A COLUMNS message stands for as many RECORD messages as it has rows. Only Rayft's own handle asks
 for it (``patch_bolt`` in HELLO, ``Dialect.columns``), and takes both. It is a PackStream structure:
@@ -109,7 +109,7 @@ def _encode(column: Vector | list[Any], count: int) -> list[Any]:
     if isinstance(column, Vector):
         kind = _OF_VECTOR.get(column.kind)
         if kind is not None:
-            # What lies under a null may be the value of another row, which was not asked for.
+            # The slot of a null may hold another row's value, which must not be sent.
             data = column.data
             if column.valid is not None:
                 data = np.where(column.valid, data, data.dtype.type(0))

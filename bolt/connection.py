@@ -20,8 +20,8 @@ failure like one that could not be carried out. Any other violation by the peer 
 The connection is DEFUNCT then: write the error's ``farewell``, close.
 
 What must never happen: a request handed out in a state that does not allow it; an answer to the
-wrong request; READY without authentication; memory that a peer decides (``queue_full`` says when
-to stop reading, every message is bounded by :mod:`bolt.limits`).
+wrong request; READY without authentication; memory use that a peer controls (``queue_full`` says
+when to stop reading, every message is bounded by :mod:`bolt.limits`).
 """
 
 from __future__ import annotations
@@ -384,7 +384,7 @@ class ServerConnection:
         self._in_flight = self._row = None
 
     def keep_alive(self) -> bytes:
-        """An empty chunk, which says no more than that somebody is there; nothing if none is due.
+        """An empty chunk as a keep-alive, or no bytes if none is due.
 
         It may be written wherever a message may begin.
         """

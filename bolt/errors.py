@@ -1,4 +1,4 @@
-"""What can go wrong in Bolt, and whose fault it is.
+"""Bolt's errors, classified by the side that is at fault.
 
 ::
 

@@ -12,7 +12,7 @@ from typing import Final
 
 __all__ = ["MEANINGS", "chain"]
 
-# What each status is in particular.
+# The description of each status.
 MEANINGS: Final = {
     "08N03": "failed to enforce access mode",
     "08N06": "protocol error",

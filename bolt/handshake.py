@@ -139,7 +139,7 @@ def read_choice(
 def no_common_version(
     slots: bytes, preference: Sequence[tuple[int, int]] = PREFERENCE
 ) -> RemoteProtocolError:
-    """What to say, and to send, when ``choose`` found nothing."""
+    """The error, with its final bytes to send, for when ``choose`` finds no version."""
     return RemoteProtocolError(
         f"the client offers no version of Bolt that this server speaks ({_listed(preference)}): "
         f"offered {slots.hex(' ', 4)}",

@@ -71,7 +71,7 @@ _UNIX_EPOCH_ORDINAL = 719_163  # of 1970-01-01, where 0001-01-01 is 1
 _ORDINAL_MAX = 3_652_059  # of 9999-12-31
 _NANOS = 1_000_000_000
 _DAY_SECONDS = 86_400
-_OFFSET_SECONDS_MAX = 18 * 3600  # what Neo4j and the engine take
+_OFFSET_SECONDS_MAX = 18 * 3600  # the limit of Neo4j and of the engine
 _POINTS: dict[int, tuple[type[Point], int]] = {
     7203: (CartesianPoint, 2),
     9157: (CartesianPoint, 3),
@@ -248,7 +248,7 @@ def _vector_fields(vector: NumberVector) -> _Fields:
 
 
 def _placeholder(value: NumberVector | UUID) -> dict[str, str]:
-    """What stands for a value that the client cannot read; see ``unreadable``."""
+    """A placeholder for a value that the client cannot read; see ``unreadable``."""
     if isinstance(value, UUID):
         kind = f'UUID("{value}")'
     else:
@@ -277,7 +277,7 @@ def unreadable(records: bytes, dialect: Dialect) -> bool:
 
 
 def parameter_hook(dialect: Dialect) -> StructureHook:
-    """For values from a client: temporal and spatial ones. The hook raises ``ParameterError``."""
+    """A hook that decodes a client's temporal and spatial values, or raises ``ParameterError``."""
     return _scalar_hook(dialect.utc, dialect.vectors, True)
 
 
@@ -381,7 +381,7 @@ def _native(seconds: int) -> datetime:
 def _corrects(exact: datetime, by_pytz: datetime) -> bool:
     """Whether ``pytz``, which knows only the years from 1901 to 2037, has a wrong offset.
 
-    It also rounds local mean time to minutes. That stays, since ``neo4j.time`` needs it so.
+    ``pytz`` also rounds local mean time to minutes. That is kept, since ``neo4j.time`` needs it.
     """
     offset = exact.utcoffset()
     return offset != by_pytz.utcoffset() and offset is not None and not offset.seconds % 60
@@ -434,7 +434,7 @@ def _read_given_point(srid: int, *coordinates: float) -> Point:
     return type(point)(checked_coordinates(coordinates, geographic=isinstance(point, WGS84Point)))
 
 
-# Of each type of numbers, in the order of ``COORDINATE_TYPES``.
+# The marker of each coordinate type, in the order of ``COORDINATE_TYPES``.
 _VECTOR_MARKERS = (b"\xc8", b"\xc9", b"\xca", b"\xcb", b"\xc6", b"\xc1")
 
 
@@ -466,7 +466,7 @@ _DATETIMES_LEGACY: dict[int, _Reader] = {
 
 @cache
 def graph_hook(dialect: Dialect) -> StructureHook:
-    """For values that come from a server: nodes, relationships and paths as well.
+    """A hook that decodes a server's values, including nodes, relationships and paths.
 
     The hook raises ``ParameterError`` for a structure that no server of ours writes.
     """
@@ -490,7 +490,7 @@ def graph_hook(dialect: Dialect) -> StructureHook:
 
 
 def _database(element_ids: list[Any]) -> tuple[str, ...]:
-    """What the element id of a structure, if it has one, says of the database."""
+    """The database named in a structure's element id; empty if it has no element id."""
     if not all(type(element_id) is str for element_id in element_ids):
         raise ParameterError("an element id is not a string")
     return tuple(map(database_of, element_ids))

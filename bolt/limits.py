@@ -27,9 +27,9 @@ class Limits:
     message_bytes_max: int
     # Containers (message, map, list, structure) inside one another.
     depth_max: int
-    # Items of lists, entries of maps and fields of structures in one message, all levels
-    # together. What a container takes in memory has no relation to what it takes on the wire: an
-    # empty list is one byte there and 56 here.
+    # Items of lists, entries of maps and fields of structures in one message, all levels together.
+    # A container's size in memory is unrelated to its size on the wire: an empty list is one byte
+    # on the wire and 56 in memory.
     elements_max: int
     # Messages received and not yet asked for, above which ``ServerConnection.queue_full`` is true.
     queue_bytes_max: int
@@ -52,10 +52,10 @@ AUTHENTICATED = Limits(
     queue_bytes_max=32 * 1024 * 1024,
 )
 
-# What we send is bounded by the engine's budgets, not here, except for depth: a query can nest
-# lists without end (``reduce(a = [], i IN range(1, 100000) | [a])``), and drivers read
-# recursively. Twice the depth of a parameter leaves room for a parameter that comes back inside a
-# path inside a map.
+# Outgoing data is bounded by the engine's budgets, not here, except for depth: a query can nest
+# lists without end (``reduce(a = [], i IN range(1, 100000) | [a])``), and drivers read recursively.
+# Twice the depth of a parameter leaves room for a parameter that comes back inside a path inside a
+# map.
 PACK_DEPTH_MAX = 128
 
 # For reading our own servers' records: anything they can write (message and row add two levels).
@@ -69,6 +69,6 @@ RESULTS = Limits(
 # Results open at once in one explicit transaction. Each holds a cursor and a snapshot on a server.
 STREAMS_MAX = 1_000
 
-# What a queued message costs beside its bytes (object headers, queue slot), so that a flood of
-# one-byte messages counts for what it takes.
+# The memory overhead of a queued message (object headers, queue slot), so that a flood of one-byte
+# messages is counted at its real size.
 QUEUED_MESSAGE_OVERHEAD_BYTES = 128

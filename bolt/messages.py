@@ -262,7 +262,7 @@ class ConnectionClosed:
 
 
 class Signal(IntEnum):
-    """What ``next_event`` returns when it has no event, and the reason."""
+    """The reason that ``next_event`` returns when it has no event."""
 
     NEED_DATA = 0
     PAUSED = 1
@@ -325,13 +325,13 @@ Response = HandshakeReply | Success | Failure | Ignored
 _AUTH_KEYS = ("scheme", "principal", "credentials", "realm", "parameters")
 _TAGS = {tag.value: tag for tag in RequestTag}
 # Drivers send the same few messages around every query, and these mean the same in all versions.
-# Whoever gets such a request shares it with others, and must not change its extra fields.
+# The parsed requests are cached and shared, so callers must not change their extra fields.
 _REPEATED = (Begin, Commit, Discard, Pull, Rollback)
 _SMALL: dict[bytes, Request] = {}
 _SMALL_COUNT_MAX, _SMALL_BYTES = 256, 96
 # Which of RUN's fields holds the parameters.
 _PARAMETERS = 1
-# What the extra fields of RUN and BEGIN may be, besides null, and in words.
+# The allowed type (besides null) of each extra field of RUN and BEGIN, and its name in errors.
 _KINDS: dict[str, tuple[type, str]] = {
     "bookmarks": (list, "a list of strings"),
     "db": (str, "the name of a database"),

@@ -1,4 +1,4 @@
-"""What the end of a result says beside its counters: whether there were rows, and notifications.
+"""The statuses and notifications in a result's summary, including whether there were rows.
 
 Up to Bolt 5.4 a client finds ``notifications``, if there are any. From 5.6 on it finds
 ``statuses``: always one for the result itself (``00000`` done; ``00001`` done, and nothing was
@@ -56,9 +56,9 @@ _CATEGORIES = {
 
 
 def chosen(extra: Mapping[str, Any], otherwise: int = 0) -> int:
-    """The choice in the extra fields of HELLO, BEGIN or RUN; ``otherwise`` where they have none.
+    """The notification filter in the extra fields of HELLO, BEGIN or RUN, or else ``otherwise``.
 
-    What we do not know (a severity or category of a newer client) switches nothing off.
+    An unknown severity or category, as from a newer client, disables nothing.
     """
     severity = extra.get("notifications_minimum_severity")
     disabled = extra.get(
@@ -92,7 +92,7 @@ def wanted(notifications: tuple[Notification, ...], choice: int) -> tuple[Notifi
 def ending(
     dialect: Dialect, result: int, notifications: tuple[Notification, ...] = ()
 ) -> dict[str, Any]:
-    """What belongs into the last SUCCESS of a result; ``result`` is ROWS, NO_ROWS or OMITTED."""
+    """The metadata for a result's last SUCCESS; ``result`` is ROWS, NO_ROWS or OMITTED."""
     if not dialect.statuses:
         return {"notifications": [_notification(n) for n in notifications]} if notifications else {}
     statuses: list[dict[str, Any]] = [*map(_status, notifications), _RESULTS[result]]

@@ -28,7 +28,7 @@ __all__ = ["FieldsFunction", "PackTable", "Packer", "list_header", "pack"]
 
 # Packs a value of one type; the second argument is how many levels of containers may still follow.
 PackFunction = Callable[[Any, int], bytes]
-# The same for a column of values of one type. None says that they are to be packed one by one.
+# Packs a column of values of one type, or returns None if they must be packed one by one.
 ColumnFunction = Callable[[Sequence[Any], int], list[bytes] | None]
 # A structure's fields, for a type that PackStream does not know.
 FieldsFunction = Callable[[Any], tuple[int, tuple[Any, ...]]]

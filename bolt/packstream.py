@@ -49,7 +49,7 @@ StructureHook = Callable[[int, list[Any]], Any]
 _read_u16 = Struct(">H").unpack_from
 _read_u32 = Struct(">I").unpack_from
 
-# By marker: what reads a number at the place of its marker, and the length of both.
+# For each marker: a function that reads the number at the marker's offset, and their joint length.
 _NUMBERS: dict[int, tuple[Callable[..., tuple[Any, ...]], int]] = {
     marker: (Struct(form).unpack_from, Struct(form).size)
     for marker, form in {0xC1: ">xd", 0xC8: ">xb", 0xC9: ">xh", 0xCA: ">xi", 0xCB: ">xq"}.items()
@@ -69,7 +69,7 @@ _read_floats = Struct(">" + _FLOATS * "xd").unpack_from
 
 
 class _Reading:
-    """What one call of ``unpack`` or ``skip`` carries through its recursion."""
+    """The state of one recursive call of ``unpack`` or ``skip``."""
 
     __slots__ = ("elements", "elements_max", "end", "hook")
 
@@ -99,8 +99,8 @@ def unpack(
 ) -> tuple[Any, int]:
     """Read one value at ``start``; return it and the offset behind it.
 
-    Structures are given to ``hook``, or become :class:`Structure`. What ``hook`` raises passes
-    through. Raises ``PackStreamError``.
+    Structures are given to ``hook``, or become :class:`Structure`. Exceptions from ``hook``
+    propagate. Raises ``PackStreamError``.
     """
     try:
         return _unpack(data, start, limits.depth_max, _Reading(len(data), limits, hook))
@@ -152,9 +152,9 @@ _KNOWN_MAPS_MAX, _KNOWN_MAP_BYTES_MAX = 256, 64
 
 
 def unpack_run(data: bytes, limits: Limits = AUTHENTICATED) -> list[Any] | None:
-    """What ``unpack_message`` makes of a usual RUN, with its parameters as bytes, but sooner.
+    """A fast path of ``unpack_message`` for a typical RUN, whose parameters stay bytes.
 
-    None for any other message, and for one that is wrong: ``unpack_message`` says what it is.
+    Returns None for any other or malformed message, which is left to ``unpack_message``.
     """
     try:
         marker = data[2]

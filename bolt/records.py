@@ -91,7 +91,7 @@ def _small_rows() -> tuple[bytes, ...]:
 
 @lru_cache(maxsize=64)
 def _heads(columns: int) -> tuple[bytes, ...]:
-    """What is in front of a row's values, by how many bytes these take: few, in most rows."""
+    """Precomputed record headers for short rows, indexed by the byte size of the row's values."""
     head = _RECORD + list_header(columns)
     return tuple((len(head) + size).to_bytes(2, "big") + head for size in range(SHORT_ROW_BYTES))
 
@@ -172,7 +172,7 @@ def decode_messages(data: bytes, dialect: Dialect) -> list[Success | Failure | I
 
 
 def decode_records(data: bytes, dialect: Dialect) -> list[list[Any]]:
-    """The rows of framed RECORD messages: what :func:`encode_records` made, as values again.
+    """Decode framed RECORD messages to rows: the inverse of :func:`encode_records`.
 
     Nodes, relationships and paths come back as ``graph.values``. Raises ``PackStreamError`` if
     there is anything else in ``data``, and ``ParameterError`` for a structure unknown to

@@ -110,7 +110,7 @@ _TABLE: Mapping[tuple[States, RequestTag], Transition] = MappingProxyType(
     }
 )
 
-# The same by state, and then by the byte of a message that holds its tag.
+# The transitions indexed by state, and then by a message's tag byte.
 ROWS_BY_TAG: Mapping[States, dict[bytes, Transition]] = {
     state: {bytes((tag,)): row for (start, tag), row in _TABLE.items() if start is state}
     for state in States

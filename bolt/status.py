@@ -77,7 +77,7 @@ __all__ = [
 REQUEST_INVALID = "Neo.ClientError.Request.Invalid"
 REQUEST_INVALID_FORMAT = "Neo.ClientError.Request.InvalidFormat"
 
-# Who may do what
+# Authentication and authorization
 UNAUTHORIZED = "Neo.ClientError.Security.Unauthorized"
 AUTHORIZATION_EXPIRED = "Neo.ClientError.Security.AuthorizationExpired"
 FORBIDDEN_IN_TRANSACTION = "Neo.ClientError.Transaction.ForbiddenDueToTransactionType"
@@ -281,7 +281,7 @@ _PLACE = re.compile(r"\(line (\d+), column (\d+) \(offset: (\d+)\)\)")
 
 
 def gql_failure(code: str, message: str, detail: str = "") -> dict[str, Any]:
-    """What FAILURE carries from Bolt 5.7 on; ``detail`` is openCypher's name of the error."""
+    """FAILURE's metadata from Bolt 5.7 on; ``detail`` is openCypher's name of the error."""
     classification = {"ClientError": "CLIENT_ERROR", "TransientError": "TRANSIENT_ERROR"}.get(
         code.split(".")[1] if code.count(".") == 3 else "", "DATABASE_ERROR"
     )

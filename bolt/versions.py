@@ -24,10 +24,10 @@ COLUMNS_PATCH = "rayft.columns"
 
 
 class Dialect(NamedTuple):
-    """How answers are written, and values that PackStream does not know.
+    """The encoding of responses, and of values that PackStream has no type for.
 
-    It travels with each request to the server that answers it. A tuple, because it is the key of
-    caches that every request asks.
+    The dialect travels with each request to the server that answers it. It is a tuple because it is
+    the key of caches that every request uses.
     """
 
     # Nodes and relationships carry ``element_id`` strings.

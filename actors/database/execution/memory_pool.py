@@ -198,9 +198,9 @@ class MemoryPool:
         self.limit_bytes = limit_bytes or default_limit(process, 1)
         self.measured = Measurement(0, self.limit_bytes, 0)
         self.stopped = 0  # transactions, for lack of memory
-        self.readers_bytes = 0  # bytes that the state machine has applied
+        self.readers_bytes = 0  # memory that reader processes hold for this server's queries
         self._shrink_readers = shrink_readers  # takes the target size in bytes
-        self.log_bytes = 0  # that the state machine has applied
+        self.log_bytes = 0  # log bytes that the state machine has applied
         self.refusing = False  # even a small write needs to ask; ``RoomWatch`` says so
         self.admit = admit  # raises if the given number of additional bytes does not fit
         self._mutex = threading.Lock()

@@ -1,8 +1,8 @@
 """Serves the Python handle of the first release, which calls the gateway's actor instead of Bolt.
 
 This adapter maps the handle's calls to the transactions and commands that Bolt sessions use. An
-answer is a dictionary. That of a failure is ``{"error": (code, message, outcome)}``, where the
-outcome is "not done" or "unknown". The handle treats transactions and cursors as opaque values.
+answer is a dictionary. A failure is ``{"error": (code, message, outcome)}``, where the outcome is
+"not done" or "unknown". The handle treats transactions and cursors as opaque values.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class FirstHandleEndpoint:
         self._open: OrderedDict[int, tuple[Transaction, Result | None]] = OrderedDict()
 
     async def ask(self, what: str, arguments: dict[str, Any]) -> Answer:
-        """Answer one call. Whoever can make it runs code on the cluster already, so is trusted."""
+        """Answer one call. The caller is trusted, since it can already run code on the cluster."""
         action: Callable[..., Awaitable[Answer]] = _ACTIONS[what]
         try:
             return await action(self, **arguments)

@@ -1,7 +1,7 @@
 """The side of a gateway that faces clients: it gives each connection its protocol and its session.
 
-It knows servers only through a ``Router``, and nothing of Ray. So a gateway actor and a database in
-a user's process serve their clients with the same code.
+The frontend knows servers only through a ``Router``, and nothing of Ray. So a gateway actor and a
+database in a user's process serve their clients with the same code.
 """
 
 from __future__ import annotations

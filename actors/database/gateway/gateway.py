@@ -298,7 +298,7 @@ class Gateway:
         return self._router.view.recent_events()
 
     def connections(self) -> list[dict[str, Any]]:
-        """What ``dbms.listConnections`` shows of this gateway's clients."""
+        """This gateway's clients, as data for ``dbms.listConnections``."""
         return connections_of(self._router.clients)
 
     async def request_times(self) -> tuple[int, dict[tuple[str, str], list[float]]]:

@@ -99,7 +99,7 @@ class GatewayActor:
 
     @ray.method(concurrency_group="control")
     def recent_events(self) -> list[tuple[float, str, int, int]]:
-        """What this gateway knows for ``rayft.cluster.events``."""
+        """This gateway's recent events, for ``rayft.cluster.events``."""
         return self._gateway.recent_events()
 
     @ray.method(concurrency_group="control")

@@ -45,7 +45,7 @@ _NOT_FOUND: Final = codes.DATABASE_NOT_FOUND.encode()
 
 
 class Locator:
-    """What the deliveries of one gateway share. ``delivery_of`` finds or makes that of a group."""
+    """State shared by a gateway's deliveries. ``delivery_of`` gets or creates a group's one."""
 
     def __init__(self, delivery_of: Callable[[int], Delivery]) -> None:
         self.delivery_of = delivery_of

@@ -19,7 +19,7 @@ __all__ = ["ReaderChannel", "ReaderPlace", "Readers", "opening_of"]
 
 # A reader gets further small statements while this gateway waits for fewer of its answers.
 FILLED = 64
-# The same for a reader that is short of processor time.
+# Replaces ``FILLED`` for a reader that is short of processor time.
 FILLED_IF_BUSY = 4
 # The time in a query thread after which a statement counts as long. Many statements are there
 # briefly, such as all on their first run. Distributing those would make every reader plan every
@@ -56,7 +56,7 @@ class ReaderPlace(Server):
     channel: ReaderChannel
     takes_reads: bool = True
     is_busy: bool = False
-    # Since when each of its statements in query threads is there, by their ids.
+    # The time at which each of its statements entered a query thread, by statement id.
     running: dict[int, float] = field(default_factory=dict)
 
     def long_count(self, now: float) -> int:
@@ -150,7 +150,7 @@ class Readers(dict[int, ReaderPlace]):
 
 
 def opening_of(begin: Begin) -> int:
-    """What transactions have in common that begin with the same text, in the same access mode."""
+    """A hash of a transaction's first query text and its access mode."""
     return hash((begin.statement.query, begin.read_only)) if begin.statement else 0
 
 

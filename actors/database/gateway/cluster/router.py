@@ -180,7 +180,7 @@ class Router:
     def notify(self, request: Request, server_id: int = 0) -> None:
         """Send a request that has no reply to one server or reader, or to all servers.
 
-        They are those of this router's group, unless the request names a further group.
+        The servers are those of this router's group, unless the request names a further group.
         """
         request.id = self.delivery.new_id()
         if request.group and request.group != self.group:
@@ -285,7 +285,7 @@ class Router:
         view.on_announcement(server_id, term, leader, role)
         of_leaders = [w for w in self._waiting.values() if w.ask.request.term]
         if view.vacant_term > vacant_before:
-            # What waits at a leader that has stepped down may yet be committed, but not for ever.
+            # Requests at a leader that stepped down may still commit, so they get a grace period.
             for waiting in of_leaders:
                 if waiting.ask.server == server_id:
                     self.loop.call_later(waiting.ask.patience, self._end, waiting, TimeoutError())

@@ -19,7 +19,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["ReaderSuspects", "Suspects"]
 
-# As many as a gateway has under way; the oldest are forgotten first.
+# Matches a gateway's limit on outstanding requests. The oldest entry is evicted first.
 SUSPECTS_MAX = 10_000
 # Longer than drivers go on with their retries (30 s), and than a statement runs by default.
 REMEMBERED_SECONDS = 900.0
@@ -65,7 +65,7 @@ class Suspects(dict[int, tuple[Hashable, float]]):
 
 
 class ReaderSuspects(Suspects):
-    """The same for the deaths of readers under long statements."""
+    """Tracks the long statements during which a reader has died."""
 
     refusal = (
         "Two reader processes have ended, one after the other, while they were running this "

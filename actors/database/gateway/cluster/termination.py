@@ -18,7 +18,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["IN_DOUBT", "NOWHERE", "stop_retries"]
 
-# In place of the id of a server: the statement waits in the gateway, and nothing of it is done.
+# A special server id: the statement still waits in the gateway, and has had no effect.
 NOWHERE = 0
 # The server of a write was lost, and it is not known yet whether the write was committed.
 IN_DOUBT = -1

@@ -1,4 +1,4 @@
-"""What a gateway knows of the cluster: which servers and gateways live, and who leads.
+"""A gateway's view of the cluster: the live servers and gateways, and the leader.
 
 The view is built from introductions and from what servers announce. Nothing is looked up on the
 path of a query.

@@ -22,7 +22,7 @@ from rayft.graph.errors import GraphError
 __all__ = ["kill_connection", "kill_connections", "list_connections"]
 
 Rows = list[list[Any]]
-# What ``connections_of`` says of a connection, and the gateway that has it; None is this one.
+# A connection's entry from ``connections_of``, and its gateway (None for this one).
 _Connection = tuple[dict[str, Any], Introduction | None]
 
 _NOT_FOUND: Final = "No connection found with this id"

@@ -100,7 +100,7 @@ async def _dropped_files(first: Caller, host: int, catalog: Catalog) -> list[lis
 
 
 async def _places(first: Caller, only: str) -> dict[int, tuple[str, int, bool]]:
-    """By the number of a database: its name, how often it has moved, and whether it is moving."""
+    """Map each database's number to its name, its move count, and whether it is moving."""
     moving = {move.database for move in (await read_catalog(first)).moves if move.id}
     request = requests.ShowDatabases(names=[only] if only else None)
     records = decode_records((await first.as_cluster(FIRST_GROUP).read(request))["records"])

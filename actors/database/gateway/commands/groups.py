@@ -43,7 +43,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["FUNCTIONS", "changing_members", "with_facts_of_groups"]
 
-# For the hosts of a new group to start its servers, and for those to find one another.
+# The timeout for a new group's servers to start and find one another.
 _START_SECONDS: Final = 90.0
 _COLUMNS: Final = ("group", "servers", "leader", "databases", "status")
 _SPACE_COLUMNS: Final = ("sizeBytes", "freeBytes")

@@ -76,7 +76,7 @@ async def _privileges(context: Context, action: c.ShowPrivilegesFor) -> Table:
 
 
 def _subject(held: Held) -> str:
-    """What a row is about. Privileges in Neo4j's words are listed in those."""
+    """The subject of a row. Neo4j-style privileges are listed in Neo4j's syntax."""
     privilege = held.privilege
     if privilege.action is not PrivilegeAction.MEMGRAPH:
         return privilege_text(held)
@@ -88,7 +88,7 @@ def _subject(held: Held) -> str:
 
 
 def _verdict(found: list[Held]) -> tuple[str, str]:
-    """What holds of one subject, and who has given it."""
+    """The effective privilege on one subject, and a description of its sources."""
     sources = (
         f"{'DENIED' if one.privilege.denied else 'GRANTED'} TO {'ROLE' if one.role else 'USER'}"
         for one in sorted(found, key=lambda one: bool(one.role))

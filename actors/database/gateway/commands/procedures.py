@@ -141,7 +141,7 @@ async def _set_metadata(context: Context, data: dict[str, Any]) -> Rows:
     return []
 
 
-# What ``rayft follow`` sends to a standby.
+# Procedures that ``rayft follow`` calls on a standby.
 
 
 async def _follow_begin(context: Context, source: str, replace: bool) -> Rows:
@@ -160,7 +160,7 @@ async def _follow_end(context: Context) -> Rows:
     return []
 
 
-# What the Python handle and the command line ask beyond Cypher.
+# Procedures for the needs of the Python handle and the command line beyond Cypher.
 
 
 async def _access(context: Context) -> Rows:

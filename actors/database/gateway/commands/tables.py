@@ -134,7 +134,7 @@ def _unbound(bytes_max: int) -> StatementContext:
 
 
 def plan_summary(command: Command, table: Table) -> dict[str, Any]:
-    """What EXPLAIN or PROFILE adds to the summary: a plan whose one step is the command."""
+    """The summary fields for EXPLAIN or PROFILE: a plan whose only step is the command."""
     fields, rows = table
     arguments: dict[str, Any] = {"Details": ", ".join(fields)}
     step: dict[str, Any] = {"identifiers": fields, "args": arguments}

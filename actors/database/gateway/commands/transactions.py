@@ -258,7 +258,7 @@ async def _stop_retries(
 def _outcome_of(
     name: str, places: dict[str, int | None], answers: dict[tuple[int, int], Any]
 ) -> str:
-    """What TERMINATE has achieved, from the answers of the transaction's gateway and of servers."""
+    """The outcome of TERMINATE, from the answers of the transaction's gateway and of servers."""
     place = places.get(name)
     if place == NOWHERE:
         return ENDED

@@ -22,7 +22,7 @@ class Cohort:
     def join(self, advance: Callable[[], bool], loop: asyncio.AbstractEventLoop) -> None:
         """Have ``advance`` called at the end of this turn, for as long as it returns True.
 
-        It must not raise, or the others would never be served.
+        ``advance`` must not raise, or the other members would never be served.
         """
         if not self._members:
             loop.call_soon(self._serve)

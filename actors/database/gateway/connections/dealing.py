@@ -107,7 +107,7 @@ class Dealer:
             link.send(number.to_bytes(_NUMBER_BYTES))
             async with asyncio.timeout(OFFER_SECONDS):
                 await self._offers[number].wait()
-            # Those who never log on must not keep out the others.
+            # Connections that never log on must not keep out the others.
             if self._admission.is_half_full(visitor.address):
                 return False
             socket.send_fds(link, [number.to_bytes(_NUMBER_BYTES)], [accepted.fileno()])

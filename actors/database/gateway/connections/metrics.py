@@ -47,7 +47,7 @@ _VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
 _GROUP_LABELS = ["group", "rayft_group"]
 _DEFAULT_SIZES = ("vertex_count", "edge_count")
 
-# By the items of SHOW STORAGE INFO.
+# The metric's name and description for each item of SHOW STORAGE INFO.
 _STORAGE = {
     "vertex_count": ("rayft_nodes", "Nodes in the database neo4j"),
     "edge_count": ("rayft_relationships", "Relationships in the database neo4j"),
@@ -122,7 +122,7 @@ class _RequestHistogram(Collector):
 
 
 class _Facts(NamedTuple):
-    """What one server has said. ``raft`` is None if it has not answered."""
+    """One server's reported values. ``raft`` is None if it has not answered."""
 
     storage: list[Any]
     raft: Any

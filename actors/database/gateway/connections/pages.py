@@ -1,4 +1,4 @@
-"""What the Bolt port answers to an ordinary request of HTTP.
+"""Answers plain HTTP requests on the Bolt port.
 
 GET /              for a browser the page for queries (``web_files.py``); for others where Bolt and
                    the Query API are, as Neo4j's port for HTTP says it
@@ -219,7 +219,7 @@ def _discovery(host: str, encrypted: bool, edition: str) -> Page:
     return Page(200, json.dumps(document) + "\n", headers)
 
 
-# What a load balancer may ask.
+# Health checks for load balancers.
 
 OK = 200
 NOT_FOUND = 404

@@ -11,10 +11,10 @@ SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
 
 
 class RequestTimes:
-    """A histogram that one thread fills. That of Prometheus takes two locks for each request."""
+    """A histogram for a single thread. Prometheus's own takes two locks for each request."""
 
     def __init__(self) -> None:
-        # By request and outcome: how many are in each bucket and in none, and their seconds.
+        # By request and outcome: each bucket's count, the overflow count, and the total seconds.
         self.kinds: dict[tuple[str, str], list[float]] = {}
         self.created: dict[tuple[str, str], float] = {}
 

@@ -1,7 +1,7 @@
 """Whether a gateway's own server runs and is up to date, for Kubernetes and other supervisors.
 
 A gateway passes queries on to other servers, so it stays ready for clients while its own server is
-dead or frozen. Whoever is about to take another host away must know about the server itself.
+dead or frozen. A supervisor that is about to stop another host must know about the server itself.
 """
 
 from __future__ import annotations

@@ -210,7 +210,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
 
     def _open(self, request: Request) -> None:
         if self._frames.eof_sent:
-            return  # what came behind the request was no frame
+            return  # the data after the request was not a valid frame
         origin = header_of(request, "Origin") or None
         if "Upgrade" not in request.headers:
             self._answering = asyncio.get_running_loop().create_task(self._answer(request))

@@ -1,8 +1,8 @@
 """A client of a Bolt session in the same process: no socket, the same bytes.
 
-So a request of HTTP is a Bolt client like any other: who may log on, what a query may take, where
-it runs, and what is counted and shown of it, is decided in one place. To the session ``BoltClient``
-is the transport. A result that is not read stops the session, as a full socket would.
+An HTTP request is thus an ordinary Bolt client, so authentication, limits, routing and metrics are
+implemented once. ``BoltClient`` acts as the session's transport. An unread result pauses the
+session, as a full socket would.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class BoltClient(asyncio.Transport):
         self._unread_bytes = 0
         self._news = asyncio.Event()
         self._closing = False
-        self.summary: dict[str, Any] = {}  # what the end of the last result said
+        self.summary: dict[str, Any] = {}  # the summary of the last result
         session.connection_made(self)
         session.data_received(_HANDSHAKE)
 

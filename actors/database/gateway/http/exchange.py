@@ -1,9 +1,9 @@
-"""One request of HTTP with a body, and its answer; then the connection ends.
+"""One HTTP request with a body, and its response, after which the connection closes.
 
-``Exchange`` is the protocol of a socket, and what a handler (``query_api.py``) sees of it: the head
-of the request first, so that a client is known before its body is taken, then the body, then an
-answer in pieces. What HTTP is on the wire is the ``h11`` library's business. Whoever closes the
-connection before the answer is complete does not want it: the handler is cancelled.
+``Exchange`` is a socket's protocol, and the interface for a handler (``query_api.py``). The handler
+gets the request's headers first, so that the client is known before its body is read. It then reads
+the body and streams the response. The ``h11`` library handles the wire format. If the client
+disconnects before the response is complete, the handler is cancelled.
 """
 
 from __future__ import annotations

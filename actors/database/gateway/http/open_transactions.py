@@ -97,7 +97,7 @@ class OpenTransactions:
 
 
 def _user_of(client: BoltClient) -> tuple[int, TokenUser | None]:
-    """Who has logged on. A renewed token gives the same, unless it has other roles."""
+    """The logged-on user's identity. Renewing a token changes it only if the roles differ."""
     return client.login.number, client.login.token_user
 
 

@@ -4,9 +4,9 @@ Browsers send a request for any page, and say from where that page came (``Origi
 that this port serves has a use for the answer, since no other site may read it. So the origin must
 be the address that the request was sent to.
 
-That alone would not do where nobody has to log in: whoever owns a name can point it at 127.0.0.1
-while somebody looks at his page ("DNS rebinding"). There the address must be one that nobody else
-can own: an IP address, ``localhost``, or what the operator has named.
+That check is not enough without authentication: the owner of a domain can point it at 127.0.0.1
+while a user views the owner's page ("DNS rebinding"). The address must then be one that nobody else
+can own: an IP address, ``localhost``, or a name that the operator has listed.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Neo4j's Query API: Cypher by ``POST /db/{name}/query/v2``, for programs without a driver.
 
 Each request is a Bolt client of its own (``bolt_client.py``) for as long as it takes. An explicit
-transaction keeps its client until it ends, and each request to it must come from the user
-who began it. Whoever may not log on hears of nothing else, and his body is not looked at.
+transaction keeps its client until it ends, and each request to it must come from the user who began
+it. A client that fails to log on gets only that error, and its request body is not read.
 
 Browsers let any page send requests to any address. So a page may only ask if it comes from here
 (``origins.py``), the body must say that it is JSON, and no answer allows other sites to read it.
@@ -41,7 +41,7 @@ from rayft.bolt import status as codes
 __all__ = ["QueryApi"]
 
 _PATH = re.compile(r"/db/([^/]+)/(?:(import)|query/v2(?:(/tx)(?:/([^/]+)(/commit)?)?)?)/?")
-# It changes nothing, and is refused to whoever may not write.
+# A probe that changes nothing, but is refused if the user may not write.
 _EMPTY_WRITE = "UNWIND [] AS nothing CREATE ()"
 _AGENT_CHARS_MAX = 200
 # A longer body is read in a thread, so that other clients of this gateway do not wait for it.
@@ -268,7 +268,7 @@ def _token(authorization: str) -> dict[str, str]:
 _NEEDS_AUTOCOMMIT = "Neo.DatabaseError.Transaction.TransactionStartFailed"
 _CHALLENGE = {"WWW-Authenticate": 'Basic realm="Rayft"'}
 
-# By the beginning of a code; the first that fits counts.
+# HTTP statuses by the prefix of an error code; the first match wins.
 _STATUSES = (
     (codes.UNAUTHORIZED, 401),
     (codes.TOKEN_EXPIRED, 401),

@@ -132,7 +132,7 @@ def value_of(document: Any) -> Any:
 @cache
 def _readers() -> dict[str, tuple[type, Callable[[Any], Any]]]:
     """For each ``$type``, the JSON type of its ``_value`` and the function that reads it."""
-    # All of Cypher's functions come along, and few clients send types.
+    # Imported lazily: it loads all of Cypher's functions, and few clients send typed values.
     from rayft.graph.cypher.functions import temporal_parse as parse
 
     return {

@@ -1,1 +1,1 @@
-"""Who may log on, and the audit log of what they did."""
+"""Authentication and the audit log."""

@@ -1,8 +1,8 @@
 """The audit log: who logged on, who changed users, servers or the schema, and what was refused.
 
 One JSON object a line, in ``log/audit.log`` of the server's data directory. An ``AuditTrail`` sees
-each request of one connection after it was answered, and knows which ones belong into the log. What
-was done within an explicit transaction is written when that ends, with what became of it.
+each request of one connection after it was answered, and knows which ones belong into the log.
+Events in an explicit transaction are written when it ends, together with its outcome.
 
 No password gets in. The text of a statement is written only if it has no mistake, since
 a password without its quotes makes a statement wrong. Strings are masked in queries and in commands
@@ -51,7 +51,7 @@ TEXT_CHARS_MAX = 2_000
 REPEATS_SECONDS = 60.0
 # Events whose repetitions are counted; those beyond are all written.
 REPEATS_MAX = 1_000
-# Of one transaction; those beyond are written at once.
+# The maximum number of events buffered for one transaction. Further ones are written at once.
 HELD_MAX = 1_000
 
 _SCHEMA_WORDS = ("INDEX", "INDEXES", "CONSTRAINT", "CONSTRAINTS")

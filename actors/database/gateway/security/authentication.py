@@ -87,7 +87,7 @@ NO_USERS = (
     "first user from Python: see docs/guides/users.md."
 )
 
-# What the operator is told at the start, by the command and in the gateway's log.
+# A startup message for the operator, shown by the command and in the gateway's log.
 NO_ADMINISTRATOR = (
     "this cluster has no administrator who can log on: stop this command, and start it again with "
     "--auth_administrator_file=FILE. The file has one line, name:password"

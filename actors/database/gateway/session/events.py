@@ -1,4 +1,4 @@
-"""What a session hands to whoever runs it: ``Ready``, and the steps that need the event loop."""
+"""A session's output to its runner: ``Ready``, and the steps that need the event loop."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a client asks of a transaction, read from the extra fields of BEGIN or an autocommit RUN.
+"""A transaction's options, read from the extra fields of BEGIN or an autocommit RUN.
 
 Beside Bolt's own fields, these keys of the transaction's metadata count::
 

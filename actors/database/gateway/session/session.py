@@ -88,7 +88,7 @@ AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
 ANSWERS_AT_ONCE_MAX = 64
 _ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"  # Neo4j's code for a second database
 _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
-# Of a driver's name for itself, which a gateway keeps for each connection.
+# The maximum length of the user agent, which a gateway keeps for each connection.
 AGENT_CHARS_MAX = 256
 _END_OF_PHASE = Step()
 

@@ -68,8 +68,8 @@ class Result(Struct):
 class Transaction:
     """A client's transaction at its gateway. Its methods are generators of steps.
 
-    They raise ``RequestFailed``, and what ``Delivery`` raises. ``begin`` describes the transaction,
-    and ``notify`` sends a server a request that has no reply.
+    The methods raise ``RequestFailed`` and the errors of ``Delivery``. ``begin`` describes the
+    transaction, and ``notify`` sends a server a request that has no reply.
     """
 
     __slots__ = (
