@@ -26,7 +26,7 @@ __all__ = ["ENTITIES", "REFERENCES", "Buffer", "Enclosing", "Generator", "Produc
 
 ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 REFERENCES = {Kind.NODE: "NodeRef", Kind.RELATIONSHIP: "RelationshipRef"}
-# A shorter loop is begun without a look at the steps that are left.
+# Loops up to this length start without checking the remaining steps.
 _SHORT_LOOP = 32
 
 
@@ -102,7 +102,7 @@ class Generator(Source):
     ) -> Iterator[None]:
         """Write a loop that charges a step per turn.
 
-        ``sized`` is code for something equally long.
+        ``sized`` is the code of a collection with the same length as ``items``.
         """
         if sized is not None and not stops:
             self.line(f"if len({sized}) > {_SHORT_LOOP}: run.expect({sized})")

@@ -29,7 +29,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 
 __all__ = ["ADAPTIVE", "ALWAYS", "GIVEN_UP", "NEVER", "Generated", "Policy", "break_even_steps"]
 
-# What ends a generated function's run, after which the operators do its work.
+# The exceptions that make a generated function fall back to the operators.
 GIVEN_UP = (FallbackError, NeedsRootError, GraphError, OverflowError)
 
 # The fixed cost of the operators in steps: of a statement, of an operator that reads, and of the
@@ -50,8 +50,8 @@ _ESTIMATE_SLACK = 16
 _WRITES = (p.Create, p.Merge, p.Update, p.Delete)
 # The balance stays within about this many runs at the limit, so that old runs are forgotten.
 _BALANCE_RUNS = 8
-# What a run that is not tried adds to the balance, as a part of the limit. So at most this part of
-# the limit is wasted for each run of a statement that is always large.
+# The credit for each run that skips the function, as a fraction of the step limit. A statement that
+# is always large thus wastes at most this fraction of the limit per run.
 _RECOVERY = 1 / 64
 
 

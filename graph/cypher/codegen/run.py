@@ -1,4 +1,4 @@
-"""One run of a generated function: how much work it may do, and how its rows leave.
+"""One run of a generated function: its limit on work, and the conversion of its results.
 
 Work is counted in *steps*. One step is one turn of a loop, and other work is charged in proportion.
 The function counts down a local variable, and asks ``refill`` for more when that is used up. This
@@ -28,12 +28,13 @@ from rayft.graph.values.temporal.wide_dates import WideDate, refuse_wide
 
 __all__ = ["FIRST_STEPS", "FallbackError", "FunctionRun", "fall_back"]
 
-# Steps between two looks at the deadline. They double, since a single step may take long.
+# The steps between deadline checks. The interval starts small and doubles, since a single step may
+# take long.
 FIRST_STEPS = 16
 _STEPS_AT_ONCE_MAX = 128
 # The memory that one step stands for.
 _STEP_BYTES = 512
-# What a piece of work counts that an operator or a function does between two looks at its budget.
+# The steps charged for each budget check by an operator or a function.
 _CHECK_STEPS = 8
 # Steps take microseconds, unless stored values are huge. Then the clock ends the run.
 _SECONDS_MAX = 0.05

@@ -91,7 +91,7 @@ def _roll_up(g: Generator, plan: p.RollUp, enclosing: Enclosing) -> Iterator[Row
 
 @contextmanager
 def _count_matches(g: Generator, plan: p.CountMatches, enclosing: Enclosing) -> Iterator[Row]:
-    """The few matches of a generated function's run are sooner listed."""
+    """List the matches, which is faster than counting for a generated function's few rows."""
     with (
         g.rows(plan.input, enclosing) as row,
         g.rows(plan.inner, Enclosing(row, enclosing.stops)) as found,

@@ -84,7 +84,7 @@ def _expand_ends(
 
 
 def _steps(compiler: Compiler, plan: Any, columns: Columns) -> Steps:
-    """What the relationships of a pattern with several must satisfy."""
+    """Compile the conditions on the relationships of a variable-length pattern."""
     return Steps(
         plan.types or None,
         plan.direction,

@@ -51,7 +51,7 @@ def _project(compiler: Compiler, plan: p.Project, outer: Columns) -> tuple[Opera
 
 
 def _drop(source: Operator, columns: Columns, needed: Collection[str]) -> bool:
-    """Have an expansion not copy what is only needed below it; False for other operators."""
+    """Tell an expansion not to copy unneeded columns. Return False for other operators."""
     if not isinstance(source, ExpandOperator):
         return False
     source.dropped |= {name for name in columns if name not in needed and not _hidden(name)}
@@ -109,7 +109,7 @@ def _aggregation(
 def _subject(
     plan: p.Aggregation, keys: tuple[tuple[str, Compiled], ...], columns: Columns
 ) -> str | None:
-    """The node or relationship of which all keys are computed, unless it is the only key."""
+    """The entity from which all keys are computed, unless the keys are just that variable."""
     values = tuple(value for _, value in plan.keys)
     names = free_variables(values)
     if len(names) != 1 or all(isinstance(value, Variable) for value in values):

@@ -94,8 +94,8 @@ def _are_joined(one: p.UpdateItem, other: p.UpdateItem) -> bool:
 def _looks(items: tuple[p.UpdateItem, ...], reads: list[frozenset[str]]) -> list[bool]:
     """Whether each item must see what the items before it wrote.
 
-    Properties of one entity that are set one after the other are set at once, as in Neo4j: after
-    ``SET p.a = p.b, p.b = p.a`` the two have changed places. So only the first of them looks.
+    Consecutive assignments to one entity's properties happen at once, as in Neo4j: ``SET p.a = p.b,
+    p.b = p.a`` swaps the two. So only the first of them needs the earlier writes.
     """
     looks = [
         bool(read) or item.action == "replace" for item, read in zip(items, reads, strict=True)

@@ -1,11 +1,10 @@
 """Vectorised arithmetic on INT and FLOAT vectors, and concatenation of short strings.
 
-A kernel gives ``None`` where it sees that an integer might overflow or a divisor is zero, in a
-null's place or not: then the whole chunk goes through the scalar operators of
-``value_arithmetic.py``, which know about nulls and raise the error if there is one. So the fast
-path needs no exact test, only one that never misses. Chunks of a few rows take the scalar path at
-once, because the fixed cost of NumPy calls is larger: ``reduce`` computes one row at a time,
-however long its list is.
+A kernel returns ``None`` if an integer might overflow or a divisor is zero, even in a null row. The
+whole chunk then goes through the scalar operators of ``value_arithmetic.py``, which handle nulls
+and raise any error. So the fast path's test may have false positives, but no false negatives.
+Chunks of a few rows always take the scalar path, because the fixed cost of NumPy calls is larger:
+``reduce`` computes one row at a time, however long its list is.
 """
 
 from __future__ import annotations
@@ -190,7 +189,7 @@ def _joined_codes(left: Vector, right: Vector, length: int) -> Vector | None:
 def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
     valid = both_valid(left, right, length)
     if operator == "||":
-        return None  # the scalar path says what is wrong
+        return None  # the scalar path raises the error
     if operator == "^":
         # NumPy's power differs from C's in the last digit on some machines; agree with the
         # scalar path, which is C's.

@@ -124,7 +124,7 @@ class ConstantFold(Compiled):
         cached: Vector | None = context.cache.get(self)
         if cached is None or context.may_hold_entities(self.parameters):
             found = self.inner.evaluate(one_row(), context)
-            # The same list keeps its vector, by which IN knows that it has hashed it.
+            # Keep the vector if the list is unchanged: IN caches its hash set by that identity.
             if cached is None or found.typed or found.data[0] is not cached.data[0]:
                 cached = context.cache[self] = found
         return cached

@@ -1,7 +1,7 @@
 """A Bloom filter for pairs of a list's number and a value, with one hash function.
 
-Most values that IN is asked for are no members. The filter tells that in a few passes over their
-integers and ids, so that only the others have to be looked up.
+Most values that IN tests are not members. The filter rejects them in a few passes over their
+integers and ids, so that only the rest must be looked up.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _HASHED_KINDS = (Kind.INT, Kind.NODE, Kind.RELATIONSHIP)
 
 
 class BloomFilter:
-    """Answers only for values with the form of all members, since 1 equals 1.0."""
+    """Filters only values with the same keys and kinds as all members, since 1 equals 1.0."""
 
     __slots__ = ("_bits", "_forms", "_is_used")
 
@@ -38,7 +38,7 @@ class BloomFilter:
         self._is_used[self._slots(numbers, columns)] = True
 
     def candidates(self, numbers: IntArray, values: Vector) -> IntArray:
-        """At least the rows whose pair was added, unless its value is null."""
+        """The rows whose pair may have been added. Rows with a null value may be missing."""
         form, columns = _integers(values)
         if not columns or self._forms != {form}:
             return np.arange(len(numbers))

@@ -205,7 +205,7 @@ class IndexNode(Compiled):
 
 
 def _indexed(subject: Vector, index: Vector, length: int) -> Vector | None:
-    """``subject[index]`` for a column of lists or maps; None if it takes their objects."""
+    """``subject[index]`` for a column of lists or maps; None if it must run row by row."""
     if isinstance(subject, StructVector) and len(index) == 1:
         (key,), width = boxed(index), len(subject.fields)
         if isinstance(subject, MapVector) and type(key) is str:
@@ -227,7 +227,7 @@ def _indexed(subject: Vector, index: Vector, length: int) -> Vector | None:
 def _property_of_each(
     entities: Vector, keys: list[str], distinct: set[str], context: Context
 ) -> Vector:
-    """Read another property of each node or relationship, of which none is null."""
+    """Read each row's own property key from its entity. No entity is null."""
     root = context.root
     reader = root.node_reader if entities.kind is Kind.NODE else root.relationship_reader
     readers = {key: reader(key) for key in distinct}

@@ -194,7 +194,7 @@ def junction(truths: Sequence[Vector], *, conjunction: bool) -> Vector:
 
 
 def _nested_equal(left: Vector, right: Vector, length: int, context: Context) -> Vector | None:
-    """``left = right`` by fields or by elements; None if it takes their objects."""
+    """``left = right`` by fields or by elements; None if it must run row by row."""
     if not isinstance(left, NestedVector):
         left, right = right, left
     if not isinstance(left, NestedVector) or length < NESTED_ROWS_MIN:
@@ -210,7 +210,7 @@ def _nested_equal(left: Vector, right: Vector, length: int, context: Context) ->
     if one is None or other is None:
         return None
     equal, unknown = one.sizes == other.sizes, np.zeros(length, np.bool_)
-    # Long lists mostly differ early, which only the form for single values makes use of.
+    # Long lists usually differ early, and only the scalar comparison can stop there.
     if one.sizes[equal].sum() > COPIED_ELEMENTS_MAX:
         return None
     sides = [side.with_nulls(equal).pieces(itertools.repeat(CHUNK_ROWS)) for side in (one, other)]

@@ -11,7 +11,7 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["NumbersAsked", "numbers_asked"]
 
-# What no entity has.
+# An id that no entity has.
 _NOBODY = -1
 
 

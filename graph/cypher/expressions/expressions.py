@@ -220,7 +220,7 @@ def _binary(expression: syntax.Binary, scope: Scope) -> Compiled:
 def compile_equated(
     left: syntax.Expression, right: syntax.Expression, left_scope: Scope, right_scope: Scope
 ) -> tuple[Compiled, Compiled]:
-    """Two expressions that are compared for equality, or the second holds what may be equal.
+    """Compile the two operands of an equality test or of IN.
 
     Element ids are compared by the numbers in them: that is fast, and an id in the form of older
     versions is found as well (``rayft.graph.values.element_ids``).
@@ -364,7 +364,7 @@ def _quantifier(expression: syntax.Quantifier, scope: Scope) -> Compiled:
 
 
 def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
-    """The same test with IN, if it computes nothing that must not be computed twice."""
+    """Rewrite a quantifier with IN, if its operands are safe to evaluate twice."""
     found, plain = as_membership(test), {syntax.Parameter, syntax.Property, syntax.Variable}
     if found is None or not {*map(type, (*walk(test.source), *walk(found.left)))} <= plain:
         return None

@@ -31,9 +31,9 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = ["MatchesLabelsNode", "given_names", "rows_by_names"]
 
 
-# Gathers of a chunk in a millisecond or two, after which the time is looked at.
+# The number of names tested between deadline checks, which takes a millisecond or two.
 _NAMES_AT_ONCE = 256
-# No type has this number, and no deleted relationship.
+# A type number that matches no relationship, not even a deleted one (-1).
 _UNKNOWN = -2
 
 

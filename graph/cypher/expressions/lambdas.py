@@ -107,7 +107,7 @@ def _made_bytes(vector: Vector) -> int:
 
 
 class OncePerRun(Compiled):
-    """Evaluates an expression that binds all its variables itself for one row, and keeps the value.
+    """Evaluates an expression without free variables once, and caches the value for the run.
 
     The value is not kept if the ``parameters`` hold entities, which the statement may change.
     """
@@ -244,7 +244,7 @@ class ComprehensionNode(Compiled):
 class QuantifierNode(Compiled):
     """``all``, ``any``, ``none``, ``single`` over a list, three-valued.
 
-    ``lookup`` says the same with IN, if that is possible. It serves rows that share long lists.
+    ``lookup`` is an equivalent IN test, if one exists. It is used when rows share long lists.
     """
 
     __slots__ = ("lookup", "names", "predicate", "quantifier", "source", "variable")
@@ -360,7 +360,7 @@ class ReduceNode(Compiled):
         return done[0][1] if len(done) == 1 else scatter(done, chunk.length)
 
     def _step(self, step: Chunk, position: int, begun: int, context: Context) -> Vector:
-        """The next totals. What was lent for the old ones, since ``begun``, is given back."""
+        """Compute the next totals, and release the memory lent for the old ones since ``begun``."""
         budget = context.budget
         lent = budget.lent_bytes
         totals = tightened(self.body.evaluate(step, context))
@@ -376,7 +376,7 @@ class ReduceNode(Compiled):
     def _joined(
         self, chunk: Chunk, lists: ListVector, initial: Vector, context: Context
     ) -> Vector | None:
-        """Lay end to end what the body appends to an empty list; None if it does anything else."""
+        """Concatenate all terms at once if the body only appends to an empty list; else None."""
         body = self.body
         if not isinstance(body, ArithmeticNode) or self.terms != [(1, body.right)]:
             return None

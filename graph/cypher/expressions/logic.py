@@ -42,7 +42,7 @@ __all__ = [
 
 
 def as_bools(vector: Vector) -> tuple[BoolArray, BoolArray | None]:
-    """(where true, where not null or ``None`` if nowhere null) of a vector of truth values.
+    """Return the masks of true and of non-null values. The second may be None without nulls.
 
     Raises:
         CypherTypeError: an element is neither a boolean nor null.

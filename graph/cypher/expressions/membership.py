@@ -122,7 +122,7 @@ class MembershipNode(BinaryNode):
             return self._where_needed(chunk, lists, context)
         right = self.right.operand(chunk, context)
         is_fixed = self.right.constant
-        # Integers and strings are sooner looked up in a constant by their values or codes.
+        # For integers and strings, a lookup in a constant list by value or code is faster.
         if not is_fixed or left.kind not in (Kind.INT, Kind.STRING):
             found = members_by_columns(self, left, right, length, context)
             if found is not None:

@@ -43,7 +43,7 @@ _STRANGERS_MAX = 1 << 17
 def members_by_columns(
     node: Compiled, left: Vector, right: Vector, length: int, context: Context
 ) -> Vector | None:
-    """``left IN right``, either of which may be a constant; None if it takes their objects."""
+    """``left IN right``, either of which may be a constant; None if it must run row by row."""
     if not length or (type(left) is Vector and left.kind is Kind.OBJECT):
         return None
     if length < NESTED_ROWS_MIN and not isinstance(right, ListVector):
@@ -91,7 +91,7 @@ def _compared(left: Vector, lists: ListVector, context: Context) -> Vector:
 
 
 class _Index:
-    """The elements of those lists of a table that rows have asked for."""
+    """A hash index of the elements of a table's lists. Each list is added on first use."""
 
     __slots__ = (
         "_filter",

@@ -38,7 +38,7 @@ _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
 _PLACES_PER_ROW = 4_096
 # Up to this number of strings in a column, the case of each is converted only once.
 _FEW_TEXTS = 4_096
-# An operation's first rows are not worth a table, unless their strings must repeat.
+# No code table is built for this number of first rows, unless their strings must repeat.
 _FIRST_ROWS = 4_096
 
 
@@ -170,7 +170,7 @@ class _Results:
             self._places = places
 
     def _keep(self, codes: IntArray, results: Vector) -> bool:
-        """Keep the results for some new codes, or else none from now on."""
+        """Cache the results for new codes. If they do not fit, stop caching and return False."""
         before = self._results
         count = len(codes) + (0 if before is None else len(before))
         if results.kind is Kind.STRING:

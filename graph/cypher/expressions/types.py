@@ -53,7 +53,7 @@ class IsTypedNode(Compiled):
 
 
 class IsNormalizedNode(Compiled):
-    """``IS [NOT] [form] NORMALIZED``: null for what is no string."""
+    """``IS [NOT] [form] NORMALIZED``: null for a value that is not a string."""
 
     __slots__ = ("form", "negated", "operand_node")
 

@@ -1,4 +1,4 @@
-"""What all plan nodes share, and the leaf at the bottom of every plan."""
+"""The base classes of plan nodes, and the leaf at the bottom of every plan."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ class CountedPattern:
 
 @dataclass(frozen=True, slots=True)
 class NodePlan:
-    """What a plan that is run for each candidate of ``node`` says of it.
+    """Describes a plan that filters or weights the candidates of ``node``.
 
     The node counts as often as the plan gives rows for it, each by its ``weight`` if it has one.
     ``row`` is the column that numbers the candidates.

@@ -46,8 +46,8 @@ class RollUp(Step):
 class Memoize(Step):
     """Each input row with the columns ``names`` of the rows that ``inner`` gives for its ``keys``.
 
-    ``equal``: a value of the input row and one of the inner row, which a filter above wants to be
-    equal. So other pairs may be left out.
+    ``equal`` holds an expression on the input row and one on the inner row, which a filter above
+    tests for equality. So unequal pairs may be skipped.
     """
 
     inner: Plan

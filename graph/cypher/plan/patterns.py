@@ -32,10 +32,10 @@ class BoundRelationship(Step):
 class Expand(Step):
     """From ``source`` over one relationship to ``target``.
 
-    ``into``: the target is bound, keep only what leads there. ``distinct_from``: columns with
-    the relationships (or lists of them) of the same MATCH, which must differ from this one.
-    ``relationship`` or ``target`` ``None``: nobody asks for that column. ``names``: types that are
-    a value, so that no others need to be walked; a filter checks them.
+    With ``into``, the target is already bound, and only relationships to it match.
+    ``distinct_from`` names the columns with other relationships (or lists of them) of the same
+    MATCH, which must differ from this one. ``relationship`` and ``target`` are None if the column
+    is unused. ``names`` gives dynamic types, so that others can be skipped; a filter rechecks them.
     """
 
     source: str
@@ -84,13 +84,13 @@ class ExpandEnds(Step):
 class VariableExpand(Step):
     """From ``source`` over ``minimum`` to ``maximum`` relationships to ``target``.
 
-    ``reverse``: the pattern is walked from its right end, so the list of relationships is turned
-    round. ``test``: what each step must satisfy (see ``searches``). ``reach``: only the set of
-    nodes reached matters (a DISTINCT above), so one trail to each is enough. ``pooled``: nor does
-    it matter from which input row a node is reached. ``length``: a column for the number of
-    relationships, of which only the least for a row and a node matters. ``longest``: a value
-    that a filter above wants the length to be less than (if true: or equal to). ``pair_test``:
-    what each ``EDGE`` and the ``PREVIOUS`` one must satisfy.
+    With ``reverse``, the pattern is walked from its right end, and the list of relationships is
+    reversed. Each step must satisfy ``test`` (see ``searches``), and each ``EDGE`` with the
+    ``PREVIOUS`` one must satisfy ``pair_test``. With ``reach``, only the set of reached nodes
+    matters (a DISTINCT above), so one trail to each is enough. With ``pooled``, the input row from
+    which a node is reached does not matter either. ``length`` is a column for the number of
+    relationships, of which only the minimum per row and node matters. ``longest`` is an upper bound
+    on the length from a filter above, and whether that bound is inclusive.
 
     Two fields repeat what filters above require, so that a listing can leave out other paths.
     ``end_test`` reads the target as ``STEP``. ``cost_limit`` has the term of a sum over ``EDGE``,

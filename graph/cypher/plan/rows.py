@@ -74,7 +74,7 @@ class Sort(Step):
 
 @dataclass(frozen=True, slots=True)
 class Top(Step):
-    """Sort, then only the first ``limit`` (after ``skip``) rows, held as a bounded heap.
+    """Sorts, and keeps only the first ``limit`` rows after ``skip``.
 
     ``presorted`` is the number of leading items by which the input is already sorted.
     """

@@ -8,8 +8,8 @@ from rayft.graph.cypher.plan.base import Plan, Step, Timing
 from rayft.graph.cypher.syntax import Direction, Expression
 from rayft.graph.storage.index.ranges import RangeShape
 
-# ``equal``: a key and the value that it must have, so that not all nodes need to be looked at; a
-# filter above has the last word.
+# ``equal`` is a key and its required value, which lets the scan skip nodes. A filter above rechecks
+# it.
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class NodeLabelScan(Step):
 
 @dataclass(frozen=True, slots=True)
 class AccessUnion(Step):
-    """What any of ``parts`` finds, once for each input row.
+    """The distinct entities that any of ``parts`` finds, for each input row.
 
     The parts have the rows of ``input`` as their argument, numbered in the column ``row``.
     If an early union fails for a row, that row gets all entities with ``fallback_label``.
@@ -126,8 +126,8 @@ class KeyRange:
 class IndexRange(Step):
     """Finds the entities whose first keys are ``equal`` and whose next key is in a range.
 
-    Rows come in the order of the index for each input row. Either bound may be missing. A filter
-    above has the last word on bounds and branches.
+    Rows come in index order for each input row. Either bound may be missing. A filter above
+    rechecks the bounds and branches.
 
     Attributes:
         prefix: in place of bounds, a string that the next key starts with.
@@ -225,7 +225,7 @@ LOOKUPS = (IdSeek, IndexArea, IndexIn, IndexRange, IndexSearch, IndexSeek)
 class RelationshipScan(Step):
     """All relationships of ``types`` with the nodes at both ends.
 
-    ``nodes``: as many would have to be looked at to find the same from one end; 0: not possible.
+    ``nodes`` is the number of nodes to scan when expanding from one end instead; 0 if impossible.
     """
 
     variable: str

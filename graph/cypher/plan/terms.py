@@ -22,15 +22,16 @@ from rayft.graph.cypher.syntax import Direction
 
 __all__ = ["Term", "common_types", "terms_of"]
 
-# Each term takes a pass over its relationships. Six steps of one type have more.
+# The limit on terms, since each takes a pass over its relationships. A chain of six relationships
+# of one type exceeds it.
 _TERMS_MAX = 128
 
 
 class Term(NamedTuple):
     """A pattern in which some nodes and links are one, by their places in the pattern.
 
-    ``nodes`` and ``links`` have the first of those that each is the same as. ``present`` has the
-    links of the role "none" that are there in this term; the others are left out.
+    ``nodes`` and ``links`` map each position to the first one that it is merged with. ``present``
+    holds the links with the role "none" that this term includes; the others are left out.
     """
 
     nodes: tuple[int, ...]
@@ -44,7 +45,7 @@ _Signed = Iterator[tuple[Term, int]]
 def terms_of(pattern: CountedPattern, *, loops: bool = True) -> dict[Term, int] | None:
     """The terms with their coefficients, the whole pattern first; None if they are too many.
 
-    Without ``loops`` the graph has none of the pattern's types, so most terms of a cycle are 0.
+    ``loops=False`` means that the pattern's types have no loops, so most terms of a cycle are 0.
     """
     places = {name: place for place, name in enumerate(pattern.nodes)}
     links = pattern.links

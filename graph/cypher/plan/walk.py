@@ -67,7 +67,7 @@ def stacked(steps: Iterable[Plan], plan: Plan) -> Plan:
 
 
 def inner_plans(step: Plan) -> tuple[Plan, ...]:
-    """The plans of a step but for its input."""
+    """The child plans of a step, except its input."""
     skipped = isinstance(step, Step)
     return children(step)[skipped:] if len(plan_fields(type(step))) > skipped else ()
 
@@ -83,7 +83,7 @@ def own_parts(step: Plan) -> tuple[object, ...]:
 
 
 def with_inner_plans(step: _Node, change: Callable[[Plan], Plan]) -> _Node:
-    """The step with each of its plans changed but for its input."""
+    """Apply ``change`` to each child plan of a step, except its input."""
     skipped = isinstance(step, Step)
     return with_children(step, change, skipped) if len(plan_fields(type(step))) > skipped else step
 

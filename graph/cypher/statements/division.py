@@ -35,17 +35,17 @@ __all__ = ["Division", "one_part"]
 
 # A read that takes less processor time gains too little, and its parts are too small.
 LONG_SECONDS = 0.2
-# One with fewer expected rows in each of its steps is not tried on its first run.
+# A read is tried in parts on its first run only if a step has at least this row estimate.
 _MANY_ROWS = 500_000
 # A first run fills caches, so it is a poor baseline for parts, unless it takes at least this time.
 _WARM_SECONDS = 5.0
 # The time that the statement's thread needs to merge one row of a part, and the maximum share of
 # the total time that merging may take.
 _MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
-# Parts that repeat work must promise to end within this share of the time of one piece. They take
-# longer, since threads wait for the interpreter's lock, and the middle part has no hubs.
+# Parts that repeat work must be projected to finish within this share of the serial time. The
+# projection is optimistic: threads wait for the GIL, and the middle part has no hubs.
 _TIME_SHARE = 0.65
-# Parts that keep fewer cores busy may be slower than one piece, by the work that they repeat.
+# Parts that keep fewer cores than this busy may be slower than a serial run, as they repeat work.
 _CLEAR_GAIN = 2
 # The number of serial runs after dividing has not paid off. It doubles each time, up to a maximum.
 _PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
@@ -135,8 +135,8 @@ class Division:
         self._plan, self._operator = plan, operator
         self._divided: _Divided | None = None
         self._is_made = False
-        self._runs = 0  # in one piece
-        self._seconds = 0.0  # of processor time, of the last of those
+        self._runs = 0  # the number of serial runs
+        self._seconds = 0.0  # the processor time of the last serial run
         self._pause, self._next_pause = 0, _PAUSE_RUNS
 
     def explained(self, root: GraphReads) -> Plan:
@@ -231,7 +231,7 @@ class Division:
         elif self._runs and elapsed > self._seconds:
             self._begin_pause()
         elif not self._runs and seconds < _CLEAR_GAIN * elapsed:
-            self._pause = 1  # so that there is a time in one piece to compare with
+            self._pause = 1  # to measure a serial run for comparison
         else:
             self._next_pause = _PAUSE_RUNS
 

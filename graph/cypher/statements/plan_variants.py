@@ -44,7 +44,7 @@ class _Variant(NamedTuple, Generic[_Planned]):
 
 
 class PlanVariants(Generic[_Planned]):
-    """Some plans, of which ``current`` has fitted last.
+    """The plan variants of a statement. ``current`` is the one that was chosen last.
 
     Threads share it without a lock, because a lost update only makes a plan twice.
     """

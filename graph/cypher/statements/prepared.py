@@ -69,7 +69,7 @@ class Executable:
     plan: Plan
     operator: Operator
     fields: tuple[str, ...]
-    # Whether it combines all rows of parts that have nothing in common (``remarks.py``).
+    # Whether the plan has a Cartesian product of unconnected parts (``remarks.py``).
     multiplies: bool = False
     # The same plan as a Python function, for small runs; None for a piece of a statement.
     generated: Generated | None = None
@@ -116,7 +116,7 @@ class Shape:
         text: str = "",
     ) -> None:
         self.analysed = analysed
-        # What was parsed, and what could be better in it: ``notifications_of`` shortens it.
+        # The parsed text, and remarks on it, which ``notifications_of`` prunes.
         self.text = text
         self.remarks = analysed.remarks if text else ()
         self.statement = analysed.statement
@@ -127,7 +127,7 @@ class Shape:
         self.procedures = procedures
         self.functions = functions or {}
         self._plans = _Plans()
-        self._counted: tuple[Counted, ...] = ()  # what any of the plans rests on
+        self._counted: tuple[Counted, ...] = ()  # the counts that any of the plans depends on
         self._measured: tuple[object, Hashable] = None, None  # a state of counts, and its magnitude
         # A plan follows the counts and indexes of what its user sees, and EXPLAIN shows them.
         self._restricted_plans: dict[Hashable, _Plans] = {}
@@ -168,7 +168,7 @@ class Shape:
         return None if found is None else found.current
 
     def explained(self, root: GraphReads, values: RunValues) -> Executable:
-        """A plan that is made now. One from the cache may have the counts of another database."""
+        """Make a fresh plan, since a cached one may have the counts of another database."""
         return PlanVariants(self._plan, root, values).current
 
     def _magnitude(self, root: GraphReads) -> Hashable:
@@ -194,7 +194,7 @@ class Shape:
         try:
             return self._planned(root, measure)
         except RecursionError:
-            # The parser's limit leaves room for planning, but not below any caller.
+            # The parser's depth limit leaves stack for planning, unless the caller's stack is deep.
             raise CypherSemanticError(
                 "The query is nested too deeply to be planned: split it with WITH",
                 detail="NestedTooDeeply",
