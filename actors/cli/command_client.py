@@ -56,7 +56,7 @@ __all__ = [
     "server_option",
 ]
 
-# What the driver logs, these commands say in their own words.
+# Silence the driver's log: the commands report the same errors themselves.
 logging.getLogger("neo4j").addHandler(logging.NullHandler())
 
 UNKNOWN_STATUS = 3
@@ -128,7 +128,7 @@ class Address(click.ParamType):  # type: ignore[type-arg]  # generic only from 8
         return str(address) if address.scheme else f"neo4j://{address}"
 
 
-# A decorator: who logs on, for ``connected``.
+# A decorator that adds the login flags, which ``connected`` reads.
 _login_options = flags(
     click.option(
         "-u",
@@ -176,7 +176,7 @@ def _address_flag(*, routed: bool, opens: bool = False) -> Callable[[Any], Any]:
     )
 
 
-# A decorator: the ``address`` of the server that the command talks to, and who logs on there.
+# A decorator that adds the ``address`` of the one server to use, and the login flags.
 address_option = flags(_address_flag(routed=False), _login_options)
 
 _database_flag = click.option(
@@ -186,10 +186,10 @@ _database_flag = click.option(
     envvar="NEO4J_DATABASE",
     help="Database to use.  [environment: NEO4J_DATABASE]",
 )
-# A decorator: the same for a command that uses another server if one fails, and its ``database``.
+# Like ``address_option``, for a command that fails over to other servers. It adds ``database``.
 cluster_option = flags(_address_flag(routed=True), _login_options, _database_flag)
 
-# The same two for the commands that take a directory, too.
+# Variants of both decorators for the commands that also accept a data directory.
 server_option = flags(_address_flag(routed=False, opens=True), _login_options)
 database_option = flags(_address_flag(routed=True, opens=True), _login_options, _database_flag)
 
@@ -225,7 +225,7 @@ def served(address: str, *, writes: bool) -> str:
 
 @contextmanager
 def connected(address: str, *, ask_name: bool = False) -> Iterator[neo4j.Driver]:
-    """A driver that has reached one server. Raises ``Failed``: it has not.
+    """Yield a driver that is connected to a server. Raises ``Failed`` if it cannot connect.
 
     ``ask_name``: a person is there to be asked for a user name if the server wants one.
     """
@@ -260,7 +260,7 @@ def driver_with(address: str, login: tuple[str, str] | None) -> neo4j.Driver:
 
 
 def note_other_databases(driver: neo4j.Driver, done: str, flag: str) -> None:
-    """Say so if a command that was given no database leaves out others than the home database."""
+    """Print a note on the databases that a command skips by using only the home database."""
     shown = "SHOW DATABASES YIELD name, home WHERE name <> 'system' RETURN DISTINCT name, home"
     try:
         with driver.session(database="system", default_access_mode=neo4j.READ_ACCESS) as session:
@@ -279,7 +279,7 @@ def _wants_login(address: str) -> bool:
         except AuthError:
             return True
         except (DriverError, Neo4jError):
-            pass  # said by whoever connects next
+            pass  # the next connection attempt reports the error
         return False
 
 

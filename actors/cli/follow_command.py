@@ -109,7 +109,7 @@ def _take_over(address: str, only: str) -> None:
 
 
 def _lags_at_source(address: str, taken: TakenOver, only: str) -> list[Lag] | None:
-    """What the source has beyond the standby; None unless that same cluster answers in time."""
+    """The standby's lag behind its source; None unless that same cluster answers in time."""
     found: list[list[Lag]] = []
     if len({(report.source, report.source_cluster_id) for report in taken.reports}) != 1:
         return None
@@ -127,7 +127,7 @@ def _lags_at_source(address: str, taken: TakenOver, only: str) -> list[Lag] | No
 
 
 def _briefly(work: Callable[[], None]) -> None:
-    """Do something for which a cluster that does not answer must not hold up the command."""
+    """Run ``work`` with a timeout, so that a silent cluster cannot block the command."""
     thread = threading.Thread(target=work, daemon=True)
     thread.start()
     thread.join(ANSWER_SECONDS_MAX)

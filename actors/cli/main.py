@@ -39,15 +39,15 @@ if TYPE_CHECKING:
 __all__ = ["main"]
 
 FIRST_LEADER_SECONDS = 30.0
-NOTICE_SECONDS_MAX = 10.0  # for what there is to say of administrators, once a server leads
+NOTICE_SECONDS_MAX = 10.0  # the wait for the notice on administrators, once a server leads
 FAILURE_STATUS = 1
 HEAD_POLL_SECONDS = 1.0
 START_END_SECONDS_MAX = 5.0
-# How long a host that starts waits for the one with Ray's head, and how long it does where others
-# have been running all the time: this command starts anew, or its server is to be added.
+# How long a starting host waits for Ray's head. The shorter timeout applies if the other hosts are
+# already running: this command is restarting, or its server is being added.
 HEAD_SECONDS = 30.0
 HEAD_SECONDS_AGAIN = 3.0
-STARTED_ANEW = "RAYFT_STARTED_ANEW"  # in the environment of a command that took its own place: why
+STARTED_ANEW = "RAYFT_STARTED_ANEW"  # this variable holds the reason for a command's re-exec
 
 # First word -> "module:function"; the function gets the arguments after the word, and its value is
 # the exit status.
@@ -121,7 +121,7 @@ def _run(argv: Sequence[str] | None) -> None:
     _on_signals(shutdown)
     _give_up_start_on_signals(shutdown)
     try:
-        if STARTED_ANEW not in environment:  # else what is in use there is our own former life's
+        if STARTED_ANEW not in environment:  # else our previous run holds these resources
             check_host(plan)
         if options.check_only:
             print(f"all is well: {_how_many(plan)} can start. Nothing was started or written.")
@@ -158,7 +158,7 @@ def _start_anew(environment: dict[str, str]) -> NoReturn:
     for name in os.listdir("/dev/fd") if os.path.exists("/dev/fd") else ():
         if int(name) > 2:
             with suppress(OSError):
-                os.set_inheritable(int(name), False)  # Ray's, some of which are
+                os.set_inheritable(int(name), False)  # some of Ray's descriptors are inheritable
     os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)  # noqa: S606
 
 
@@ -317,7 +317,7 @@ def _patience_with_head(plan: LaunchPlan) -> float:
     if not server.channel_port or not (is_member or server.joins):
         return inf
     if os.environ.get(STARTED_ANEW) == End.CUT_OFF.name:
-        return 0.0  # the former life has waited, seconds ago
+        return 0.0  # the previous run has just waited
     is_listed = server.member.server_id in plan.coordination.joining  # it starts with the others
     others_run = STARTED_ANEW in os.environ or (server.joins and not (is_member or is_listed))
     return HEAD_SECONDS_AGAIN if others_run else HEAD_SECONDS
@@ -415,7 +415,7 @@ def _is_removed(plan: LaunchPlan) -> bool:
 def _on_signals(shutdown: Shutdown) -> None:
     def handle(number: int, frame: Any) -> None:
         if shutdown.stopped.is_set():
-            _exit(128 + number)  # asked twice: at once
+            _exit(128 + number)  # a second signal exits at once
         shutdown.stopped.set()
         if not shutdown.settled.is_set():
             shutdown.ended_early = True

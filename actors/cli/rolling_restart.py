@@ -1,13 +1,14 @@
-"""Restarting servers of a running cluster, one at a time, without anybody waiting for them.
+"""Restarts the servers of a running cluster one at a time, while clients go on working.
 
 A server is asked to restart over Bolt (``RESTART SERVER 2``); the command that runs it hands a
 leadership over, lets clients finish, ends the server and its gateway, and starts them again. A
-command of ``--server_id`` starts itself anew for that, so what is installed by then is what runs:
-that is how a cluster is upgraded.
+command of ``--server_id`` starts itself anew for that, so it runs the version that is installed by
+then: that is how a cluster is upgraded.
 
-Here is the order: nothing is begun unless all is well; the leader comes last; and the next server
-has its turn when the one before is back with a new ``incarnation`` and has all that the leader had
-then. Whatever takes too long ends the whole with a message; the others go on serving.
+The restart begins only if the cluster is healthy, and the leader comes last. The next server
+restarts when the previous one is back with a new ``incarnation`` and has reached the leader's log
+index of that moment. A timeout aborts the procedure with a message; the other servers go on
+serving.
 
 In a cluster of several groups, a host restarts all of its servers, and each must catch up.
 """
@@ -110,7 +111,7 @@ def _problem_of_any(rows: Sequence[Row]) -> str:
 
 
 def _host_not_back(rows: Sequence[Row], before: Sequence[Row], targets: dict[str, int]) -> str:
-    """What a host's servers still lack. ``targets`` keeps the index that each must reach."""
+    """Why a host has not caught up yet, or "". ``targets`` keeps each server's target index."""
     groups = _by_group(rows)
     for group, (row,) in _by_group(before).items():
         own = groups.get(group, [])
@@ -127,7 +128,7 @@ def _done_text(done: Sequence[int]) -> str:
 
 
 def _problem(rows: Sequence[Row]) -> str:
-    """Why no server should be taken away now; "" if nothing is the matter."""
+    """The reason why no server may be stopped now; "" if the cluster is healthy."""
     if not any(row["role"] == "leader" for row in rows):
         return "no server leads"
     for row in rows:
@@ -155,7 +156,7 @@ def _is_new_incarnation(row: Row, before: Row) -> bool:
 
 
 def _not_back(rows: Sequence[Row], before: Row, target: int) -> str:
-    """What a restarted server still lacks, in words; empty once it has caught up."""
+    """Why a restarted server is not ready yet; empty once it has caught up."""
     server = f"server {before['id']}"
     row = next((row for row in rows if row["id"] == before["id"]), None)
     if row is None:

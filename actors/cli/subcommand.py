@@ -17,7 +17,7 @@ COMMAND_NAMES = ("memgraph_ha", "rayft")  # pyproject.toml installs the command 
 # How one command starts another. With -P, no file of the working directory is taken for a module.
 PROGRAM = (sys.executable, "-P", "-m", "rayft.actors.cli")
 NOT_DONE_STATUS = 1
-# As if by the signal SIGPIPE, which ends other programs then.
+# The exit status of a process that SIGPIPE has killed, as usual when the output pipe is closed.
 NOBODY_READS_STATUS = 141
 INTERRUPTED_STATUS = 130  # as if by the signal SIGINT
 
@@ -27,7 +27,7 @@ def run_subcommand(
 ) -> int:
     """Run a click command, print any error on stderr, and return the exit status.
 
-    It ends quietly when whoever reads its output has had enough, as ``head`` does.
+    It ends quietly when the reader closes its output pipe, as ``head`` does.
 
     Args:
         name: how the command was called, for its help.

@@ -2,7 +2,7 @@
 
 A password never stands on a command line, where everybody on the machine can read it: the first
 administrator's comes from a file, or from a variable that images of Neo4j or Memgraph know. It is
-hashed here, and nothing else of it goes on.
+hashed here, and only the hash is passed on.
 """
 
 from __future__ import annotations
@@ -174,7 +174,7 @@ def _parted(text: str, place: str) -> tuple[str, str]:
 
 
 def check_access(address: str, bolt: BoltSettings, *, insecure: bool) -> None:
-    """Whether clients may be served at ``address``. Raises ``ConfigurationError``.
+    """Check that clients may be served at ``address``. Raises ``ConfigurationError``.
 
     ``insecure``: the operator has said that nobody need log on there.
     """
@@ -192,7 +192,7 @@ def check_access(address: str, bolt: BoltSettings, *, insecure: bool) -> None:
 def access_warnings(
     address: str, bolt: BoltSettings, environment: Mapping[str, str] = os.environ
 ) -> list[str]:
-    """What an operator should know of who can come in, one sentence or two each."""
+    """Return warnings for the operator about insecure access."""
     if not bolt.authentication.enabled:
         found = []
         if environment.get(NEO4J, "none") != "none" or MEMGRAPH_PASSWORD in environment:

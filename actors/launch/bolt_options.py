@@ -155,7 +155,7 @@ def read_bolt_options(
 
 
 def bolt_warnings(settings: BoltSettings) -> list[str]:
-    """Look at the files, on a host whose gateway will use them; what its operator should know.
+    """Check the TLS files and the open-file limit on a gateway's host, and return warnings.
 
     Raises ``ConfigurationError``: they cannot be used.
     """

@@ -1,9 +1,9 @@
-"""At which port a server listens for servers and gateways of other hosts.
+"""Chooses the port at which a server listens for servers and gateways of other hosts.
 
 By default it follows from the RPC port, as Redis Cluster's bus port does from Redis's, so that a
-firewall's rules can be written beforehand and several servers on one machine do not meet. Servers
-announce theirs when they are introduced. A host that must find the others without Ray's head asks
-at the ports that it has heard of (``PeerPorts``).
+firewall's rules can be written beforehand and several servers on one machine do not collide.
+Servers announce theirs when they are introduced. A host that must find the others without Ray's
+head asks at the ports that it has heard of (``PeerPorts``).
 """
 
 from __future__ import annotations

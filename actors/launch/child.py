@@ -47,7 +47,7 @@ class Child:
     introduction: Introduction
     process: psutil.Process | None = None
     born_at: float = field(default_factory=time.monotonic)
-    watch: Any = None  # the call that ends with it; None while it is out of reach
+    watch: Any = None  # a call that ends with the child; None while the child is unreachable
     restart: Any = None  # of a server: the call that returns when it is to be restarted
     _probe: Any = None  # of a gateway: a call that its event loop answers
     _probed_at: float = 0.0
@@ -55,7 +55,7 @@ class Child:
 
     @property
     def name(self) -> str:
-        """What the operator reads."""
+        """The child's name in messages for the operator."""
         whole = self.introduction.name
         return f"process {self.plan.process} of {whole}" if self.plan.process else whole
 

@@ -59,8 +59,8 @@ class Discovery:
     def known(self) -> list[Introduction]:
         """The servers and gateways of other hosts that were there at the last search.
 
-        Who starts a child adds it to ``ours`` first and then asks this, and ``find`` does it the
-        other way round: so of two that appear at once, at least one hears of the other.
+        The supervisor adds a new child to ``ours`` before it calls this method, and ``find`` uses
+        the opposite order. So if two actors appear at once, at least one learns of the other.
         """
         with self._lock:
             apart = [one for host in self._apart.values() for one in host.values()]
@@ -88,7 +88,7 @@ class Discovery:
             self._find_apart(members)
 
     def _find_apart(self, members: Mapping[int, str]) -> None:
-        """Ask the hosts of those whom Ray does not know, all at once."""
+        """Ask the hosts of the servers that Ray does not know, in parallel."""
         with self._lock:
             there = {one.server_id for one in self._known.values() if one.kind == "server"}
         there |= {introduction.server_id for introduction in self._ours()}
@@ -98,7 +98,7 @@ class Discovery:
             for port in self._ports.candidates(rpc_port):
                 endpoint = "tcp:" + write_host_port(host, port)
                 asked[RemoteActor(endpoint).introductions.remote().future()] = server_id, endpoint
-        # Whoever does not answer stays known: it may be a broken cable.
+        # A host that does not answer stays known, since the network may be partitioned.
         with suppress(TimeoutError):
             for call in as_completed(asked, ANSWER_SECONDS_MAX):
                 with suppress(RayError):

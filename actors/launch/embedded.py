@@ -124,7 +124,7 @@ def _environment() -> dict[str, str]:
 
 
 def _check_free(plan: LaunchPlan) -> None:
-    """Refuse at once what the servers would refuse after a while."""
+    """Fail early if a directory is locked or a port is in use, before the servers start."""
     for server in plan.servers:
         if DataDirectory.holds_identity(server.directory):
             os.close(DataDirectory.lock(server.directory))

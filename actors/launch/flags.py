@@ -1,4 +1,4 @@
-"""What families of flags of ``rayft`` have in common: how they are added and read."""
+"""Helpers that declare and parse the flags of ``rayft``."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
 """Unregisters this host's earlier Ray nodes, which Ray's head still takes for alive.
 
-The head is told to be patient (``ray_node.py``), so a host that lost its power stays in its tables.
+The head never times nodes out (``ray_node.py``), so a host that lost its power stays in its tables.
 When the head starts again it tells every node which of its actors are still wanted, and finds the
-nodes by address. A host that came back has the address that it had: it would be told what its
-earlier node should keep, which is nothing, and end its servers. Therefore a node that is about to
-start has its earlier nodes taken out of the tables first.
+nodes by address. A host that came back has the address that it had: it would receive its earlier
+node's list of actors, which is empty, and end its servers. Therefore a node that is about to start
+has its earlier nodes taken out of the tables first.
 
 Ray has no function for that; this is the call by which a node that ends signs off, made in the
 place of one that could not.

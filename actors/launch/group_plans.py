@@ -11,7 +11,8 @@ from rayft.actors.launch.options import ServerPlan
 
 __all__ = ["group_plans"]
 
-# Between the channel ports of a host's groups. Hosts on one machine tend to have consecutive ones.
+# The distance between the channel ports of a host's groups. Hosts on one machine tend to have
+# consecutive ports.
 PORT_DISTANCE = 100
 
 

@@ -118,7 +118,7 @@ class Options:
     bolt: BoltSettings = DEFAULT_BOLT
     channel_port: int | None = None  # see ``channel_ports.py``
     check_only: bool = False  # nothing is to be started
-    preferred_leaders: tuple[int, ...] = ()  # servers that should lead, the first one rather
+    preferred_leaders: tuple[int, ...] = ()  # servers that should lead, best first
     servers: int | None = None  # how many the cluster is to have on this machine
     transport: str = "sockets"  # one of TRANSPORTS
 
@@ -167,7 +167,7 @@ class ServerPlan:
     # It is no member of a new cluster: it waits until the log makes it a member, or has done so.
     joins: bool = False
     address: str = ""  # host:rpc_port that it tells the others; "" leaves what they know
-    process: int = 0  # which one of its gateway's
+    process: int = 0  # the number of a gateway process
     channel_port: int = 0  # where it listens for other hosts; 0: there are none
     # Of a server in a further group: its number, its first voters, and who is to lead it.
     group: int = 0
@@ -595,7 +595,7 @@ def _members_to_start(options: Options, coordination: Coordination) -> tuple[Mem
 
 
 def _check_head(options: Options, coordination: Coordination) -> None:
-    """A server that joins must know whom: the first server of the file, Ray's head."""
+    """Check that a joining server's file also lists the first server, which has Ray's head."""
     if not options.join or len(coordination.members) > 1:
         return
     assert options.server_id is not None
@@ -628,14 +628,14 @@ def _directory_of(root: Path, server_id: int) -> Path:
 
 
 def _added_bolt_port(port: int, server_id: int) -> int:
-    """Bolt's port of a server that joins others on one machine: as if all ids below were there."""
+    """The Bolt port of a server that is added on this machine: the base port plus id - 1."""
     return port + server_id - 1
 
 
 def _as_the_directories_say(
     servers: tuple[ServerPlan, ...], options: Options
 ) -> tuple[tuple[ServerPlan, ...], tuple[int, ...]]:
-    """What is to be started on this machine, given what ran here before; and who was removed.
+    """Return the servers to start and the removed ids, according to the data directories.
 
     Raises ``DirectoryRefused``: a directory is none of ours, or damaged.
     """

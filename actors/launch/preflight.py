@@ -1,6 +1,6 @@
-"""What can be known of this host before anything is started: are the ports and directories free?
+"""Checks that this host's ports and directories are free before anything is started.
 
-Ray takes ten seconds to start. Whoever has named a port that is in use hears of it before that.
+Ray takes ten seconds to start. A port that is in use is reported before that wait.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from rayft.actors.launch.options import LaunchPlan
 
 __all__ = ["check_host", "check_room"]
 
-# Less than this does not hold the first files of Ray's head.
+# The free disk space that Ray's head needs for its first files.
 ROOM_BYTES_MIN = 2**20
 
-# Processes of a command that has just been killed need a moment to notice, and to let go.
+# The time that the processes of a just-killed command get to release their ports and locks.
 LETTING_GO_SECONDS = 5.0
 POLL_SECONDS = 0.1
 

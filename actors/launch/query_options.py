@@ -1,7 +1,7 @@
 """Reads the flags of ``rayft`` that say what queries may do.
 
-They are the same for every server of a cluster, or a query works on one leader and not on the next;
-nobody checks that, since each server is its operator's.
+These flags should be the same for every server of a cluster, or a query works on one leader and not
+on the next; this is not checked, since each server is configured by its own operator.
 """
 
 from __future__ import annotations

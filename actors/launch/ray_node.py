@@ -87,8 +87,8 @@ _COMMON = {
 }
 # A worker that is started ahead belongs to no job yet, so it could not be forked for the database.
 _WORKERS_ON_DEMAND = {"RAY_enable_worker_prestart": "0", "RAY_prestart_worker_first_driver": "0"}
-# Ray has no word for "never" in either. The first is an unsigned number of 32 bits, in seconds, and
-# the second one of 64, in health checks at least 3 s apart: both are 68 years or more.
+# The first two settings below cannot be disabled. The first is an unsigned number of 32 bits, in
+# seconds, and the second one of 64, in health checks at least 3 s apart: both are 68 years or more.
 _NEVER = str(2**31 - 1)
 _PATIENT = {
     # After this many seconds without contact to the head, a host exits with all its servers.
@@ -187,7 +187,8 @@ def _job() -> Any:
 
     Hosts take actors' classes from the package that they have, not out of Ray's tables, which is
     what any ``code_search_path`` tells Ray. A head that has started again forgets the classes of a
-    program whose actors have all ended, and then nobody could be told of those that it starts next.
+    program whose actors have all ended, and could not supply them for the actors that the program
+    starts next.
     """
     from ray.job_config import JobConfig
 
@@ -289,7 +290,7 @@ class RayNode:
         command = _command(member, head, temporary, mark)
         if member.server_id != head.server_id:
             sign_off_former_nodes(_gcs_address(head), address_of(member.host), member.rpc_port)
-        elif sys.platform == "linux":  # Ray has it nowhere else: a head that comes back is new
+        elif sys.platform == "linux":  # elsewhere, Ray cannot persist the head's tables
             environment["RAY_gcs_storage"] = "rocksdb"
             environment["RAY_gcs_storage_path"] = str(gcs_directory)
         # No preexec_fn: gRPC would start threads in the fork, which abort when its files close.
@@ -343,7 +344,7 @@ class RayNode:
         return self.process.poll() is None
 
     def stop(self, *, politely: bool = True) -> None:
-        """End the node and everything on it; politely, it first signs off at Ray's head."""
+        """End the node and its processes. With ``politely``, it first unregisters at the head."""
         if politely and self.process.poll() is None:
             self.process.send_signal(signal.SIGTERM)
             try:

@@ -1,12 +1,12 @@
 """Ray's token: whoever shows it at Ray's ports can run programs on this host.
 
-Ray reads it from ``~/.ray/auth_token``. That file is not the database's alone: ``ray up`` puts the
-token of the machine there that it is called on, whichever that is. So each host keeps the cluster's
+Ray reads it from ``~/.ray/auth_token``. That file is not the database's alone: ``ray up``
+overwrites it with the token of the machine on which it is run. So each host keeps the cluster's
 token beside its data (``auth_token`` in the durability directory) from the first time that it was
 part of the cluster, and starts Ray with that one. Its processes get it in their environment: what a
 running node starts later must not depend on a file that has been replaced.
 
-What the operator sets (RAY_AUTH_MODE, RAY_AUTH_TOKEN, RAY_AUTH_TOKEN_PATH) goes before all this.
+The operator's settings (RAY_AUTH_MODE, RAY_AUTH_TOKEN, RAY_AUTH_TOKEN_PATH) take precedence.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _MODE, _TOKEN, _TOKEN_PATH = "RAY_AUTH_MODE", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_
 
 
 def choose_token(directory: Path | None = None) -> None:
-    """See to it that this process and its children have the token, where Ray asks for one.
+    """Give this process and its children the token, if Ray requires one.
 
     ``directory``: where a host of the cluster has its data.
 
@@ -62,7 +62,7 @@ def keep_token(directory: Path) -> None:
 
 
 def put_token_back(directory: Path) -> bool:
-    """Where ``~/.ray/auth_token`` is not the cluster's token any more, make it so.
+    """Restore the cluster's token in ``~/.ray/auth_token`` if it has been replaced.
 
     Programs on this host and ``rayft start-workers`` read it there. What was there stays in
     ``auth_token.replaced``.

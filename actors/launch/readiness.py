@@ -18,7 +18,8 @@ OPEN_SECONDS_MAX = 3_600.0
 POLL_SECONDS = 0.05
 # After this time, the reason for the wait is reported to the operator.
 SILENT_SECONDS = 2.0
-# What is said to be ready after that is not; an operator who waits is better told something.
+# After this timeout the wait ends although the servers are not ready, so that the operator gets a
+# message.
 SECONDS_MAX = 600.0
 
 
@@ -31,14 +32,14 @@ class Readiness:
     def left(self, statuses: Mapping[int, Mapping[str, Any] | None]) -> dict[int, int]:
         """Entries that are left to apply, by server id; ``statuses`` as servers give them.
 
-        One that does not answer, or is ill, is not waited for.
+        A server that does not answer, or is unhealthy, is not waited for.
         """
         found = {}
         for server_id, status in statuses.items():
             if status is None or status["health"] != "ok":
                 continue
             last = status["last_index"]
-            # What was never committed may have been cut off meanwhile.
+            # Uncommitted entries may have been truncated meanwhile.
             target = min(self._targets.setdefault(server_id, last), last)
             if status["applied_index"] < target:
                 found[server_id] = target - status["applied_index"]

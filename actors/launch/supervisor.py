@@ -1,9 +1,9 @@
-"""Sees to it that this command's servers and gateways run: creates, watches and replaces them.
+"""Creates, watches and replaces this command's servers and gateways.
 
-Ray places and connects; restarts are ours. When a server's process dies a new *incarnation* of it
-is created on the same host; it opens the same data directory, and is introduced to all
-others, which forget the older one. Servers started by other commands on other hosts are found by
-name, at start and from time to time; nothing on the path of a query depends on that.
+Ray places and connects the actors; the supervisor restarts them. When a server's process dies a new
+*incarnation* of it is created on the same host; it opens the same data directory, and is introduced
+to all others, which forget the older one. Servers started by other commands on other hosts are
+found by name, at start and from time to time; nothing on the path of a query depends on that.
 
 A server that says that it must not take part any more (it was removed, or it lost its directory) is
 *retired*: it is not started again, its gateway goes too, and the operator is told why. Where this
@@ -12,9 +12,9 @@ command runs all servers of the cluster, it also starts those that ``ADD SERVER`
 A host also runs a server for each further group that its copy of the catalog gives it. Such a
 server has no gateway of its own, and is retired alone.
 
-``RESTART SERVER`` ends a host's servers and gateway politely and starts them again. A command that
-runs one host of several ends for that, with ``renewal`` set, and its caller starts it anew: so it
-runs what has been installed meanwhile.
+``RESTART SERVER`` ends a host's servers and gateway gracefully and starts them again. A command
+that runs one host of several ends for that, with ``renewal`` set, and its caller starts it anew: so
+it runs what has been installed meanwhile.
 """
 
 from __future__ import annotations
@@ -72,23 +72,24 @@ GATEWAY_STOP_SECONDS_MAX = 10.0
 # The same on a host that is cut off from Ray's head. A majority may be waiting for this server, and
 # clients of this gateway for the majority.
 GATEWAY_STOP_SECONDS_MAX_CUT_OFF = 2.0
-# What runs in the background waits for one gateway to stop, or for other servers' answers.
+# The timeout for joining background threads, which wait for a gateway to stop or for other servers.
 BACKGROUND_SECONDS_MAX = 15.0
-# A command says that it is ready without a further group's server that takes longer to start.
+# After this time the command reports readiness, even if a further group's server is still starting.
 FURTHER_SECONDS_MAX = 20.0
-# Waits between two tries to start a server that dies at once.
+# The delays before successive restarts of a server that keeps dying early.
 BACKOFF_SECONDS = (0.0, 0.5, 1.0, 2.0, 5.0)
-# A life this long shows that the server works: the next death is not counted with the earlier ones.
+# A server that has run for this time counts as stable, which resets the backoff.
 STABLE_UPTIME_SECONDS = 3.0
-# How often it is asked who leads, and whether ADD SERVER wants one started: each is a call or two.
+# The interval for polling the leader and the requests of ADD SERVER. Each poll is a call or two.
 LEADER_SECONDS = 1.0
-# How long Ray's head may have been away when a server, or a gateway, has died here.
+# How long Ray's head may be silent, after a local server or gateway has died, before this command
+# restarts without it.
 HEAD_SECONDS_MAX = 10.0
 HEAD_SECONDS_MAX_FOR_GATEWAY = 30.0
 # How often servers of other hosts are looked for: while some are missing, and otherwise.
 SEARCH_SECONDS = 1.0
 SEARCH_IDLE_SECONDS = 5.0
-# Calls that a caller may have queued for an actor that does not take them.
+# The limit on the calls that one caller may queue for an unresponsive actor.
 PENDING_CALLS_MAX = 5_000
 
 # Ray's threads for each kind of call. A ``watch`` holds its thread for as long as both ends live,
@@ -149,7 +150,7 @@ class Supervisor:
         self._served: set[int] = set()  # servers whose Bolt port is this command's
         self.verdicts: dict[int, dict[str, str]] = {}  # why servers of ours were retired
         self.renewal = False  # whether the whole command is to be started anew
-        self.cut_off = False  # the same, because Ray's head is away and somebody here has died
+        self.cut_off = False  # likewise, because a child has died while Ray's head is down
         self._lock = threading.Lock()
         # Further gateway processes start one at a time, or a server would wait behind them in Ray.
         self._sibling_start = threading.Lock()
@@ -258,9 +259,9 @@ class Supervisor:
                 return
 
     def report_notice(self, seconds: float = 0.0) -> None:
-        """Tell the operator, once, what a gateway of ours has to say of administrators.
+        """Report a local gateway's notice about administrators to the operator, once.
 
-        It needs a leader for that: it is waited for as long as ``seconds``.
+        The gateway needs a leader for that, so this waits up to ``seconds``.
         """
         deadline = time.monotonic() + seconds
         while not self._noticed:
@@ -275,11 +276,11 @@ class Supervisor:
     def stop(self) -> None:
         """Stop all children cleanly.
 
-        A server of this command alone hands its leadership to one of another command; where this
-        command runs all of them there is nobody to hand it to. Gateways end after the servers,
-        because they may have clients that wait for the next leader. When this returns nothing here
-        calls Ray any more: a call after ``ray.shutdown`` would start another Ray. Who is cut off
-        from Ray's head does not shut Ray down, and does not wait for such calls: they take minutes.
+        A command's only server hands its leadership to one of another command; where this command
+        runs all of them there is nobody to hand it to. Gateways end after the servers, because they
+        may have clients that wait for the next leader. When this returns nothing here calls Ray any
+        more: a call after ``ray.shutdown`` would start another Ray. A command that is cut off from
+        Ray's head does not shut Ray down, and does not wait for such calls: they take minutes.
         """
         self.stopping.set()
         self._end_children()
@@ -307,7 +308,7 @@ class Supervisor:
         _end(servers, gateways, politely=self._search, gateway_seconds=patience)
 
     def _in_background(self, work: Callable[..., None], *arguments: Any) -> None:
-        """Run what may take long in a thread that ``stop`` waits for."""
+        """Run slow work in a thread that ``stop`` waits for."""
         thread = threading.Thread(target=work, args=arguments, name=work.__name__, daemon=True)
         with self._lock:
             self._threads = [t for t in self._threads if t.is_alive()]
@@ -436,7 +437,7 @@ class Supervisor:
         return {
             "name": f"{kind}-{server_id}-{time.time_ns()}" + (f"-{group}" if group else ""),
             "max_restarts": 0,
-            # Ray's own record of every call is worth nothing here, and costs a tenth of each.
+            # Ray's task events are not needed here, and cost a tenth of each call.
             "enable_task_events": False,
             "max_pending_calls": PENDING_CALLS_MAX,
             **on_node(self._nodes[server_id]),
@@ -466,7 +467,7 @@ class Supervisor:
         return dict(answer)
 
     def _advertised(self, plan: ServerPlan) -> str:
-        """host:port under which clients find a gateway: not 0.0.0.0, which is nobody's."""
+        """The host:port that is advertised to clients, with a wildcard host replaced."""
         address, bolt = self._plan.bolt_address, self._plan.bolt
         everywhere = address in ("0.0.0.0", "::")  # noqa: S104
         host = bolt.advertised_host or (plan.member.host if everywhere else address)
@@ -685,7 +686,7 @@ class Supervisor:
     # ----------------------------------------------------------------- membership
 
     def _status(self, server_id: int) -> dict[str, Any] | None:
-        """What a server of ours says about itself."""
+        """The status of one of this command's servers; None if it does not answer."""
         child = self._servers.get(server_id)
         if child is None:
             return None
@@ -799,7 +800,7 @@ class Supervisor:
             self._places = {server_id: address for server_id, address in places.items() if address}
 
     def _report_refusals(self, server_id: int, refused_by: dict[int, str]) -> None:
-        """Other servers take nothing from one of ours: say why, once."""
+        """Report, once each, the reasons why other servers refuse one of ours."""
         for other, reason in refused_by.items():
             line = f"server {server_id} is refused by server {other}: it {reason}"
             if line not in self._said:
@@ -825,7 +826,7 @@ def _reason(error: RayError) -> str:
 
 
 def _why_again(ended: Child) -> str:
-    """What an operator reads of a child that has ended, and that is started again."""
+    """The message for the operator about a child that has ended and is being restarted."""
     if ended.introduction.kind == "server":
         incarnation = ended.introduction.incarnation
         reason = DataDirectory.restart_reason(ended.plan.directory, incarnation)

@@ -1,1 +1,1 @@
-"""What adapts Rayft to the operating system, the interpreter and the libraries that it runs on."""
+"""Adapts Rayft to the operating system, the interpreter and the libraries that it runs on."""

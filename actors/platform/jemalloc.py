@@ -18,7 +18,7 @@ __all__ = ["shipped_with_ray", "with_jemalloc"]
 # See jemalloc(3).
 _OPTIONS = (
     "narenas:1",  # one thread runs Python at a time
-    # Nobody can trim what a thread keeps of the pieces that it has freed: so few, and up to 4 KiB.
+    # Thread caches cannot be trimmed, so they keep only a few freed blocks, of up to 4 KiB.
     "tcache_nslots_small_max:40",
     "lg_tcache_max:12",
     "dirty_decay_ms:2000",  # for gateways, which never ask for free pages to be returned
@@ -30,7 +30,7 @@ _OPTIONS = (
 
 
 def shipped_with_ray() -> str | None:
-    """Where Ray keeps its library, if it has one. To ask Ray would take the time of its import."""
+    """The path of Ray's jemalloc, found without the cost of importing Ray."""
     found = find_spec("ray")
     if found is None or found.origin is None:
         return None

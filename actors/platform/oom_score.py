@@ -1,8 +1,8 @@
 """Lowers a server's rank for Linux's out-of-memory killer (proc(5), ``oom_score_adj``).
 
 Ray gives each of its workers the value 1000: end this before anything else. That suits a task that
-can be done again, and no database. So servers and gateways take the value back that the command had
-which they come of: 0, or what the operator chose (``OOMScoreAdjust`` of systemd, ``choom``).
+can be retried, but not a database. So servers and gateways restore the value of the command that
+started them: 0, or what the operator chose (``OOMScoreAdjust`` of systemd, ``choom``).
 
 Every process may lower its own value again to the lowest that a privileged one has given it; for
 less it needs a privilege (CAP_SYS_RESOURCE). So this works for any user.
@@ -22,9 +22,9 @@ _PROC = Path("/proc")
 
 
 def take_oom_score_of_parent() -> None:
-    """In one of Ray's workers: be as likely a victim as Ray's node, which started it.
+    """Give this Ray worker the OOM score of the Ray node that started it.
 
-    Where there is nothing of the kind (macOS), nothing happens.
+    On systems without such a score (macOS), nothing happens.
     """
     try:
         wanted = (_PROC / str(os.getppid()) / "oom_score_adj").read_text()

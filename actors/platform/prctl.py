@@ -1,4 +1,4 @@
-"""What Linux lets a process say about itself (prctl(2)); elsewhere nothing happens."""
+"""Sets attributes of this process through prctl(2). Outside Linux, the functions do nothing."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def end_with_parent(by: int = signal.SIGTERM) -> None:
 
 
 def adopt_orphans() -> None:
-    """Become the parent of those whose own parent, started by this process, has ended."""
+    """Become a subreaper: the parent of this process's orphaned descendants."""
     if _PRCTL is not None:
         _PRCTL(_PR_SET_CHILD_SUBREAPER, 1)
 

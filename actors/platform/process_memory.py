@@ -12,10 +12,10 @@ where one thread runs at a time.
 A server has no transparent huge pages. NumPy asks for them under large arrays, and that outlasts an
 array. Linux would then fill 2 MiB around each survivor again, after they were returned.
 
-Python looks for cycles of references whenever 700 more objects live than before. The transactions
-in progress alone are more than that. Each search would walk the tables of chunks that they have
-copied, and call them old, which soon brings on a search of the whole heap. So a server waits for
-more objects. The memory pool collects at once when memory is short.
+Python's garbage collector runs whenever 700 more objects live than before. The transactions in
+progress alone are more than that. Each collection would walk the tables of chunks that they have
+copied, and promote them to an older generation, which soon triggers a collection of the whole heap.
+So a server raises that threshold. The memory pool collects at once when memory is short.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ class ProcessMemory:
     """The memory of a process that is not measured, as in the simulator: it never runs short."""
 
     machine_bytes = 1 << 50  # for all processes of the host, or of the container
-    empty_bytes = 0  # what the process took before it had data
-    shared_bytes = 0  # the part of it that falls to others, with whom it shares pages
+    empty_bytes = 0  # the process's memory before it loaded data
+    shared_bytes = 0  # the part of ``empty_bytes`` charged to processes that share its pages
     has_program = False  # a user's program runs in the process, and its data counts, too
 
     def resident_bytes(self) -> int:
@@ -113,7 +113,7 @@ class RealMemory(MeasuredMemory):
 
 
 def _malloc_trim() -> Callable[[], object] | None:
-    """What has ``malloc`` return its free pages. Unknown ones return memory by themselves."""
+    """The function that makes ``malloc`` release free pages; None if it does so by itself."""
     library = ctypes.CDLL(None)
     if hasattr(library, "mallctl"):
         return partial(library.mallctl, _PURGE_ALL, None, None, None, ctypes.c_size_t(0))

@@ -1,4 +1,4 @@
-"""Stands where Ray starts one of its agents. Runs as a program of its own (``ray_patches.py``).
+"""A stand-in for Ray's agents, which runs as a separate program (``ray_patches.py``).
 
 Ray starts no node without its agents, and waits until they have written down their ports; -1 means
 none. With ``--idle`` this program writes those that its arguments name, and ends with the node. So

@@ -125,7 +125,7 @@ def stop_listening_to_head() -> None:
 def with_quiet_agent(
     command: list[str], forks: ForkServer | None, *, alone: bool = False
 ) -> list[str]:
-    """The command that starts a node, with other agents and workers; others as they are."""
+    """Replace the agents and workers in a node's command. Other commands stay unchanged."""
     found = {
         name: word.removeprefix(name)
         for word in command

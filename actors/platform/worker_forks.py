@@ -42,7 +42,7 @@ PREPARED = (
     "rayft.actors.database.gateway.gateway",
     "structlog",
 )
-LOOK_SECONDS = 2.0  # between two looks whether the fork server's parent has ended
+LOOK_SECONDS = 2.0  # the interval for checking whether the fork server's parent has ended
 LISTEN_POLL_SECONDS = 0.01
 WAITING_MAX = 128
 REQUEST_SECONDS_MAX = 5.0
@@ -116,8 +116,8 @@ class _Forks:
             try:
                 request, files = _receive(connection)
             except (OSError, ValueError):
-                return  # whoever asked starts the worker in Ray's own way
-            late = time.monotonic() > request["until"]  # it has done so already
+                return  # the requester falls back to Ray's usual start
+            late = time.monotonic() > request["until"]  # the requester has fallen back already
             child = -1 if late or self._outdated() else os.fork()
             if child:
                 for file in files:
@@ -129,7 +129,7 @@ class _Forks:
         _become(request, files)
 
     def _outdated(self) -> bool:
-        """Whether a module's file is another one now than when it was imported."""
+        """Whether a module's file has changed since it was imported."""
         return _module_files() != self._imported
 
 
@@ -216,7 +216,7 @@ def _forget_the_parent() -> None:
 
 def _main(parent: str, listener: str, *modules: str) -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # as in Ray's own processes
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # workers that have ended leave nothing behind
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # exited workers leave no zombies
     forks = _Forks(socket.socket(fileno=int(listener)), modules)
     while os.getppid() == int(parent):
         forks.serve(LOOK_SECONDS)

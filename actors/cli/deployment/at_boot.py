@@ -1,13 +1,13 @@
 """``rayft start --at-boot``: a line in the user's crontab starts the server at each boot.
 
 ``@reboot`` needs neither root nor a service manager, so it works on whatever hosts ``ray up`` can
-reach. The line is ours by its last words, stands there once, and goes when the server is stopped on
-purpose (``rayft stop``, ``ray stop``, ``ray down``), not when the host shuts down. Who wants
-systemd instead finds a unit in ``examples/``.
+reach. A trailing comment marks our single line, which is removed when the server is stopped on
+purpose (``rayft stop``, ``ray stop``, ``ray down``), not when the host shuts down. ``examples/``
+has a unit for those who prefer systemd.
 
-What is started is a script beside the data. It has the whole environment in which ``start`` was
-called, less what belongs to that terminal: TLS between hosts is switched on by variables, for
-instance, and cron has none. (A line of a crontab may have 998 characters, which would not do.)
+Cron starts a script beside the data. It has the whole environment in which ``start`` was called,
+except for the terminal's variables: TLS between hosts is switched on by variables, for instance,
+and cron has none. (A line of a crontab is limited to 998 characters, which is too few for them.)
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ __all__ = ["FLAG", "forget", "remember"]
 FLAG = "--at-boot"
 _MARK = "# memgraph_ha start --at-boot"  # as in the crontabs that releases have written
 _SECONDS_MAX = 10.0
-# They tell of the login or the shell, or of what "ray up" did there.
+# Variables that are not saved, because they describe the login, the shell, or a run of "ray up".
 _PASSING = {"_", "OLDPWD", "PWD", "SHLVL", "TERM", "XDG_RUNTIME_DIR", "XDG_SESSION_ID"}
 _PASSING_BEGINNINGS = ("SSH_", "DBUS_", "BASH_FUNC_", "RAY_HEAD_IP", "RAY_OVERRIDE_")
 

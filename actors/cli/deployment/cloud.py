@@ -1,12 +1,13 @@
 """Creates the workers' missing machines in a cloud, through Ray's node provider.
 
 ``ray up`` makes the head's machine. Ray's autoscaler would make the others, watch them, and stop
-those that seem idle or ill to it; here they are made once, by ``start-workers``, which runs on the
-head and then treats them like any other hosts. They carry the tags that the autoscaler would give
-them, so ``ray down`` finds them, and providers that keep stopped machines (``cache_stopped_nodes``)
-bring back the same ones, with their disks and addresses.
+those that seem idle or unhealthy to it; here they are made once, by ``start-workers``, which runs
+on the head and then treats them like any other hosts. They carry the tags that the autoscaler would
+give them, so ``ray down`` finds them, and providers that keep stopped machines
+(``cache_stopped_nodes``) bring back the same ones, with their disks and addresses.
 
-Ray's launcher has no public door to its providers, so this is the one place that uses an inner one.
+Ray's launcher has no public API for its providers, so this is the one place that uses an internal
+API.
 """
 
 from __future__ import annotations
@@ -20,13 +21,14 @@ from rayft.actors.base.errors import RayftError
 
 __all__ = ["worker_addresses"]
 
-# A machine that does not run after that will not.
+# The timeout for a machine to start.
 MACHINE_SECONDS_MAX = 600.0
 POLL_SECONDS = 1.0
 
 
 def worker_addresses(config: Mapping[str, Any], report: Callable[[str], None]) -> tuple[str, ...]:
-    """The inner addresses of all workers that ``config`` asks for (``min_workers`` of each type).
+    """The internal addresses of all workers that ``config`` asks for (``min_workers`` of each
+    type).
 
     Args:
         config: what ``ray up`` leaves on the head.

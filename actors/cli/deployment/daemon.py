@@ -1,21 +1,21 @@
 """``rayft start`` and ``stop``: this host's server in the background.
 
-``start`` takes the flags of ``rayft`` itself and returns when the server is there. Behind it
-stays a *daemon*, a small process that belongs to no terminal and no ssh session: it runs the
-command of the foreground, and runs it again whenever that ends otherwise than by a clean stop or a
-bad configuration. Where ``--server_id`` is not given, the server is the one that the coordination
-file has for an address of this host, so that one line will do for all hosts.
+``start`` takes the flags of ``rayft`` itself and returns when the server has started. It leaves
+behind a *daemon*, a small process that belongs to no terminal and no ssh session: it runs the
+foreground command, and restarts it after any exit other than a clean stop or a bad configuration.
+Where ``--server_id`` is not given, the server is the one that the coordination file has for an
+address of this host, so that one line will do for all hosts.
 
-Two files beside the data directory of server N say what there is: ``server_N.keeper`` is locked for
-as long as the daemon lives (so neither a crash nor a reboot leaves a lie behind) and holds its
-process id and flags; ``server_N.log`` has what the command said, ``server_N.log.old`` what the one
-before it did.
+Two files beside the data directory of server N record its state: ``server_N.keeper`` is locked for
+as long as the daemon lives (so neither a crash nor a reboot leaves a stale lock) and holds its
+process id and flags; ``server_N.log`` has the command's output, and ``server_N.log.old`` that of
+the previous run.
 
-``ray stop`` ends the database of its host as well, because a daemon carries a name of Ray's family
-(``ray::``), which is how that command finds what to end. On the host from which ``ray up`` started
-the others, ``ray stop`` is all that ``ray down`` does: there the daemon passes it on
-(``hosts.py``). A daemon that is told to stop by anybody else (a shutdown, ``rayft stop``)
-tells nobody.
+``ray stop`` ends the database of its host as well, because a daemon has a process name with Ray's
+prefix (``ray::``), which is how that command finds the processes to end. On the host from which
+``ray up`` started the others, ``ray stop`` is all that ``ray down`` does: there the daemon passes
+it on (``hosts.py``). A daemon that is told to stop by anybody else (a shutdown, ``rayft stop``)
+does not stop the other hosts.
 """
 
 from __future__ import annotations
@@ -48,13 +48,13 @@ from rayft.actors.platform.prctl import end_with_parent, set_name
 
 __all__ = ["DaemonFiles", "keep", "start", "stop"]
 
-# How long ``start`` waits for a server to be there. It goes on in the background after that.
+# How long ``start`` waits for the server. After that, the startup continues in the background.
 START_SECONDS_MAX = 300.0
-# A server that stops hands over and finishes what is under way; then it is killed.
+# The time for a server to transfer leadership and finish its requests before it is killed.
 STOP_SECONDS_MAX = 45.0
-# ``ray stop`` kills what is still there after some 5 s.
+# ``ray stop`` kills the remaining processes after about 5 s.
 STOP_WITHOUT_RAY_SECONDS = 2.0
-# Waits between two lives of a command that ends at once.
+# The delays before successive restarts of a command that keeps exiting early.
 BACKOFF_SECONDS = (0.5, 1.0, 2.0, 5.0, 10.0)
 STABLE_UPTIME_SECONDS = 60.0
 # macOS does not tell a process that waits for signals of the end of its child.
@@ -235,7 +235,7 @@ def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
     shown = 0
     while True:
         begun = bool(files.read())
-        gone = begun and not files.is_kept()  # a look at the lock would turn away a new daemon
+        gone = begun and not files.is_kept()  # an earlier lock test could reject a new daemon
         lines = files.said().splitlines() if begun else []
         for line in lines[shown:] if show else ():
             print(line, flush=True)
@@ -293,7 +293,7 @@ def keep(arguments: Sequence[str]) -> int:
     set_name(NAME)
     daemon = _Daemon(list(arguments), files)
     child = daemon.begin()
-    # Whoever reads this may read the log: it is that of this life.
+    # The record is written after the log was rotated, so its readers see the log of this run.
     os.pwrite(lock, json.dumps({"pid": os.getpid(), "arguments": list(arguments)}).encode(), 0)
     return daemon.run(child)
 
@@ -360,7 +360,7 @@ class _Daemon:
         try:
             child.wait(STOP_WITHOUT_RAY_SECONDS if by_ray else STOP_SECONDS_MAX)
         except subprocess.TimeoutExpired:
-            child.terminate()  # asked twice, it ends at once
+            child.terminate()  # a second signal ends it at once
         try:
             child.wait(1)
         except subprocess.TimeoutExpired:

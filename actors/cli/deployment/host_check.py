@@ -1,8 +1,9 @@
 """``rayft check``: do ``cluster.yaml``, the coordination file and the hosts agree?
 
-Three looks, none of which changes anything: the file by itself (Ray's own schema), the file against
-the servers of the coordination file that it has the hosts start with, and every host, by ssh, all
-at once (``host_facts.py``). What is found is said in a line for each host and one for each problem.
+There are three checks, none of which changes anything: the file by itself (Ray's own schema), the
+file against the servers of the coordination file that it has the hosts start with, and every host,
+by ssh, all at once (``host_facts.py``). The output has a line for each host and one for each
+problem.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ _CLOSED = (
 
 
 def schema_problem(file: Path) -> str:
-    """What Ray's schema says against the file, or ""."""
+    """The error from validating the file against Ray's schema, or ""."""
     import jsonschema
 
     ray = importlib.util.find_spec("ray")
@@ -115,7 +116,7 @@ def compare_files(launch: Launch, coordination: Coordination) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class _Seen:
-    """A host that was looked at: its facts, or why there are none."""
+    """The result of probing a host: its facts, or the reason for the failure."""
 
     member: Member
     facts: HostFacts | None
@@ -145,7 +146,7 @@ def _look(
 def compare_hosts(
     found: Sequence[tuple[Member, HostFacts]], *, installs: bool
 ) -> dict[int, list[Problem]]:
-    """What is wrong, by server id. The first host is the measure for the others.
+    """Return the problems by server id. The other hosts are compared with the first one.
 
     ``installs``: ``ray up`` installs what is missing, so that is no problem yet.
     """
@@ -204,7 +205,7 @@ def _command(file: str) -> None:
         launch = Launch.read(path)
         flags = start_flags(launch, file)
         remote = Path(os.path.expanduser(flags.get("coordination_config_file", "")))
-        # What the hosts are brought lies beside the file.
+        # The local paths in ``file_mounts`` are relative to the file.
         os.chdir(path.resolve().parent)
         local = _here(remote, launch.file_mounts)
         coordination = load_coordination(local)

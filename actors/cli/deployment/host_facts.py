@@ -1,9 +1,9 @@
 """Compares the hosts of a cluster, and reports the differences that matter.
 
-``host_probe.py`` tells what there is on a host; here two hosts are compared. Ray refuses nodes with
-another version of itself or of Python, in words that leave open which host is meant; so such a host
+``host_probe.py`` collects the facts of a host; here two hosts are compared. Ray refuses nodes with
+another version of itself or of Python, with a message that does not name the host; so such a host
 is named beforehand, and not started. Clocks decide nothing in Raft, but ``datetime()`` and the logs
-follow them, so a difference is told and does no harm.
+follow them, so a difference is only a warning.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from rayft.actors.cli.deployment import host_probe
 
 __all__ = ["HostFacts", "Problem", "differences"]
 
-# More than a network's delay, and what a host that asks a time server never has.
+# The tolerated clock skew. It exceeds network delays, and the skew of a host that uses a time
+# server.
 CLOCK_SECONDS_MAX = 2.0
 
 
@@ -45,8 +46,8 @@ class HostFacts:
     addresses: tuple[str, ...]  # those asked for that are the host's own
     directories: dict[str, str]  # data directories: the cluster of each
     clock: float  # seconds by which it is ahead of this host's
-    clock_doubt: float = 0.0  # and by how much that may be wrong
-    unreachable: tuple[str, ...] = ()  # ports of others from which nothing comes back
+    clock_doubt: float = 0.0  # the uncertainty of ``clock``, in seconds
+    unreachable: tuple[str, ...] = ()  # other hosts' ports that do not respond
 
     @staticmethod
     def ask(
@@ -91,7 +92,7 @@ class HostFacts:
 
 
 def differences(here: HostFacts, there: HostFacts) -> list[Problem]:
-    """What is wrong with a host for a cluster that this host belongs to."""
+    """List the differences that matter between another host and this one."""
     found = []
     if not there.ray or not there.rayft:
         missing = "Ray" if not there.ray else "rayft"

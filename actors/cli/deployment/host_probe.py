@@ -3,7 +3,7 @@
     python3 - '{"addresses": ["10.0.0.2"], "directory": "~/rayft/data"}' < host_probe.py
 
 It prints one JSON object; ``host_facts.py`` sends it to other hosts and reads what comes back. Any
-Python 3 will do. It looks only, and is never the reason for a failure: what cannot be found is "".
+Python 3 will do. It changes nothing and never fails: a fact that cannot be found is "".
 """
 
 from __future__ import annotations

@@ -1,14 +1,13 @@
-"""``rayft start-workers``: from the head's host, start the others; what ``ray up`` ends with.
+"""``rayft start-workers``: the last step of ``ray up``, which starts the other hosts.
 
 ``ray up`` prepares one host, the head's: it copies the files there that ``cluster.yaml`` names,
-runs the setup commands and then the start commands. The rest is ours, and is this: the same for
-each worker, over ssh, all at once, with the configuration that ``ray up`` leaves on the head
+runs the setup commands and then the start commands. This command does the same for each worker,
+over ssh, in parallel, with the configuration that ``ray up`` leaves on the head
 (``~/ray_bootstrap_config.yaml``); in a cloud, machines that are missing are made first
 (``cloud.py``). Ray's own autoscaler would do it behind the operator's back, after ``ray up`` has
-ended; and it restarts and drains hosts when *it* thinks that they are ill, which a database must
-not have done to it.
+ended; and it restarts and drains hosts that it considers unhealthy, which is unsafe for a database.
 
-Everything can be done again: a host that runs is left alone, and setup is skipped where neither the
+The command is idempotent: a host that runs is left alone, and setup is skipped where neither the
 files nor the commands have changed. A host that cannot be reached, or must not be started
 (``host_facts.py``), keeps no other one from starting.
 
@@ -59,7 +58,7 @@ CONNECT_SECONDS_MAX = 10
 COMMAND_SECONDS_MAX = 1800.0
 LEADER_SECONDS_MAX = 60.0
 SHOWN_LINES_MAX = 12
-# On each worker: what was set up there last. Beside the files that ``ray up`` brings.
+# A file on each worker with the hash of its last setup commands, beside the files from ``ray up``.
 MARK = "~/.rayft_setup"
 LOCK = "~/.rayft_workers.lock"  # on the head's host
 TOKEN = "~/.ray/auth_token"  # noqa: S105  # a path
@@ -71,7 +70,7 @@ class HostFailed(RayftError):
 
 @dataclass(frozen=True, slots=True)
 class Launch:
-    """What ``cluster.yaml`` says about hosts, as ``ray up`` leaves it on the head's."""
+    """The host settings in the ``cluster.yaml`` that ``ray up`` leaves on the head."""
 
     head: str  # "" in a cloud
     workers: tuple[str, ...]
@@ -333,7 +332,7 @@ def stop_workers_in_background(log: Path) -> None:
     except RayftError:
         return
     if not is_of_this_host(launch.head):
-        return  # it once was
+        return  # this host is no longer the head
     with log.open("ab") as output:
         subprocess.Popen(  # noqa: S603  # our own argument list, no shell
             [*PROGRAM, "stop-workers"],

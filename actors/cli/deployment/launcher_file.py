@@ -186,7 +186,7 @@ def _command(
 
 
 def _check_hosts(coordination: Coordination, file: str) -> None:
-    """Refuse what cannot be spread over hosts."""
+    """Refuse loopback addresses, and several servers on one host."""
     hosts = [m.host for m in coordination.members]
     if any(is_loopback(host) for host in hosts):
         raise click.ClickException(

@@ -30,7 +30,7 @@ from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 
 __all__ = ["shell"]
 
-# cypher-shell's name of a format: ours. "auto" is a table for people, "plain" for programs.
+# Maps cypher-shell's format names to ours. "auto" is a table on a terminal, and "plain" elsewhere.
 _ALIASES: Final = {"verbose": "table"}
 _LINE: Final = re.compile(r"\(line (\d+)(?=, column)")
 

@@ -1,4 +1,4 @@
-"""What may come next in a statement: names from the real schema, functions, keywords, parameters.
+"""Completes names from the schema, functions, keywords, parameters.
 
 The character before the word decides: ``:`` wants a label or type, ``.`` a property, ``$`` a
 parameter, ``CALL`` a procedure, ``:use`` a database or branch, ``BRANCH`` a branch.

@@ -135,7 +135,7 @@ class _DiscreetHistory(FileHistory):
 
 
 class _Names(Completer):
-    """Completion from the schema, which is read beside the conversation."""
+    """Completes names from the schema, which a background thread reads."""
 
     def __init__(self, session: ShellSession) -> None:
         self._session = session

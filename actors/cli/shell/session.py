@@ -1,4 +1,4 @@
-"""What the shell does with a statement or a command, whether typed or read from a script.
+"""Runs the shell's statements and commands, whether typed or read from a script.
 
 A ``ShellSession`` has parameters, a database and at most one open transaction. A statement that
 fails spoils the open transaction. Those after it are refused until ``:rollback`` or ``:commit``, so
@@ -269,7 +269,7 @@ class ShellSession:
             try:
                 transaction.close()
             except (Neo4jError, DriverError):
-                pass  # it is undone without being told, too
+                pass  # the server rolls it back anyway
 
     def _parameter(self, text: str) -> None:
         if not text or text in ("list", "get"):

@@ -15,7 +15,7 @@ import click
 
 __all__ = ["translated"]
 
-# They stand alone, or with true or false. Each has what it becomes if it is true.
+# Boolean flags, with an optional true or false. Each maps to the arguments that replace it if true.
 _SWITCHES: Final[dict[str, tuple[str, ...]]] = {
     "--trim-strings": ("--trim-strings",),
     "--ignore-extra-columns": ("--ignore-extra-columns",),
@@ -30,7 +30,7 @@ _SWITCHES: Final[dict[str, tuple[str, ...]]] = {
         (),
     ),
 }
-# They take a value. Each has its name here, if it has one.
+# Flags that take a value. Each maps to its name in ``rayft import``, if there is one.
 _VALUED: Final = {
     "--input-encoding": "--encoding",
     "--bad-tolerance": "--bad-tolerance",

@@ -20,7 +20,7 @@ from rich.text import Text
 
 __all__ = ["rows_bar"]
 
-_STEP: Final = 500  # rows that are shown together
+_STEP: Final = 500  # rows per update of the bar
 
 
 class _Rate(ProgressColumn):

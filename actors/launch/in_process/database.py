@@ -64,7 +64,7 @@ class Access(Enum):
 
 
 class User(Protocol):
-    """What keeps a database open while it lives: the connections of a handle."""
+    """A handle's connection pool, which keeps the database open while it lives."""
 
     def is_in_use(self) -> bool:
         """Whether the program can still use the handle, and not only its old results."""

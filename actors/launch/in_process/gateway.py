@@ -46,9 +46,9 @@ __all__ = ["HOST", "InProcessGateway"]
 
 HOST = "127.0.0.1"
 SWEEP_SECONDS = 1.0
-# For the long steps of commands, which the event loop must not wait for.
+# The threads for slow steps of commands, which must not block the event loop.
 ASIDE_THREADS_MAX = 8
-# The event loop answers at once, unless other threads keep the interpreter.
+# The timeout for calls into the event loop, which is slow only if other threads hold the GIL.
 CALL_SECONDS_MAX = 60.0
 DRAIN_POLL_SECONDS = 0.005
 

@@ -89,7 +89,7 @@ def _identity(path: Path, server_id: int) -> Identity:
 
 
 def has_readers(path: Path) -> bool:
-    """Whether a server's directory, which is locked, is so only by those who read it."""
+    """Whether a server's locked directory is locked only by readers."""
     try:
         with (path / _LOCK).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

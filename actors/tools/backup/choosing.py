@@ -143,7 +143,7 @@ def last_state_of_group(
 
 
 def latest_moments(location: Location, names: Sequence[str], choice: Choice) -> dict[int, datetime]:
-    """The ``latest_moment`` of each group whose log goes on behind the newest backup."""
+    """The ``latest_moment`` of each group whose log continues after the newest backup."""
     outlines, ends = backup_outlines(location).readable, {}
     newest = next((outlines[name] for name in reversed(names) if name in outlines), None)
     further = newest.directory.catalog.further if newest else ()
@@ -162,7 +162,7 @@ def latest_moments(location: Location, names: Sequence[str], choice: Choice) -> 
 def latest_moment(
     location: Location, names: Sequence[str], choice: Choice, group: int = FIRST_GROUP
 ) -> datetime | None:
-    """The end of the log behind these backups; None if the newest backup is later than that.
+    """The end of the log after these backups; None if the newest backup is later than that.
 
     It is refused if a lost or damaged log file hides later transactions.
     """

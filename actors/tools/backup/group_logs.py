@@ -1,6 +1,6 @@
 """The archived logs of a cluster's further groups, each in a subfolder ``group_N``.
 
-All logs lead on from the same backups, whose manifests have an index for each group.
+All logs continue from the same backups, whose manifests have an index for each group.
 """
 
 from __future__ import annotations

@@ -72,7 +72,7 @@ class IncrementalBackup:
         return b"".join(islice(self._stored, KNOWN_MAX))
 
     def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
-        """Store the rows of BACKUP DATABASE. An older server sends a file that stands alone."""
+        """Store the rows of BACKUP DATABASE. An older server sends a self-contained file."""
         location, rows = self._lease.location, iter(rows)
         with damage_refused(location.describe(name)):
             first = next(rows, b"")

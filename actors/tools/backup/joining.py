@@ -35,7 +35,7 @@ from rayft.actors.tools.backup.files import BackupRefused, damage_refused, tempo
 
 __all__ = ["GroupMissing", "GroupUnavailable", "Part", "cluster_rows", "join"]
 
-# A move has no holder for less than a second, unless a leader is lost just then.
+# A moving database is in no group for less than a second, unless a leader fails just then.
 ATTEMPTS_MAX = 60
 PAUSE_SECONDS = 0.5
 _ANSWER = "the server's answer"
@@ -45,7 +45,7 @@ Begin = Callable[[int, dict[str, Any]], AbstractContextManager[Iterable[bytes]]]
 
 
 class _Unsettled(BackupRefused):
-    """The parts do not fit together, but those of a later moment may."""
+    """The parts are inconsistent with each other, but a retry may succeed."""
 
 
 class GroupMissing(_Unsettled):
@@ -206,7 +206,7 @@ def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, Part]) -> DatabaseR
 
 
 def _with_own_fields(record: DatabaseRecord, held: DatabaseRecord) -> DatabaseRecord:
-    """A record with what only the database's holder knows."""
+    """Copy ``record`` with the fields that only the database's own group knows."""
     names = "uuid", "capture", "ttl_runs", "group", "move_count"
     return structs.replace(record, **{name: getattr(held, name) for name in names})
 

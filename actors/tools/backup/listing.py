@@ -1,8 +1,8 @@
-"""Reads what the files in a location say about themselves, without reading their data.
+"""Reads the headers of the files in a location, without reading their data.
 
 A location may hold the files of several clusters, for instance when a cluster was lost and an empty
 one has started at its address. A backup's head names the cluster in which its graph began, and that
-id survives a restore. A log file names the cluster that wrote it, and the backup that it leads on
+id survives a restore. A log file names the cluster that wrote it, and the backup that it continues
 from. Backups of one chosen database count as a cluster of their own (``BackupHead.series``).
 """
 

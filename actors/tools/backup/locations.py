@@ -64,8 +64,8 @@ def location_of(text: str) -> Location:
 def resolve(text: str) -> tuple[Location, str]:
     """The folder that a user's path or URL means, and the file in it; no name: the folder itself.
 
-    What exists is taken for what it is, and a slash at the end means a folder. Otherwise a path
-    means a file, and so does a URL that ends with ``.backup``. Raises ``BackupRefused``.
+    An existing file or folder is used as such, and a slash at the end means a folder. Otherwise a
+    path means a file, and so does a URL that ends with ``.backup``. Raises ``BackupRefused``.
     """
     if "://" in text:
         return RemoteFolder(text).resolve()

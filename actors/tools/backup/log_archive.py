@@ -1,15 +1,15 @@
 """The archive of the log beside the backups: how ``rayft backup --every`` keeps it.
 
-``LogArchiver`` asks the cluster's leader for the committed entries behind those that it has, and
+``LogArchiver`` asks the cluster's leader for the committed entries after those that it has, and
 adds them to the newest log file. That file is written anew each time, until it is large enough or a
 backup is made; then another one begins. All servers have the same entries at the same indexes, so
 another leader, or another start of the command, goes on without a gap.
 
-A backup and the log behind it belong together. The backup is made at a server that has applied what
+A backup and the log after it belong together. The backup is made at a server that has applied what
 is archived by then, and the next log file names it (``LogHead.backup``). If entries are gone before
-they were archived, the chain ends, and the next one begins with a new backup (``wants_backup``).
-A reset of a database asks for a backup, too: it replays only on one that is older than its state.
-So do a restore and the arrival from another group, which replay only on one from before the upload.
+they were archived, the chain ends, and the next one begins with a new backup (``wants_backup``). A
+reset of a database asks for a backup, too: it replays only on one that is older than its state. So
+do a restore and the arrival from another group, which replay only on one from before the upload.
 
 Changes of users and roles are archived, since they hold denials. The hashes of passwords are
 blanked unless the schedule saves users.
@@ -52,12 +52,13 @@ from rayft.graph.errors import CorruptionError
 
 __all__ = ["AnswerOfLog", "AskLog", "LogArchiver", "Scope"]
 
-# A failure of the cluster and of the whole archive's host at once loses what is younger.
+# The archiving interval. If the cluster and the archiver's host fail together, the transactions
+# since the last run are lost.
 INTERVAL_SECONDS = 10.0
 LAST_TURN_SECONDS_MAX = 5.0
-# Another file begins at this size: each one is written anew as it grows.
+# A new log file begins at this size, because each append rewrites the whole file.
 FILE_BYTES = 1 * 2**20
-# What waits in memory to be written.
+# The limit on the entries that are buffered in memory before they are written.
 WAITING_BYTES = 16 * 2**20
 SECTION_BYTES = 4 * 2**20
 
@@ -125,7 +126,7 @@ class LogArchiver:
         def work() -> None:
             while not self._stopped.wait(INTERVAL_SECONDS):
                 self.turn()
-            self.turn()  # what is there by now
+            self.turn()  # archive the last entries
             with self._lock, suppress(BackupRefused):
                 self._ask(-1, self.archived, self._latest_ms)  # so that no erasure waits for more
 
@@ -146,7 +147,7 @@ class LogArchiver:
         self._stopped.set()
 
     def turn(self) -> None:
-        """Archive what is committed by now. A failure is reported once, and tried again."""
+        """Archive the entries committed so far. A failure is reported once, and retried."""
         with self._lock:
             try:
                 self._follow()
@@ -209,7 +210,7 @@ class LogArchiver:
     def _follow(self) -> None:
         if self._head is None:
             self._resume()
-        self._write()  # what could not be written the last time
+        self._write()  # retry entries whose write has failed
         while True:
             head = self._written
             after = self._fresh[-1].index if self._fresh else head.last
@@ -233,7 +234,7 @@ class LogArchiver:
         return self._head
 
     def _resume(self) -> None:
-        """Go on behind the newest log file, if there is one."""
+        """Resume after the newest log file, if there is one."""
         names = self._location.log_names()
         if not names:
             self._begin(self._ask(-1, 0, 0))
@@ -282,7 +283,7 @@ class LogArchiver:
         self._head = replace(last, after=last.last, count=0, earliest_ms=0, latest_ms=0)
 
     def _write(self, *, even_if_empty: bool = False) -> None:
-        """Write all whole commands that came. If that fails, they wait.
+        """Write all completely received commands. If that fails, they stay buffered.
 
         So the parts of a staged write set are in one file with their transaction.
         """

@@ -126,7 +126,7 @@ class Packs:
             return b""
 
     def copies(self, name: bytes) -> Sequence[Place]:
-        """The places of a block, the one that counts first."""
+        """The places of a block's copies, the preferred one first."""
         return self._copies.get(name, ())
 
     def find_cold(self) -> None:

@@ -1,12 +1,12 @@
-"""Restoring databases to a moment: a backup, and the archived log behind it (``log_archive.py``).
+"""Restoring databases to a moment: a backup, and the archived log after it (``log_archive.py``).
 
 The log files of a cluster are *chains*: each file goes on where those before it end. A backup that
-a chain leads on from can be brought to any later moment of it. ``plan_restore`` finds the newest
+a chain continues from can be brought to any later moment of it. ``plan_restore`` finds the newest
 one from before the moment, and ``replay`` applies the log as a server does that starts.
 
 The times in the log are those of the leaders' clocks, which differ a little, and may be set. So the
 log is cut where it fits best: most commands before the cut are from before the moment, and most
-behind it are not.
+after it are not.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ def moment_of(text: str) -> datetime:
 
 @dataclass(slots=True)
 class Chain:
-    """Log files without a gap between them, and the backups that they lead on from."""
+    """A gapless sequence of log files, and the backups that they continue from."""
 
     cluster_id: str
     last: int
@@ -101,7 +101,7 @@ class Chain:
         return _moment(max(head.latest_ms for _, head in self.files))
 
     def plan(self, backup: str, moment: datetime | None = None) -> Plan:
-        """The way from one of the backups to a moment, or else to the end."""
+        """Plan a restore from one of the backups to a moment, or else to the chain's end."""
         index, made = self.backups[backup]
         files = [(name, head) for name, head in self.files if head.last > index]
         return Plan(backup, index, made, tuple(_up_to(files, moment or self.end)), self.cluster_id)
@@ -124,7 +124,7 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """A way to a moment: load ``backup``, then apply ``files`` after the index ``after``."""
+    """A restore plan: load ``backup``, then apply ``files`` after the index ``after``."""
 
     backup: str
     after: int
@@ -134,7 +134,7 @@ class Plan:
 
 
 def plan_restore(chains: Sequence[Chain], names: Sequence[str], moment: datetime) -> list[Plan]:
-    """Ways to the graph of ``moment``, the shortest first. ``names``: the backups that are there.
+    """Plans that restore ``moment``, the shortest first. ``names`` are the existing backups.
 
     Raises ``BackupRefused``: there is none, and which moments can be restored.
     """
@@ -222,7 +222,7 @@ def replay(
 
 
 def has_changes(location: Location, files: Iterable[tuple[str, LogHead]], after: int) -> bool:
-    """Whether log files may have more after an index than what an idle cluster writes."""
+    """Whether log files may have entries after an index, other than an idle cluster's."""
     idle = (
         log_commands.LogArchived
         | log_commands.DigestAsked

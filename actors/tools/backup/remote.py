@@ -41,7 +41,7 @@ from rayft.actors.tools.backup.files import (
 
 __all__ = ["RemoteFolder"]
 
-# Fewer than the ten logins that OpenSSH lets begin at a time.
+# The connection limit stays below OpenSSH's limit of ten concurrent login attempts.
 CONNECTIONS_MAX = 4
 # paramiko would wait without end.
 SFTP_CONNECT_SECONDS_MAX = 20.0
@@ -60,7 +60,7 @@ _REPLACED = ".replaced"
 # What S3 and Azure answer when an archived object is read.
 _COLD_STORAGE_CODES = ("InvalidObjectState", "BlobArchived")
 
-# What paramiko logs, with a traceback, it also raises.
+# Silence paramiko's tracebacks: it also raises every error that it logs.
 logging.getLogger("paramiko").addHandler(logging.NullHandler())
 
 T = TypeVar("T")
@@ -193,7 +193,7 @@ class RemoteFolder:
 
     @contextmanager
     def _staged(self, files: Any, name: str, unfinished: str) -> Iterator[str]:
-        """A path to write to, which gets the name if the block ends well."""
+        """Yield a path to write to. The file has its final name if the block succeeds."""
         final = f"{self._path}/{name}"
         part = f"{self._path}/{unfinished}"
         if _is_object_store(files) and _may_exist(files, final):
@@ -289,7 +289,7 @@ class _Connections:
             raise BackupRefused(f"the URL cannot be used: {self.reason(error)}") from None
 
     def call(self, action: Callable[[Any], T]) -> T:
-        """Run ``action``; once more, on a new connection, if an old one fails."""
+        """Run ``action``, and retry once on a new connection if a pooled one fails."""
         if self._shared is not None:
             return action(self._shared)
         with self._slots:

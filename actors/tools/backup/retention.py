@@ -121,7 +121,7 @@ def expired_group_logs(
 
 
 def _other_maker(backup: Contents, log_cluster_id: str, newest: Contents, policy: Policy) -> str:
-    """Who has made a backup, in words; empty if rules 1 and 2 let this run delete it."""
+    """Describe the origin of a backup; empty if rules 1 and 2 let this run delete it."""
     series, manifest = backup.head.series, backup.manifest
     if series != newest.head.series:
         return f"another {'database' if '@' in series else 'cluster'}, {series}"
@@ -162,7 +162,7 @@ def _state_of(backup: Contents) -> tuple[int, ...]:
 
 
 def _things(backup: Contents) -> dict[Hashable, str]:
-    """What a backup holds, by identity, and in words. A renamed database stays the same one."""
+    """Map the identity of each item in a backup to a description. Renaming keeps identity."""
     things: dict[Hashable, str] = {}
     for record in backup.directory:
         uuid = record.uuid.replace("-", "") or backup.head.cluster_id

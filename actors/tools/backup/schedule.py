@@ -1,9 +1,9 @@
-"""``rayft backup PLACE --every 6h --keep 14``: backups again and again, and which are kept.
+"""``rayft backup PLACE --every 6h --keep 14``: periodic backups and their retention.
 
 The schedule follows the names of the backups that are there. So a command that is started anew goes
 on where the last one was, and one that starts again and again does not push the old ones out. Old
-backups are deleted only after a new one was checked, and as ``retention.py`` decides.
-Then the blocks go that only those needed (``pruning.py``).
+backups are deleted only after a new one was checked, and as ``retention.py`` decides. Then the
+blocks that only they needed are deleted (``pruning.py``).
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from rayft.actors.tools.backup.retention import Policy, decide_retention, expire
 
 __all__ = ["BackupMetrics", "Schedule"]
 
-# After a failure, if the next backup is not due before.
+# The delay before a failed backup is retried, unless the next one is due earlier.
 RETRY = timedelta(minutes=5)
 
 # Makes a backup of that name under a lease on the location, or raises ``BackupRefused``.
@@ -114,7 +114,7 @@ class Schedule:
         self.failing = False  # the last attempt failed
 
     def once(self, every: timedelta = timedelta(), *, is_extra: bool = False) -> BackupHead:
-        """Make a backup, and delete those that are too many. Raises as ``make`` does."""
+        """Make a backup, and delete the expired ones. Raises the errors of ``make``."""
         self._location.names()  # a wrong location is noticed before anything is sent
         archiver = self._archiver
         if archiver is not None:
@@ -181,7 +181,7 @@ class Schedule:
                 self._report(f"no backup was made: {str(error).rstrip('.')}. {again}")
 
     def _wanted(self) -> bool:
-        """Whether the archived log needs a backup to lead on from."""
+        """Whether the archived log needs a new base backup."""
         wants = self._archiver is not None and self._archiver.wants_backup
         return wants and not self.failing
 

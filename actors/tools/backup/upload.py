@@ -53,7 +53,7 @@ class Uploader:
         self._sent_bytes = 0
 
     def check(self, run: RunStep, branches: Sequence[DatabaseRecord] = ()) -> None:
-        """Begin a restore and cancel it, to raise what ``run`` raises for that."""
+        """Begin a restore and cancel it, so that a refusal is raised early."""
         ((restore, *more),) = self._begin(run, 1, "", branches)
         run("RESTORE DATABASE CANCEL", {"restore": restore})
         self._takes_blocks = bool(more)

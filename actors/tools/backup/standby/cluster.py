@@ -147,7 +147,7 @@ class StandbyCluster:
             self._last, self._report_due = report, time.monotonic() + REPORT_SECONDS
 
     def _publish_lags(self) -> tuple[Lag, ...]:
-        """Return what is behind, and report it to the standby if that is due."""
+        """Return the databases' lags, and report them to the standby if a report is due."""
         lags = sorted(self._lags.values(), key=lambda lag: (not lag.reason, -lag.seconds))
         report = structs.replace(
             self._new_report(self._cluster),
@@ -330,7 +330,7 @@ class StandbyCluster:
         self._begun, self._failed, self._taken_over = {}, {}, ended - {only}
 
     def _lag_of(self, record: DatabaseRecord, ours: Directory) -> Lag | None:
-        """What is known to be missing of a database before its next turn."""
+        """A database's last known lag, before its next turn."""
         if ours.named(record.name) is None:
             self._begun.pop(record.name, None)  # somebody may have dropped its copy
             self._standbys.pop(record.name, None)
@@ -417,7 +417,7 @@ def _without_leader(driver: neo4j.Driver, directory: Directory, side: str) -> di
 
 
 def _gist(report: StandbyReport) -> tuple[object, ...]:
-    """What of a report must reach the standby at once when it changes."""
+    """The fields of a report whose change must reach the standby at once."""
     problems = {(lag.name, lag.reason) for lag in report.lags if lag.is_problem}
     return report.source_cluster_id, report.trouble, report.problem_count, problems
 

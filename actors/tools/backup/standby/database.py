@@ -10,11 +10,12 @@
       CALL rayft.follow.apply  here: apply them, if they come next
 
 Nothing is remembered in this process. The position is a part of the graph here, and changes with
-it. So whoever is lost, on either side or in between, no transaction is left out or applied twice.
+it. So whichever process fails, on either side or in between, no transaction is left out or applied
+twice.
 
 The source's followers are asked first, to spare its leader. But a follower may be dead, or behind
-the standby, so whatever it fails to answer the leader is asked. The position is always read from
-the standby's leader. If the source's leader cannot continue the copy, another copy is needed
+the standby, so a failed request is retried at the leader. The position is always read from the
+standby's leader. If the source's leader cannot continue the copy, another copy is needed
 (``CopyOutdated``). A restore is atomic, so the old copy stays until the new one is whole.
 """
 
@@ -53,15 +54,17 @@ __all__ = [
     "run_statement",
 ]
 
-# What is applied together. A message to a server has at most 16 MiB.
+# The size limits of one batch of transactions. A message to a server has at most 16 MiB.
 BATCH_BYTES: Final = 4 * 2**20
 BATCH_RECORDS: Final = 1_000
 RECORD_BYTES_MAX: Final = AUTHENTICATED.message_bytes_max - 65_536
 RETRY_SECONDS: Final = 1.0
 FETCH_ROWS: Final = 100
-# For a follower's answer. The gateway of a frozen server keeps the connection alive for minutes.
+# The timeout for a follower's answer. The gateway of a frozen server keeps the connection alive for
+# minutes.
 FOLLOWER_SECONDS_MAX: Final = 10.0
-# After a follower has failed. Each attempt at a dead one may cost a timeout.
+# How long only the leader is asked after a follower fails. Each try at a dead one may cost a
+# timeout.
 LEADER_ONLY_SECONDS: Final = 30.0
 
 _STATUS: Final = "CALL rayft.changes.status() YIELD mode, newest, following"
@@ -107,7 +110,7 @@ class Standby:
         database: str = DEFAULT_DATABASE,
     ) -> None:
         self._database = database
-        self._idle_at = ""  # the source's newest change, when nothing was behind it
+        self._idle_at = ""  # the source's newest change when the standby was last up to date
         self._source = source
         self._address = address
         self._target = target
@@ -172,7 +175,7 @@ class Standby:
         return bool(following) and mode != "OFF"
 
     def is_continued(self, position: str = "") -> bool:
-        """Whether the source has the transactions behind a position, or behind the copy here."""
+        """Whether the source has the transactions after a position, by default the standby's."""
         query = "CALL rayft.changes.records($since) YIELD id RETURN id LIMIT 1"
         values = {"since": position or self.position()}
         try:
@@ -202,7 +205,7 @@ class Standby:
     # ----------------------------------------------------------------- following
 
     def step(self) -> Progress:
-        """Apply one batch of what has come, and return the lag.
+        """Apply one batch of new transactions, and return the lag.
 
         Raises ``CopyOutdated``, and the errors of either side. Then it can be called again.
         """
@@ -312,7 +315,7 @@ def _newest(session: neo4j.Session, timeout: float | None) -> int:
 
 
 def _records(session: neo4j.Session, timeout: float | None, since: str) -> list[bytes]:
-    """One batch of the transactions behind the identifier ``since``."""
+    """One batch of the transactions after the identifier ``since``."""
     found: list[bytes] = []
     size = 0
     query = neo4j.Query("CALL rayft.changes.records($since)", timeout=timeout)
@@ -346,7 +349,7 @@ def cluster_id(driver: neo4j.Driver) -> str:
 
 
 def persistently(work: Callable[[], Iterator[T]], report: Callable[[str], None]) -> Iterator[T]:
-    """Yield what ``work`` yields, and call it again for as long as servers are away.
+    """Yield from ``work``, and restart it after each transient error.
 
     ``report`` is called with each new failure.
     """
@@ -367,7 +370,7 @@ def persistently(work: Callable[[], Iterator[T]], report: Callable[[str], None])
 
 
 def is_transient(error: DriverError | Neo4jError) -> bool:
-    """Whether waiting may help. Every step can be repeated, even if it may have been done."""
+    """Whether a retry may succeed. Every step is safe to repeat, even if it was applied."""
     if isinstance(error, DriverError) or error.is_retryable():
         return True
     code = error.code or ""

@@ -39,7 +39,7 @@ class Denials:
     def __init__(self, source: neo4j.Driver, target: neo4j.Driver) -> None:
         self._there = partial(run_statement, source, SYSTEM_DATABASE)
         self._here = partial(run_statement, target, SYSTEM_DATABASE)
-        self._sent_for: object = None  # what both clusters had then; each sending is audited
+        self._sent_for: object = None  # both clusters' state at the last send; sends are audited
 
     def carry(self, names: Collection[str]) -> Lag | None:
         """Add the denials on these databases to the standby, and return what is still missing.
