@@ -33,7 +33,7 @@ __all__ = [
 
 # The size of a group whose servers are not named.
 _SERVERS: Final = 3
-# Each is a process with a share of the host's memory.
+# The limit exists because each group's server is a process with a share of the host's memory.
 _GROUPS_PER_HOST_MAX: Final = 32
 
 
@@ -80,7 +80,8 @@ class Members(Struct, frozen=True):
     last_used_id: int = 0  # 0 while no log entry has the members
 
     def correction(self, group: GroupRecord) -> ChangeHosts | None:
-        """What the entry of a running group lacks. A server that is to join stays in it."""
+        """The change that updates a running group's record, or None. Joining servers stay
+        listed."""
         left_out = self.witnesses if group.number == FIRST_GROUP else ()
         wanted = {one: address for one, address in self.addresses.items() if one not in left_out}
         listed = [one for one in group.servers if one not in group.joining]

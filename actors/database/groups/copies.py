@@ -32,9 +32,9 @@ class SharedState(NamedTuple):
 
 
 class Copy(Struct, frozen=True):
-    """What turns one version of the shared state into that of ``catalog``."""
+    """The delta from one version of the shared state to the version of ``catalog``."""
 
-    group: int  # that is to take it
+    group: int  # the receiving group
     since: int  # the version that it changes; 0 if it holds the whole state
     catalog: Catalog
     next_number: int  # of the first group's directory
@@ -94,7 +94,7 @@ def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str
 
 
 def _revokes(change: UserChange, before: Users, after: Users) -> bool:
-    """Whether a change may forbid somebody something that was allowed."""
+    """Whether a change may take a permission away from any user."""
 
     def is_narrower(new: Iterable[Privilege], old: Iterable[Privilege]) -> bool:
         now, then = set(new), set(old)
@@ -160,7 +160,7 @@ def _functions(before: SharedState, after: SharedState) -> dict[str, bytes]:
 
 
 def _records(before: Directory, after: Directory) -> DirectoryChange:
-    """The databases that differ, without branches and what only their own group knows."""
+    """The databases that differ, ignoring branches and the fields private to their group."""
 
     def shared(record: DatabaseRecord | None) -> DatabaseRecord | None:
         return record and structs.replace(record, uuid="", capture="", ttl_runs=None)
@@ -183,7 +183,7 @@ def _records(before: Directory, after: Directory) -> DirectoryChange:
 
 
 def fitted(copy: Copy, own: SharedState) -> Copy | None:
-    """What a group is to log for a copy; None if it is old, or builds on another version.
+    """Adapt a copy for a group's log; None if it is old, or builds on another version.
 
     Raises ``GraphError`` if it comes from another history than the group's earlier copies.
     """
@@ -216,7 +216,7 @@ def fitted(copy: Copy, own: SharedState) -> Copy | None:
 
 
 def _placed(record: DatabaseRecord, directory: Directory, group: int) -> DatabaseRecord:
-    """A copied record, with the place that the receiving group is to believe."""
+    """A copied record, with the placement that the receiving group must store."""
     own = directory.numbered(record.number)
     if own is None:
         return record

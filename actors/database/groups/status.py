@@ -1,4 +1,4 @@
-"""What a server says of its group, and which groups the answer to a change must wait for."""
+"""A group's status, and the groups that the reply to a change must wait for."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def awaiting(groups: Iterable[int]) -> bytes:
 
 
 def awaiting_since(catalog: Catalog, index: int) -> bytes:
-    """That head for the command at a log index; empty if nothing shared has changed since."""
+    """The ``awaiting`` head for the command at ``index``; empty if nothing shared changed since."""
     if not 0 < index <= catalog.version:
         return b""
     return awaiting(group.number for group in catalog.further if group.needed >= index)

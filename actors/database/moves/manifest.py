@@ -1,4 +1,4 @@
-"""What a group needs besides blocks, to hold a database that comes from another group."""
+"""The metadata that a group needs, besides blocks, to take over another group's database."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ class MoveManifest(Struct, frozen=True):
     index: int
     records: tuple[DatabaseRecord, ...]  # its own, and then those of its branches
     branch_ids: tuple[int, int]  # see ``Database.branch_ids``
-    backlogged: tuple[int, ...]  # the numbers of those in which triggers wait
+    backlogged: tuple[int, ...]  # the numbers of the databases with trigger backlogs
     keys: dict[bytes, bool]  # whether each idempotency key was committed, the oldest first
     has_all_keys: bool
     # The top blocks of the graphs, bases and pasts, by their numbers in a checkpoint.
     tops: dict[int, bytes] = {}
 
     def records_with(self, shared: DatabaseRecord) -> list[DatabaseRecord]:
-        """The records with the names and settings of the target's one, which may be newer."""
+        """The records, with names and settings from the target's possibly newer ``shared``."""
         own, *branches = self.records
         records = [
             structs.replace(shared, uuid=own.uuid, capture=own.capture, ttl_runs=own.ttl_runs)

@@ -34,7 +34,7 @@ class Stage(Enum):
     COPYING = "copying"  # both groups begin here
     FROZEN = "frozen"  # the source takes no writes
     LEFT = "left"  # the source has given the database up. This decides the move
-    KEPT = "kept"  # the source has given the move up. So does this
+    KEPT = "kept"  # the source has aborted the move. This also decides it
     READY = "ready"  # the target has all blocks of the frozen state
     SERVING = "serving"  # the target holds the database
     DISCARDED = "discarded"  # the target has let go of the blocks
@@ -112,7 +112,7 @@ def stage_of(transit: Transit | None, move: Move) -> Stage:
 
 
 def advanced(transit: Transit | None, step: Advance) -> Transit | None:
-    """What a group is to log for a step; None if the step is repeated, or comes too late."""
+    """The transit that a group must log for a step; None if the step is repeated or late."""
     if stage_of(transit, step.move) not in _FOLLOWS.get(step.stage, ()):
         return None
     top = transit.top if transit is not None and step.stage is Stage.SERVING else step.top

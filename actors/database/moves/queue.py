@@ -27,7 +27,7 @@ __all__ = [
     "without_group",
 ]
 
-# Each change of the queue goes through the logs of all groups, with the whole queue.
+# The maximum queue length. Each change sends the whole queue through the logs of all groups.
 MOVES_MAX: Final = 256
 _FAILED_MAX: Final = 16
 
@@ -60,7 +60,7 @@ MoveChange: TypeAlias = AddMoves | SetDraining | FailMove | EndMove
 
 
 def decide_moves(change: MoveChange, directory: Directory) -> DirectoryChange | None:
-    """What a change does to the directory; None if nothing. Raises ``GraphError``."""
+    """The directory change that results from ``change``, or None. Raises ``GraphError``."""
     catalog, stored = directory.catalog, []
     if isinstance(change, AddMoves):
         for number, target in change.targets.items():
@@ -148,7 +148,7 @@ def _failed(catalog: Catalog, move: Move, reason: str) -> Catalog:
 
 
 def _with(catalog: Catalog, queue: Iterable[Move]) -> Catalog:
-    """The catalog with another queue, in which each move has begun whose groups are free."""
+    """Return the catalog with a new queue, and start each move whose groups are free."""
     moves, last_id = list(queue), catalog.last_move
     busy = {one.target for one in moves if one.id}
     busy |= {one.source for one in moves if one.id and not one.failure}

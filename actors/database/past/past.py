@@ -1,11 +1,11 @@
-"""One database's past: a run of *periods*, each a retained root and the journal behind it.
+"""One database's past: a sequence of *periods*, each a retained root and the journal after it.
 
 A period ends when replaying its journal would take about two seconds. The write that ends it is not
 journaled: the graph after it is retained instead, which costs a fork. So a bulk load, a mass
 deletion or a new index is never replayed.
 
-Servers may divide a past into different periods. What they agree on is ``Past.oldest``, which only
-log entries move, and that they have every state from there on.
+Servers may divide a past into different periods. They agree on ``Past.oldest``, which only log
+entries move, and all of them have every state from there on.
 
 The states that a database had in other groups have negative indexes, in the same order. Its *stays*
 translate between those and the bookmarks that clients got there.
@@ -44,7 +44,7 @@ from rayft.graph.storage.writes.packed_changes import decode_logged
 
 __all__ = ["Past", "Period", "database_of", "reset_root", "retained"]
 
-# The work of replaying a journal, in units of about a microsecond.
+# The replay cost at which a period's journal ends, in units of about a microsecond.
 WORK_MAX = 2_000_000
 _ROW_WORK: Final = 8
 _STEP_WORK: Final = 24
@@ -98,7 +98,7 @@ def retained(root: Root, *, with_triggers: bool) -> Root:
 
 
 def reset_root(earlier: Root, present: Root, *, with_backlogs: bool) -> Root:
-    """The graph that a reset leaves: an earlier one, which gives out no id for a second time.
+    """The graph after a reset: a fork of an earlier one that reuses no id allocated since.
 
     The runs of triggers that waited then must happen again, because the reset undoes their writes.
     """
@@ -113,7 +113,7 @@ def reset_root(earlier: Root, present: Root, *, with_backlogs: bool) -> Root:
 
 
 class Past:
-    """The states that the database with a number has had, from ``oldest`` on.
+    """The states of database ``number``, from ``oldest`` on.
 
     Only the state machine's thread changes it. Any thread may use ``latest`` and ``marks``.
     """
@@ -125,7 +125,7 @@ class Past:
         self.stays: tuple[Stay, ...] = ()  # before the last move, the oldest first
         self.arrived = 0  # the log index at which the database moved here
         self.sizes: dict[int, int] = {}  # the bytes of periods by their serials (``space.py``)
-        self.measured = b""  # the ``stored_name`` that those are for
+        self.measured = b""  # the ``stored_name`` at which ``sizes`` was measured
         self._shelf = shelf
         self._open = 0, ChangeLog()  # the serial and the journal of the last period
 
@@ -196,7 +196,7 @@ class Past:
         self.periods = (*self.periods, period)
 
     def forget(self, oldest: Mark) -> None:
-        """Forget the states before ``oldest``, and let go of the periods that have no others."""
+        """Forget the states before ``oldest``, and release the periods that hold no later state."""
         self.oldest = max(self.oldest, oldest)
         count = max(self._place(Position.at_index(oldest.log_index)), 0)
         self._release(self.periods[:count])
@@ -226,7 +226,7 @@ class Past:
     # ----------------------------------------------------------------- reading
 
     def translated(self, position: Position, own_group: int) -> Position | None:
-        """A client's position by this past's indexes; None if the database was elsewhere then."""
+        """Translate a position to this past's indexes; None if the database was elsewhere then."""
         if not position.is_index:
             return position
         group, index = place_of(position.value)
@@ -243,7 +243,7 @@ class Past:
         return bookmark_of(mark.log_index, own_group)
 
     def _place(self, position: Position) -> int:
-        """The place of the period that has a position; -1 if that is before all of them."""
+        """The index of the period that contains a position; -1 if it precedes all periods."""
         return (
             bisect_left(self.periods, True, key=lambda p: not position.includes(*p.start[:2])) - 1
         )
@@ -319,12 +319,12 @@ class Past:
         return listed.top if isinstance(listed, StoredGraph) else b""
 
     def stored_roots(self) -> dict[int, list[Root | StoredRoot | None]]:
-        """What the newest checkpoint has of each period, by its serial."""
+        """The roots of each period in the newest checkpoint, by the period's serial."""
         stored = self._shelf.stored
         return {p.serial: list(map(stored.get, self._numbers(p.serial))) for p in self.periods}
 
     def load(self) -> bool:
-        """Take what ``save`` has left on the shelf; return whether there was anything."""
+        """Load the past that ``save`` put on the shelf; return whether there was one."""
         for _, listed in journal_in(self._shelf.get(self._numbers(0)[0])).transactions(0):
             stored = msgpack.decode(listed, type=_Stored)
             self.oldest, self.periods = stored.oldest, stored.periods

@@ -1,4 +1,4 @@
-"""The pasts of all databases of a server, and the few states that were built from them lately."""
+"""The pasts of all databases of a server, and a small cache of states built from them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["Pasts"]
 
-# Each holds the changes of up to one period in memory.
+# The size of the cache of built states. Each holds the changes of up to one period in memory.
 BUILT_STATES_MAX: Final = 4
 
 
@@ -49,7 +49,7 @@ class Pasts:
         return past
 
     def in_turn(self, count: int) -> list[Past]:
-        """Up to ``count`` pasts. Each call goes on where the last one has ended."""
+        """Return up to ``count`` pasts, round-robin across calls."""
         found = list(islice(self._by_number.values(), count))
         if len(found) < len(self._by_number):  # other threads must find each of them meanwhile
             self._by_number = dict(islice(self._by_number.items(), count, None)) | self._by_number
@@ -135,7 +135,7 @@ class Pasts:
                 del self._built[next(iter(self._built))]
 
     def drop_unused(self) -> None:
-        """Let go of the built states that were not used since the last call."""
+        """Evict the cached states that were not used since the last call."""
         self._built = {state: False for state, used in self._built.items() if used}
 
     # ----------------------------------------------------------------- checkpoints

@@ -7,7 +7,7 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["FIRST_NUMBER", "Shelf"]
 
-FIRST_NUMBER = -(2**41)  # of the roots on a shelf. The others have lower ones.
+FIRST_NUMBER = -(2**41)  # the highest number of a root on a shelf
 
 
 class Shelf:

@@ -17,8 +17,8 @@ from rayft.graph.storage.base.blocks import blocks_of
 
 __all__ = ["limit_of", "measure", "oldest_to_keep", "used_bytes"]
 
-# Without the option pastLimit, a past may take this and twice its largest graph. So the state
-# before the deletion of a whole graph is kept, whatever its size.
+# Without the option pastLimit, a past may take ``_DEFAULT_BYTES`` plus twice its largest graph. So
+# the state before the deletion of a whole graph is kept, whatever its size.
 _DEFAULT_BYTES: Final = 2**30
 _DEFAULT_GRAPHS: Final = 2
 
@@ -28,7 +28,7 @@ def measure(
 ) -> dict[int, int]:
     """The bytes of each period, given its roots by its serial. Only stored roots count.
 
-    Any thread may call it. It reads no blocks but directories. Raises ``CorruptionError``.
+    Any thread may call it. It reads only directory blocks. Raises ``CorruptionError``.
     """
     seen: set[bytes] = set()
 

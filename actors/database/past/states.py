@@ -44,7 +44,7 @@ class State:
 
 @dataclass(frozen=True, slots=True)
 class Recipe:
-    """All that it takes to build the state at ``position``, in any thread."""
+    """The inputs for building the state at ``position``, in any thread."""
 
     past: Past
     position: Position

@@ -60,7 +60,7 @@ from rayft.bolt.packer import Packer
 
 __all__ = ["CommandQueue"]
 
-# Commands that wait; each takes a round of the log.
+# The maximum number of queued commands. Each needs its own replication round.
 WAITING_MAX = 256
 _UNCHANGED = Packer().pack("unchanged")
 
@@ -84,7 +84,7 @@ class CommandQueue:
         self._branching = Branching(replica, executor, writer, host, states, self._resume)
         self._past = PastCommands(replica, executor, writer, states, self._resume)
         self._mover = Mover(replica, executor, writer, host, self._resume)
-        # Each with what a query thread has worked out for it, or None.
+        # Each command is paired with the result that a query thread prepared for it, or None.
         self.waiting: deque[tuple[RequestContext, object]] = deque()
         self._proposed = 0  # the version that the last command has made
 

@@ -101,7 +101,7 @@ def _last_end(log: RaftLog, index: int) -> int:
 
 
 def whole_count(entries: Iterable[Entry]) -> int:
-    """How many of the first entries leave no fragments and no staged bytes for later ones."""
+    """The length of the longest prefix that leaves no fragments or staged bytes pending."""
     count, amid, staged = 0, False, False
     for place, entry in enumerate(entries, 1):
         if entry.kind == EntryKind.NOOP:

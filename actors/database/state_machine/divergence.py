@@ -43,20 +43,21 @@ from rayft.graph.storage.store import Root
 __all__ = ["DigestWatch", "Divergence"]
 
 
-# Digests that are remembered; a verdict comes long before that many more are asked for.
+# The number of digests kept. A verdict comes long before this many more are requested.
 KEPT_MAX = 8
 # The interval at which a follower repeats its digest, and the leader its verdict.
 REPEAT_SECONDS = 2.0
-# A digest without a verdict holds up the next one for so long.
+# The maximum time for which a comparison without a verdict delays the next one.
 PATIENCE_SECONDS = 60.0
 # Scattered writes make a large graph's digest costly. If one takes longer than this, the interval
 # to the next one grows in proportion, up to a limit.
 CHEAP_SECONDS = 0.3
 STRETCH_MAX = 60.0
-# The first digest after a start reads everything. So many stored bytes count as cheap.
+# The first digest after a start reads all data. Above this stored size, it is delayed in
+# proportion.
 CHEAP_BYTES = 32 * 2**20
-# Within the same limit, the interval begins anew at each entry of this size. A digest would take
-# the processor from a bulk write, and keep in memory what that replaces.
+# An entry of at least this size restarts the interval, up to ``STRETCH_MAX``. A digest would take
+# processor time from a bulk write, and keep the data that it replaces in memory.
 BULK_ENTRY_BYTES = 128 * 1024
 
 
@@ -72,7 +73,7 @@ class Divergence:
     """A finding that this server's graph differs from the majority's."""
 
     index: int  # log index as of which it differs
-    since: int  # log index of the verdict: who has applied it and serves is not concerned
+    since: int  # log index of the verdict; a server that serves after applying it is sound
     found: str  # what is wrong, for people
 
 

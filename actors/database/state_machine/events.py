@@ -1,4 +1,4 @@
-"""What the state machine asks of the server loop (``server/event_loop.py``).
+"""The state machine's requests to the server loop (``server/event_loop.py``).
 
 Each request has a token, by which its answer is known. Those of the state machine are below
 ``FIRST_TOKEN``, those of statements about the cluster (``server/administration_server.py``) above.
@@ -14,7 +14,7 @@ __all__ = ["FIRST_TOKEN", "NOBODYS_TOKEN", "Proposal", "ReadRequest"]
 
 # Tokens from here on are the administrator's; those below the state machine's.
 FIRST_TOKEN = 1 << 62
-# The token of what a server does of its own accord. The administrator's tokens are above it.
+# The token of requests that a server makes by itself. The administrator's tokens are above it.
 NOBODYS_TOKEN = FIRST_TOKEN
 
 

@@ -42,19 +42,20 @@ from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
 __all__ = ["Expiry"]
 
-# One transaction deletes so many expired entities, and so many relationships of expired nodes. A
-# *hub*, which has more, loses its relationships first.
+# The maximum numbers of expired entities, and of relationships of expired nodes, that one
+# transaction deletes. A *hub*, which has more relationships, loses them first.
 ENTITIES_MAX = 250
 ATTACHED_MAX = 10_000
-# Other databases go on when a transaction has taken so long, as one that waits for a lock does.
+# Other databases proceed once a transaction has run for this time, as when it waits for a lock.
 PATIENCE_SECONDS = 1.0
-# Databases without expired entities that are looked at in a row. Each may have to be opened.
+# The maximum number of databases checked for expired entities in a row. Each may need opening.
 LOOKS_MAX = 32
-# A run ends after so many failures that may pass, such as of a full disk, and the next one begins
-# after a pause.
+# A run ends after ``FAILURES_MAX`` transient failures, such as a full disk. The next run waits for
+# ``RETRY_SECONDS``.
 FAILURES_MAX = 20
 RETRY_SECONDS = 10.0
-# So many refused entities are remembered for each database, and each adds so much to their pause.
+# The maximum number of refused entities remembered per database, and the seconds that each adds to
+# the delay before they are retried.
 REFUSED_MAX = 100_000
 REFUSED_SECONDS = 0.1
 
@@ -91,13 +92,13 @@ class _Refused:
 
 @dataclass(slots=True)
 class _ExpiryRun:
-    """How far this leader has come with what expires in one database before ``moment``."""
+    """This leader's progress in deleting a database's entities that expire before ``moment``."""
 
     moment: int  # in seconds since 1970
     refused: _Refused
     halves: list[_Batch] = field(default_factory=list)  # of failed batches; the next one is last
     entity: str = NODE  # the kind of the last batch
-    failures: int = 0  # that may pass
+    failures: int = 0  # transient ones
     error: str = ""
 
     def next_batch(self, root: Root) -> _Batch | None:
@@ -128,7 +129,7 @@ class _ExpiryRun:
 
 @dataclass(frozen=True, slots=True)
 class _Ended:
-    """What a database's last run has found, which spares an idle one most later runs."""
+    """The result of a database's last run, which lets an idle database skip most later runs."""
 
     moment: int = 0
     refused: _Refused = field(default_factory=_Refused)

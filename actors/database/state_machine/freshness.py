@@ -25,7 +25,7 @@ __all__ = ["Freshness"]
 
 # The interval after which a question to the leader is repeated, in case it was lost.
 ASK_SECONDS = 0.2
-# Questions without an answer, and answers whose index is not applied yet, that are remembered.
+# The limit on unanswered questions, and on answers whose index is not applied yet.
 QUESTIONS_MAX = 16
 _NUMBERS = 2**32
 
@@ -50,10 +50,10 @@ class Freshness:
     def __init__(self, ask: Callable[[FreshnessAsked], bool], clock: Callable[[], float]) -> None:
         self._ask = ask
         self._clock = clock
-        # Number of the next question. The first is drawn (``assembly.py``), so that what answers an
-        # earlier incarnation of this server answers nothing now.
+        # The number of the next question. The first is random (``assembly.py``), so that answers to
+        # an earlier incarnation of this server match no question.
         self.next_number = 1
-        self._asked: dict[int, _Question] = {}  # without an answer, by what travels of the number
+        self._asked: dict[int, _Question] = {}  # unanswered, by number modulo ``_NUMBERS``
         self._answered: deque[_Answer] = deque()  # in the order of the questions
         self._quiet_until = -inf
         self.since = -inf

@@ -17,7 +17,7 @@ from rayft.graph.storage.writes.packed_changes import decode_logged, is_packed, 
 
 __all__ = ["Gathered", "apply_logged"]
 
-# So many bytes of write sets are decoded at once. As objects they take some ten times as much.
+# The encoded size at which a batch of write sets is applied. Decoded, it is about ten times larger.
 _BYTES_MAX = 256 * 1024
 
 
@@ -54,7 +54,7 @@ def apply_logged(root: Root, write_sets: Sequence[bytes]) -> None:
 
 
 def _apply_as_one(root: Root, packed: list[bytes]) -> bool:
-    """Returns False and changes nothing if the write sets are not valid as a single one."""
+    """Apply write sets as one. Return False and change nothing if that is not valid."""
     whole = WriteSet([], [], is_checked=True)
     for steps, triggers in map(unpack, packed):
         whole.steps += steps

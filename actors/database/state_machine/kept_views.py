@@ -26,11 +26,11 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["KeptViews"]
 
-# Each one holds the chunks that the next write has replaced.
+# The limit on recent views, each of which retains the chunks that the next write replaced.
 RECENT_VIEWS_MAX = 128
-# A server repeats what it wants twice a second.
+# The lifetime of a request for views. A server repeats its requests twice a second.
 WANTED_SECONDS = 3.0
-# A watch, and a wait for an index, end after so long.
+# The timeout of a watch, and of a wait for an index.
 WAIT_SECONDS = 1.0
 WAITS_MAX = 256
 
@@ -38,7 +38,7 @@ _Then = Callable[[View | None], None]
 
 
 class KeptViews:
-    """Any thread may call ``at``. The rest belongs to the thread that applies the log.
+    """Keeps earlier views. Any thread may call ``at``; only the applying thread may do the rest.
 
     ``replica`` gives the replica, which in a reader is another one after each checkpoint.
     """
@@ -47,7 +47,7 @@ class KeptViews:
         self._replica, self._clock = replica, clock
         self._wanted_until = -inf
         self._swept_index = 0
-        # All three have the times at which they end.
+        # Each entry of these three collections includes its expiry time.
         self._named: dict[tuple[Database, int], tuple[View, float]] = {}
         self._watches: dict[int, float] = {}
         self._waits: list[tuple[int, int, _Then, float]] = []
@@ -103,7 +103,7 @@ class KeptViews:
         return databases.replaced_views
 
     def serve(self) -> None:
-        """Keep the watched views of the applied index, and end the waits that can be."""
+        """Keep the watched views at the applied index, and end the satisfied or expired waits."""
         replica, now = self._replica(), self._clock()
         applied = replica.applied_index
         self._watches = {number: end for number, end in self._watches.items() if now < end}

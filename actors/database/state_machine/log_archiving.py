@@ -40,10 +40,10 @@ __all__ = ["LogArchiving"]
 PIECE_BYTES = 2 * 2**20
 # The interval between two ``LogArchived`` entries. All servers write and sync each one.
 NOTE_SECONDS = 20.0
-# An archive that is behind by more is reported, but not for ever: it may have been given up.
+# An archive is reported while its lag is between these values. Beyond, it may have been abandoned.
 LATE_SECONDS, GIVEN_UP_SECONDS = 300.0, 24 * 3600.0
-# An archive asks every ten seconds. It has stopped if the leader has not heard from it for so long,
-# or, for all that other servers know, if it is so far behind.
+# An archive polls every ten seconds. The leader considers it stopped after ``SILENT_SECONDS``
+# without a poll. Other servers do so when it lags by more than ``STOPPED_SECONDS``.
 SILENT_SECONDS, STOPPED_SECONDS = 25.0, 90.0
 _P = PrivilegeAction
 _NOWHERE = 1 << 62
@@ -81,7 +81,7 @@ class LogArchiving:
         except (GraphError, BoltError) as error:
             executor.fail(context, error)
             return
-        # Who has more than there is keeps another cluster's log, and learns it from the answer.
+        # An archive that is ahead of this log has another cluster's, as the answer will show it.
         if 0 < index <= replica.applied_index:
             self._note(LogArchived(index, time_ms))
             self._reported_index = index

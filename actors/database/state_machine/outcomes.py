@@ -12,8 +12,8 @@ because the transaction may still be on its way; so the question settles it: the
 tombstone through the log, and a transaction of that name that comes after it is refused. A name
 that was committed is not executed a second time.
 
-Bounded in both directions, by rules that depend on the log alone, so all servers forget alike.
-What was forgotten is never called "not committed": of it nothing is known any more.
+Both tables are bounded by rules that depend only on the log, so all servers evict the same entries.
+An evicted outcome is reported as unknown, never as "not committed".
 """
 
 from __future__ import annotations
@@ -41,15 +41,16 @@ __all__ = [
 GATEWAYS_MAX = 1024
 # Unacknowledged ids kept for one gateway: ten seconds of writing at 6,000 a second.
 IDS_PER_GATEWAY_MAX = 65_536
-# Of all gateways together; beyond it those of the one heard of least recently are forgotten.
+# The limit on ids across all gateways. Beyond it, the least recently heard gateway loses its ids.
 IDS_MAX = 1_048_576
 # The longest idempotency key: room for a UUID, an order number, a host and a time.
 NAME_BYTES_MAX = 128
-# Names remembered, and their bytes together; what was settled first is forgotten first. With 100
-# named transactions a second that is 20 minutes.
+# The limits on the number and total size of idempotency keys; the oldest is evicted first. At 100
+# transactions with keys a second, a key lasts 20 minutes.
 NAMES_MAX = 131_072
 NAMES_BYTES_MAX = 8 * 2**20
-# Names that move with a database. More would push out the recent ones of its new group.
+# The maximum number of keys that move with a database. More would evict its new group's recent
+# keys.
 MOVED_NAMES_MAX = NAMES_MAX // 4
 
 # A log that gets a million entries a second is full after nine years.
@@ -68,8 +69,8 @@ _NAME = struct.Struct("<Q?B")
 class _Gateway:
     floor: int = 0  # ids below are forgotten
     heard_at: int = 0  # log index
-    # id -> log index, in log order; above its bits, how often the id came after the first time: a
-    # statement that commits as it goes has one id for all its batches.
+    # id -> log index, in log order. The bits above ``_INDEX_BITS`` count the id's repetitions,
+    # because a statement that commits in batches uses one id for all of them.
     committed: dict[int, int] = field(default_factory=dict)
 
 
@@ -176,7 +177,7 @@ class OutcomeTable:
     def _hear(self, key: int, identity: int, index: int) -> _Gateway:
         gateway = self._gateways.get(key)
         if gateway is None:
-            # It may be one that was forgotten. Its ids rise, so what is in question lies below.
+            # This gateway may have been evicted. Its ids rise, so only lower ones are in doubt.
             gateway = self._gateways[key] = _Gateway(identity if self._forgot_gateways else 0)
         gateway.heard_at = index
         return gateway

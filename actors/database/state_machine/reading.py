@@ -41,7 +41,7 @@ from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["Reading"]
 
-# For so long after a read, a follower expects further ones.
+# A follower expects further reads for this time after a read.
 _IN_USE_SECONDS = 10.0
 
 
@@ -63,7 +63,7 @@ class Reading:
         self.freshness = Freshness(self._ask, self._clock)
         self._tokens = count(1)
         self._unconfirmed: dict[int, Sequence[RequestContext]] = {}  # by token
-        # Each with the number of the first question to the leader that left after it came.
+        # Each request is paired with the number of the first question sent after its arrival.
         self._too_old: list[tuple[int, RequestContext]] = []
         self._mutex = threading.Lock()
         self._unapplied: list[tuple[int, RequestContext]] = []  # each with the index that it needs
@@ -172,8 +172,8 @@ class Reading:
     def _is_alone(self) -> bool:
         """Whether this server has restarted and has waited for a leader in vain.
 
-        Then the graph has at least what this server's log was known to be committed to. Only reads
-        that allow any staleness are content with that: all others wait for a leader's word.
+        The graph then has at least the entries that this server knew to be committed. That
+        satisfies only reads that allow any staleness. All others wait for a leader.
         """
         return (
             not self._replica.soft_state.leader

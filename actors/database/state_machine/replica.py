@@ -128,13 +128,13 @@ class Replica:
         self.leading_term = 0  # the term in which this server may execute writes; 0: it may not
         self.pending: deque[Speculation] = deque()
         self.version = 0  # of the newest speculation
-        self.exchange_count = 0  # how often a head was replaced by a graph of another descent
-        # What the entry applied last says about digests of the graph.
+        self.exchange_count = 0  # how often a head was replaced by a graph not derived from it
+        # The digest command in the last applied entry, if it had one.
         self.check: DigestAsked | DigestAgreed | None = None
         self.restore_parts = RestoreParts(keeper.offer)
         self.arrivals = Arrivals()
         self.staged = StagedBytes()
-        # What users have registered, by name; never changed in place.
+        # Users' registered functions by name; never changed in place.
         self.functions: Mapping[str, bytes] = {}
         self.users = Users()
         self.archived = LogArchived(0, 0)
@@ -174,7 +174,7 @@ class Replica:
 
     @property
     def shared(self) -> SharedState:
-        """What all groups share, as this one has it."""
+        """This group's version of the state that all groups share."""
         return SharedState(self.users, self.databases.directory, self.functions)
 
     @property
@@ -220,7 +220,7 @@ class Replica:
 
     @property
     def whole_index(self) -> int:
-        """The newest applied index behind which no entry needs an earlier one's bytes."""
+        """The newest applied index after which no entry needs an earlier entry's bytes."""
         return self.staged.after if self.staged.size else self.command_index
 
     # ----------------------------------------------------------------- the log
@@ -795,7 +795,7 @@ def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int,
 def _adopted(root: Root, database: Database) -> Root:
     """Give a backup's graph the UUID and the change log that it is to have in a database."""
     head = database.head
-    # Whoever has stopped the expiry, to get expired data back, must not lose it again at once.
+    # A user who stopped the expiry in order to restore expired data must not lose it again at once.
     if (
         (schedule := ttl.schedule_of(head.schema))
         and schedule.is_stopped

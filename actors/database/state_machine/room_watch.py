@@ -50,21 +50,23 @@ from rayft.graph.storage.writes.growth import data_bytes, growth_bytes
 __all__ = ["RoomWatch"]
 
 
-# How long a server's report counts.
+# The time after which a server's report expires.
 HEARD_SECONDS = 6.0
-# Writes are taken again when this much more than the minimum is free, or they would come and go.
+# Hysteresis: writes resume only when the free space is this multiple of the minimum.
 ROOM_PART = 1.25
-# A write is small if it adds no more than this; and surely so, if it has no more bytes in the log.
+# A write is small if it adds at most ``SMALL_GROWTH_BYTES``. That is certain if it takes at most
+# ``SMALL_ENCODED_BYTES`` in the log.
 SMALL_GROWTH_BYTES = 32 * 1024
 SMALL_ENCODED_BYTES = 1024
-# Small writes may add this part of the limit to a full memory. Each also leaves a log entry.
+# When memory is full, small writes may still add this fraction of the limit. Each is also charged
+# for its log entry.
 RESERVE_PART = 0.01
 _ENTRY_BYTES = 256
-# A server is shown as short of memory for so long after a write was refused because of it.
+# The time for which a server is shown as short of memory after it caused a write to be refused.
 REFUSED_SECONDS = 10.0
-# What a server needs for a moment to apply a deletion, for each of its bytes in the log.
+# The temporary memory that applying a deletion needs, in bytes per byte of its log entry.
 _APPLIED_PER_BYTE = 10
-# Deletions leave one part in so many of the disks' reserve, for elections and for drops.
+# Deletions must leave the disk reserve divided by this, for elections and for drops.
 _LAST_DISK_PARTS = 16
 _MIB = 2**20
 

@@ -31,12 +31,12 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Sharing"]
 
-# A group that has an older version than these gets the whole state.
+# The number of versions kept for computing deltas. A group with an older one gets the whole state.
 _STATES_KEPT = 8
 
 
 class Sharing:
-    """Decides on the requests about groups. But for ``status``, it is the state machine's."""
+    """Decides requests about groups. All but ``status`` runs in the state machine's thread."""
 
     def __init__(self, replica: Replica, host: Host) -> None:
         self._replica = replica
@@ -58,7 +58,7 @@ class Sharing:
         return Members(addresses, found.witnesses, found.last_used_id)
 
     def copy_for(self, request: requests.ReadCopy) -> Copy:
-        """What a further group lacks of the shared state. Raises ``GraphError``."""
+        """The part of the shared state that a further group lacks. Raises ``GraphError``."""
         state, known = self._replica.shared, self._copied.get(request.since)
         if request.target_format < formats.PROPERTY_RULES and state.users.condition_keys:
             # Release 0.6.0 would drop a grant's condition for good, and so allow more.

@@ -59,9 +59,9 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["StateMachine"]
 
-# What another server has said of its health is shown for so long.
+# The time for which another server's health report is shown.
 UNHEALTHY_SECONDS = 6.0
-# So many things that are stuck get a note each.
+# The maximum number of stuck items with a note of their own. One more note counts the rest.
 STUCK_NOTES_MAX = 10
 
 
@@ -113,7 +113,7 @@ class StateMachine:
         return [ServerNote(NoteKind.PROBLEM, f"{text}, and no majority agrees")]
 
     def stuck(self) -> list[str]:
-        """What is stuck in the open databases, if this server leads. Any thread may call it."""
+        """Describe the stuck work in open databases, if this server leads. For any thread."""
         databases, found, now = self.replica.databases, [], self._clock()
         for database in list(databases.open) if self.replica.leading_term else ():
             if database.is_open and database.is_available and database.record.number >= 0:
@@ -214,7 +214,7 @@ class StateMachine:
             self._functions = replica.functions
             self.executor.set_functions(replica.databases, replica.functions)
         self.executor.set_directory(replica.databases.directory)
-        if self.has_graph:  # otherwise it knows no users, and must not take their logins for over
+        if self.has_graph:  # without a graph it knows no users, and would end all logins
             self.executor.set_users(replica.users, replica.users_index)
 
     def _note_cluster(self) -> None:

@@ -127,7 +127,7 @@ class BackupHead:
 
     @property
     def series(self) -> str:
-        """What the backups have in common of which a newer one can replace an older one."""
+        """The key of a series of backups, within which a newer one can replace an older one."""
         return self.cluster_id
 
 
@@ -170,7 +170,7 @@ class BlockList:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """What a backup holds. A graph without a name counts as the default database."""
+    """The contents of a backup. A graph without a name counts as the default database."""
 
     head: BackupHead
     directory: Directory

@@ -38,7 +38,7 @@ class Wanted(Struct, frozen=True):
 
 
 class GroupState(Struct, frozen=True):
-    """One group's instant in a backup, and what a replay of its log must begin with."""
+    """One group's log position in a backup, and the state from which its log is replayed."""
 
     number: int
     cluster_id: str  # of the group's log
@@ -73,7 +73,7 @@ class GroupState(Struct, frozen=True):
 
 
 class Manifest(Struct, frozen=True):
-    """What a backup says about itself. Readers skip the fields that they do not know."""
+    """A backup's metadata. Readers skip the fields that they do not know."""
 
     cluster_id: str  # of the cluster that made it. Unlike the id in the head, no restore keeps it
     holds: Wanted

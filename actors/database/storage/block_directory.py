@@ -96,7 +96,8 @@ class BlockDirectory:
             return any(number not in self.base.files for number in self._open)
 
     def room_bytes(self) -> int:
-        """How much a checkpoint may still write. One that frees space uses most of the reserve."""
+        """The bytes that a checkpoint may write. If it frees space, it may use most of the
+        reserve."""
         parts = 8 if self.frees_space else 2
         return self._disk.free_bytes() - limits.DISK_FREE_BYTES_MIN // parts
 
@@ -203,7 +204,7 @@ class BlockDirectory:
     def remove_unused(self, stored: Callable[[], Iterable[Checkpoint]]) -> None:
         """Remove the files that no draft and no checkpoint in the directory (``stored``) uses.
 
-        No draft begins or ends between the two looks, so each file is found by one of them.
+        No draft begins or ends between the two scans, so one of them finds each file in use.
         """
         with self._lock:
             present = set(self._numbers())  # first, because a series may begin a file meanwhile

@@ -40,8 +40,8 @@ _COPIED_BYTES = 2**20
 _SUFFIX = ".blocks"
 
 Place: TypeAlias = tuple[bytes, int, int, int]  # a block's name, file, offset and size
-# Is told of a damaged block: its place, what is wrong, and whether its mapped bytes were in use.
-# It returns a good copy, or raises an error.
+# The callback for a damaged block. It receives the block's place, a description of the damage, and
+# whether the mapped bytes were in use. It returns a good copy, or raises an error.
 OnBadBlock: TypeAlias = Callable[[Place, str, bool], bytes]
 
 
@@ -154,7 +154,7 @@ class BlockFile:
                     yield name, found
 
     def is_sound(self, place: Place) -> bool:
-        """Whether a block has been found good, or is now. Damage is not reported."""
+        """Verify a block unless that was done before, without reporting damage."""
         if self._is_verified or place[2] in self._verified:
             return True
         if is_good := isinstance(_read_verified(self._file.read, place, self.path), bytes):

@@ -1,8 +1,8 @@
 """The table of a checkpoint's live blocks: where each one is, and how many references it has.
 
-A checkpoint must cost as much as has changed, however many blocks there are. So the table has two
-levels. The *settled* rows are a block of their own, which is searched where it is mapped, and which
-many checkpoints share::
+A checkpoint's cost must be proportional to the changes, however many blocks there are. So the table
+has two levels. The *settled* rows are a block of their own, which is searched where it is mapped,
+and which many checkpoints share::
 
     keys  i64 for each row, ascending: the first bytes of its name
     rows  a ``ROW`` for each key

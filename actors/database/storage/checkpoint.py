@@ -45,7 +45,7 @@ _NOWHERE: Place = b"", 0, 0, 0
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """What leads to a checkpoint's blocks. The module describes the fields."""
+    """Locates a checkpoint's blocks. The module's docstring describes the fields."""
 
     top: bytes = b""
     settled: Place | None = None

@@ -121,7 +121,7 @@ class BlockReceiver:
         self._file = file
         self._table = BlockTable()  # with the places on this disk
         self._lacking: deque[_Lacking] = deque()
-        self._block = bytearray()  # what has come of the first of them
+        self._block = bytearray()  # the bytes received of the first lacking block
         self._end = offset
         self._has_rows = False
         if manifest.settled is None:

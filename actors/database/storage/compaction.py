@@ -1,4 +1,4 @@
-"""When a snapshot is due, and which entries stay in the log behind it.
+"""Decides when a snapshot is due, and which of the entries that it covers stay in the log.
 
 A snapshot is due after ``threshold`` entries, or after as many bytes of them as the last snapshot
 has (within ``limits.LOG_REPLAYED_BYTES`` and ``LOG_BYTES_MAX``), whichever comes first. Servers
@@ -30,9 +30,8 @@ entries that it lacks and not the whole graph: a tenth of the threshold, at most
 *that* one are kept as well, at most ``limits.LOG_BYTES_MAX``: it will need them next, and without
 them it would be sent one snapshot after another for ever.
 
-What an archive of the log does not have yet is kept as well, at most
-``limits.LOG_UNARCHIVED_BYTES_MAX``. If that is exceeded, it is dropped, and nothing more is kept
-for the archive until it has gone on.
+Entries that the log archive lacks are kept as well, up to ``limits.LOG_UNARCHIVED_BYTES_MAX``.
+Beyond that they are dropped, and nothing more is kept for the archive until it has advanced.
 """
 
 from __future__ import annotations
@@ -46,20 +45,22 @@ from rayft.actors.raft.messages import Entry
 
 __all__ = ["IDLE_SECONDS", "Compaction"]
 
-# The log is kept for followers that lag by this part of the threshold.
+# The number of entries kept for lagging followers is the threshold divided by this.
 KEPT_PART = 10
-# How far apart in their first snapshots servers are, in parts of the threshold, and how many ways.
+# Servers stagger their first snapshots in ``PHASES`` steps of threshold / ``PHASE_PARTS`` entries.
 PHASES = 4
 PHASE_PARTS = 8
-# A checkpoint is due after so many seconds of writes, or so many times the last one's cost.
+# A checkpoint is due when writes have used ``COST_TIMES`` the last checkpoint's duration in
+# processor time, clamped to these two bounds.
 REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 30.0
 COST_TIMES = 10
 BURST_ENTRIES, BURST_SECONDS = 100, 15.0
 BULK_PARTS, BULK_BYTES_MIN = 32, 8 * 2**20
 BULK_ENTRY_BYTES_MIN = 2**16
-# A load outruns a checkpoint when one part in so many of that has come since it began.
+# A load outruns a running checkpoint once it has added the bulk threshold divided by this.
 OUTRUN_PARTS = 4
-# When no entry has come for ``IDLE_SECONDS``, a checkpoint is due for this much time or log.
+# After ``IDLE_SECONDS`` without an entry, a checkpoint is due if the writes since the last one
+# exceed ``LEFT_SECONDS`` of processor time or ``LEFT_BYTES`` of log.
 IDLE_SECONDS = 2.0
 LEFT_SECONDS, LEFT_BYTES = 0.25, 2**20
 
@@ -94,7 +95,7 @@ class Compaction:
         self._snapshot_bytes = snapshot_bytes
         # Entries that may still be in the log, in runs: last index, bytes.
         self._runs: deque[tuple[int, int]] = deque()
-        # What the server's memory allows the log since a snapshot, and the log kept behind one.
+        # The memory limits for the log since the last snapshot, and for the older entries kept.
         self.bytes_max = self.kept_bytes_max = limits.LOG_BYTES_MAX
         self.incremental = False  # whether snapshots are this server's own checkpoints
         self.work_seconds = 0.0  # processor time of the writes since the last snapshot began
@@ -220,7 +221,7 @@ class Compaction:
         return first
 
     def _first_within(self, size_max: int) -> int:
-        """From which entry on, as far as is known here, the log is no larger than that."""
+        """The first index from which the log, as far as it is tracked, fits in ``size_max``."""
         size = 0
         for last, run_bytes in reversed(self._runs):
             size += run_bytes

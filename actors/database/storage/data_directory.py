@@ -69,7 +69,7 @@ _HNSW_FILE = re.compile(r"[0-9a-f]{16}-\d+\.(graph|vectors|new|tmp)")
 _PID = "server.pid"
 _RESTART = "restart"
 _BEGAN_ALONE = "began-alone"
-# What may be left of a start that did not get as far as the identity.
+# The files that a start may leave if it ends before it writes the identity.
 _PASSING = (_LOCK, _PID, _IDENTITY + ".tmp", "log")
 
 
@@ -279,7 +279,7 @@ class DataDirectory:
 
 
 def removed_text(server_id: int, directory: Path | str) -> str:
-    """What an operator should know of a server that was removed from its cluster."""
+    """The message for the operator of a server that was removed from its cluster."""
     return (
         f"Server {server_id} was removed from the cluster and cannot be used under this id again; "
         f"its data is still in {directory}. To run a server on this host, give it an id that was "
@@ -327,7 +327,7 @@ def _sync_found_files(root: OpenDirectory) -> None:
 
 
 def check_in_place(root: OpenDirectory) -> None:
-    """Raise ``DirectoryRefused`` if what was read by the path may be of another directory."""
+    """Raise ``DirectoryRefused`` if the path no longer leads to the opened directory."""
     if not root.is_in_place():
         raise DirectoryRefused(f"{root.path} was moved while it was being opened. Try again.")
 

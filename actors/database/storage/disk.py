@@ -44,8 +44,8 @@ LARGE_MAP_BYTES = 16 * 2**20
 def sync(descriptor: int, *, content_only: bool = False) -> None:
     """Return only when a file, or the names in a directory, survive a power cut.
 
-    ``content_only``: its times need not. On macOS ``fsync`` leaves all in the drive's cache, and
-    there is no ``fdatasync``.
+    With ``content_only``, timestamps need not survive. On macOS, ``fsync`` leaves the data in the
+    drive's cache, and there is no ``fdatasync``.
     """
     if sys.platform == "darwin":
         import fcntl
@@ -324,7 +324,7 @@ class FileDisk:
             return False
         self._sync_name(target)
         with suppress(OSError), self.root.open(target, "r+b") as file:
-            # This tries the file system: it must show the caller's own mapping, and know holes.
+            # Probe the file system: it must detect the caller's own mapping, and support holes.
             if not exclude_other_names(file.fileno(), target):
                 punch_hole(file.fileno(), status.st_size, 1)
                 return True

@@ -73,7 +73,7 @@ def _are_zeros(file: BlockFile, spans: Sequence[range]) -> bool:
 
 
 def _pieces(spans: Sequence[range]) -> Iterator[range]:
-    """Cut spans at multiples of the size, so that no page is divided and stays."""
+    """Split spans at multiples of ``_PIECE_BYTES``, since a divided page would stay allocated."""
     for span in spans:
         for start in range(span.start - span.start % _PIECE_BYTES, span.stop, _PIECE_BYTES):
             yield range(max(start, span.start), min(start + _PIECE_BYTES, span.stop))

@@ -20,12 +20,13 @@ from rayft.actors.database.storage.block_files import Place, padded
 
 __all__ = ["blocks_to_move", "files_to_empty", "lasting_file_bytes"]
 
-# A file is small if its live blocks have fewer bytes than this, or than a part of all live blocks.
+# A file is small if its live bytes are below ``SMALL_BYTES``, or below the total divided by
+# ``SMALL_PARTS``.
 SMALL_BYTES = 16 * 2**20
 SMALL_PARTS = 64
 SMALL_FILES_MAX = 8
 LIVE_PART_MIN = 0.5
-# A checkpoint that frees space begins no further file after it has moved so much.
+# A checkpoint that frees space starts on no further file once it has moved this many bytes.
 EMPTIED_BYTES = 256 * 2**20
 
 
@@ -79,7 +80,7 @@ def files_to_empty(used: Mapping[int, int], wanted: Iterable[int], room: float) 
 
 
 def _small_files(small: list[int], used: Mapping[int, int]) -> list[int]:
-    """Those to merge of the ``small`` files, which are in ascending order of ``used`` bytes."""
+    """Choose which ``small`` files to merge. They are in ascending order of ``used`` bytes."""
     if len(small) <= SMALL_FILES_MAX:
         return []
     count = len(small) - SMALL_FILES_MAX + 1

@@ -1,4 +1,4 @@
-"""A disk for those who must change no file: a read-only open, and the inspection by ``recover``."""
+"""A disk that changes no file, for a read-only open and for the inspection by ``recover``."""
 
 from __future__ import annotations
 

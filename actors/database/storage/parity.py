@@ -17,10 +17,10 @@ from rayft.graph.storage.base.blocks import block_name
 
 __all__ = ["STRIPE_BYTES", "Parity", "corrected", "read_leniently", "syndrome_of"]
 
-# Disks and file systems lose whole pages. So many in a row can be repaired.
+# Disks and file systems lose whole pages. Up to one stripe of consecutive pages can be repaired.
 _PAGE_BYTES = 4096
 STRIPE_BYTES = 4 * _PAGE_BYTES
-# The work of trying grows with the square of a block's size.
+# The largest repairable block. The search takes time quadratic in the block's size.
 _BLOCK_BYTES_MAX = 8 * 2**20
 _READ_BYTES = 64 * STRIPE_BYTES
 
@@ -39,7 +39,7 @@ class Parity:
         self._size += len(data)
 
     def toggle(self, offset: int, data: bytes) -> None:
-        """Put in the bytes at an offset, or take them out again."""
+        """XOR the bytes at an offset into the parity. Doing so again removes them."""
         start, added = offset % STRIPE_BYTES, np.frombuffer(data, np.uint8)
         first = min(STRIPE_BYTES - start, len(data))
         last = len(data) - (len(data) - first) % STRIPE_BYTES

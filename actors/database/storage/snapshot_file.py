@@ -35,8 +35,8 @@ __all__ = [
 SNAPSHOT_MAGIC = b"RFTSNAP1"
 # A piece of the stream in the file; also what is held in memory while reading.
 SECTION_BYTES_MAX = 16 * 2**20
-# Of a snapshot nearly all of it is the outcome table, 32 digits for each of at most
-# outcomes.IDS_MAX.
+# The maximum size of a head. A snapshot's head is mostly the outcome table, with 32 digits for each
+# of at most ``outcomes.IDS_MAX`` ids.
 HEAD_BYTES_MAX = 64 * 2**20
 
 _MAGIC_BYTES = 8

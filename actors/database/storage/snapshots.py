@@ -49,18 +49,18 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 __all__ = ["FORMATS", "FORMAT_VERSION", "SnapshotMeta", "SnapshotStore", "mark_of"]
 
 FORMAT_VERSION = 6
-# The format of files by that of the log.
+# Maps the log's format to the format of snapshot files.
 FORMATS = {1: 3, 2: 4, 3: 5} | dict.fromkeys(range(4, formats.NEWEST + 1), FORMAT_VERSION)
 
 _INCOMING = "incoming.part"
-# How much larger than the last one the next image is taken to be.
+# The assumed growth factor from one image to the next.
 ROOM_PART = 1.25
 _LENT_MAX = limits.SNAPSHOT_LEASES_MAX
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotMeta:
-    """What a snapshot stands for: all entries up to ``index``, the last of them of ``term``."""
+    """The metadata of a snapshot that covers the log up to ``index``, whose entry has ``term``."""
 
     index: int
     term: int
@@ -69,7 +69,7 @@ class SnapshotMeta:
     format: int = FORMATS[3]
     # actors.raft.membership.Membership as of ``index``, hexadecimal; "" if no entry held one yet.
     membership: str = ""
-    # What users have registered (``user_code.py``), by name, hexadecimal.
+    # Users' registered functions (``user_code.py``), by name, hexadecimal.
     functions: Mapping[str, str] = field(default_factory=dict)
     users: Sequence[Mapping[str, Any]] = ()  # ``Users.records``
     log_format: int = formats.OLDEST  # in force behind ``index``
@@ -311,7 +311,7 @@ class SnapshotStore:
     def lend(self, peer: int, index: int, term: int) -> str | None:
         """The snapshot to send to ``peer``: the one asked for if it is there, or else the newest.
 
-        It is not removed before the peer has not asked for ``limits.SNAPSHOT_LEASE_SECONDS``.
+        The snapshot is kept for ``limits.SNAPSHOT_LEASE_SECONDS`` after the peer's last request.
         """
         with self._lock:
             names = self.names()
@@ -333,13 +333,13 @@ class SnapshotStore:
             return min((mark_of(name)[0] for name in self._lent()), default=None)
 
     def _lent(self) -> set[str]:
-        """Files with a lease; of too many the oldest lose it."""
+        """The files with a lease, limited to the newest ``_LENT_MAX``."""
         now = self._clock()
         self._leases = {p: lease for p, lease in self._leases.items() if lease[1] >= now}
         return set(sorted({name for name, _ in self._leases.values()})[-_LENT_MAX:])
 
     def chunk(self, name: str, offset: int, size: int) -> bytes:
-        """Some of the bytes that a snapshot is sent as."""
+        """Read a range of the bytes in which a snapshot is transferred."""
         with self._lock:
             checkpoint, outgoing = self._checkpoint(name), self._outgoing.get(name)
             if checkpoint is not None and outgoing is None:

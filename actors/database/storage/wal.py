@@ -1,15 +1,15 @@
 """The write-ahead log: entries and the (term, vote) record, in segments of checksummed frames.
 
-``wal_format.py`` has the bytes, and ``wal_reader.py`` what is made of a torn or damaged log.
+``wal_format.py`` defines the encoding, and ``wal_reader.py`` recovers a torn or damaged log.
 
 One ``append`` is one frame, whatever number of records it holds (only a very large one is several):
 term, vote and entries that belong together become durable together. ``sync`` makes all frames so
 far durable, so many appends can share one sync. A frame with a sector of zeros would pass for torn
 if it were damaged later. So ``sync`` adds an empty frame behind it, which says that it was synced.
 
-What was read may be in the page cache alone: of a process that was killed before its sync, or after
-a sync failed, when the cache calls lost pages clean. Opening therefore writes the last segment
-anew and syncs it, before anybody relies on it; all others were synced before it was begun. A
+Data that was read may exist only in the page cache: a process may have been killed before its sync,
+or a failed sync may have marked lost pages as clean. So opening the log rewrites and syncs the last
+segment before anybody relies on it. All other segments were synced before that one was begun. A
 damaged log is replaced by one new segment.
 
 A segment is removed when a later one exists and all its entries lie below the compaction point;
@@ -46,9 +46,9 @@ from rayft.actors.raft.ready import NO_END, HardState, LogEnd, SnapshotMark
 
 __all__ = ["SEGMENT_BYTES_MAX", "Recovered", "WriteAheadLog"]
 
-# A new segment is begun when this is passed: etcd's size. Smaller ones free disk space sooner.
+# The size at which a new segment is begun, as in etcd. Smaller segments free disk space sooner.
 SEGMENT_BYTES_MAX = 64 * 2**20
-# A frame is put together in memory, during which no other thread of the process runs.
+# The size at which an append is split into frames, since assembling a frame blocks other threads.
 APPEND_BYTES = 8 * 2**20
 # To copy a longer body behind its header takes more time than a second system call.
 _COPIED_BYTES_MAX = 2**20
@@ -73,11 +73,11 @@ class WriteAheadLog:
         self._file: AppendFile | None = None
         self._number = 0
         self._unsynced = 0  # frames since the last sync
-        self._may_look_torn = False  # one of those
+        self._may_look_torn = False  # whether an unsynced frame could be mistaken for torn
         self._crc = 0
         self._hard_state = HardState(0, 0)
         self._committed = 0
-        self._committed_news = False  # no frame says it yet
+        self._committed_news = False  # the commit index is in no frame yet
         self._floor = NO_END  # until the durable log has reached it
         self._end = NO_END
         self._synced = Position(0, 0), NO_END  # how far the log is durable, and its end there
@@ -105,7 +105,7 @@ class WriteAheadLog:
         self._write_spare()
 
     def open(self, snapshot: SnapshotMark | None = None) -> Recovered:
-        """Read and resume a log, unless it has lost what ``snapshot`` does not make up for."""
+        """Read and resume a log. Raise if it lost its vote, or entries that ``snapshot`` lacks."""
         stored = self.read()
         if snapshot is None:  # wherever the log begins
             first = stored.entries[0].index if stored.entries and not stored.damage else 1
@@ -145,7 +145,7 @@ class WriteAheadLog:
     def note_committed(self, index: int) -> bool:
         """Let the next frame say that everything up to ``index``, which is durable, is committed.
 
-        Whether there is something to say that no frame has said yet.
+        Returns whether the commit index has yet to be written to a frame.
         """
         if index > self._committed:
             self._committed, self._committed_news = index, True

@@ -65,8 +65,8 @@ _SPARE = struct.Struct("<8Q")
 # Frames are counted to 2**40: at 10,000 a second for three years. A sync takes fewer than 2**24.
 _NUMBER_BITS = 40
 _UNSYNCED_MAX = 2**24 - 1
-# What a disk writes whole or not at all. A part of a sector that is shorter than ``_ZEROS_MIN`` may
-# hold zeros by right: frames end in a record's last bytes, which are often zeros.
+# The unit that a disk writes atomically. A part of a sector shorter than ``_ZEROS_MIN`` may
+# legitimately be all zeros, because the last bytes of a frame's last record often are.
 _SECTOR = 512
 _ZEROS_MIN = 8
 # A sector with at most one byte that is not zero has such a run.

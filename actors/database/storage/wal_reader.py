@@ -52,7 +52,7 @@ _LAST_INDEX = 2**64 - 1
 
 @dataclass(slots=True)
 class Recovered:
-    """What a server starts from. The module's docstring explains the fields on damage."""
+    """The state recovered from the log. The module's docstring explains the fields on damage."""
 
     hard_state: HardState = field(default_factory=lambda: HardState(0, 0))
     reset: SnapshotMark = field(default_factory=lambda: SnapshotMark(0, 0))  # newest one
@@ -123,7 +123,7 @@ class StoredLog:
     # ----------------------------------------------------------------- what is left
 
     def salvage(self, snapshot: SnapshotMark) -> Recovered:
-        """What is left for a server that starts from ``snapshot``."""
+        """Recover the usable state for a server that starts from ``snapshot``."""
         found, end, spare = self._found, self.end, self.spare
         found.entries, found.committed = self._last.entries, self._last.committed
         if not self.damage and (not found.entries or self._follows(self._first, snapshot)):
@@ -187,7 +187,7 @@ class StoredLog:
         header = Header.at(data, offset)
         if header is not None and header.number != self.number + 1:
             return False
-        # What a sound header's body holds is a client's data, and may look like anything.
+        # Skip the body of a valid header: it holds client data, which may look like a header.
         end = offset + 1 if header is None else offset + HEADER_BYTES + header.length
         behind = first_behind = find_header(data, end)
         while behind is not None:

@@ -1,1 +1,1 @@
-"""The way of every write on the leader, from its request to its log entry (``DESIGN.md``)."""
+"""The commit path on the leader, from a write's request to its log entry (``DESIGN.md``)."""

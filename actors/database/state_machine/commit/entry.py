@@ -19,7 +19,7 @@ from rayft.actors.database.state_machine.log_commands import Named, TransactionI
 
 __all__ = ["Answer", "DraftEntry", "done", "transaction_id"]
 
-# A request, and what makes its reply from the index at which its entry is committed.
+# A request, and the function that builds its reply from the index of its committed entry.
 Answer = tuple[RequestContext, Callable[[int], Reply]]
 
 
@@ -29,7 +29,7 @@ def done(context: RequestContext, status: Status = Status.DONE) -> Answer:
 
 
 def transaction_id(context: RequestContext) -> TransactionId:
-    """What the log records of a request, so that its gateway can ask for its outcome."""
+    """The id under which the log records a request, so that its gateway can ask for the outcome."""
     return TransactionId(context.gateway, context.request.id, context.request.acknowledged)
 
 
@@ -63,9 +63,10 @@ class DraftEntry:
         self.fail(context, error)
 
     def fail(self, context: RequestContext, error: BaseException) -> None:
-        """Report an error with the entry, because what has caused it may not be committed yet."""
+        """Report an error when the entry commits, because its cause may still be uncommitted."""
         reply = context.error_reply(error)
-        # Its frames refer to it. That cycle would keep their graph until garbage is collected.
+        # The traceback's frames refer to the error. That cycle would keep their graph alive until
+        # the next garbage collection.
         error.__traceback__ = None
         self.answers.append((context, lambda _: reply))
 

@@ -45,7 +45,7 @@ def is_repeated(context: RequestContext, key: bytes, replica: Replica, pipeline:
         reply = partial(reply_without_rows, context, repeated=True)
     if (found := replica.outcomes.names.find(scoped)) is not None:
         pipeline.entry.at_once.append((context, reply(found[0])))
-    else:  # the first one is on its way, and this one is done when that one is
+    else:  # the original is not committed yet, so the duplicate's answer waits for it
         pipeline.entry.succeed((context, reply), repeated=True)
     return True
 

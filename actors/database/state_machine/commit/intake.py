@@ -1,6 +1,6 @@
-"""Makes a ``Write`` of each kind of request, and an answer or a wait of what the pipeline says.
+"""Turns each kind of request into a ``Write``, and the pipeline's result into a reply or a wait.
 
-Nothing here changes a graph that others have.
+This module changes no shared graph.
 """
 
 from __future__ import annotations
@@ -41,12 +41,13 @@ from rayft.graph.storage.cdc.change_log import OFF
 
 __all__ = ["Intake"]
 
-# An index or constraint whose fork cannot become the head is built anew so often. A write that
-# breaks the constraint is the usual reason. After that it is built on the head.
+# The maximum number of attempts to build an index or constraint on a fork, after which it is built
+# on the head. An attempt usually fails because a concurrent write breaks the constraint.
 SCHEMA_ATTEMPTS_MAX = 3
-# A transaction whose COMMIT conflicts moves to a newer state so often, and takes its locks again.
+# The maximum number of retries of a conflicting COMMIT. Each moves the transaction to a newer
+# state, and takes its locks again.
 COMMIT_REFRESHES_MAX = 3
-# So many statements run on one overlay. If one of them is refused, all run again.
+# The maximum number of statements on one overlay. If one of them is refused, all run again.
 CHAINED_MAX = 64
 
 
@@ -84,7 +85,7 @@ class Intake:
                 self.entry.afterwards.append(partial(self._change_locks, context, transaction))
 
     def _add(self, context: RequestContext, finished: LongWrite | None) -> None:
-        """Raises ``GraphError`` if the request is refused untried."""
+        """Execute or queue one request. Raises ``GraphError`` if it is refused without running."""
         request, transaction, database = context.request, context.transaction, context.database
         key = transaction.idempotency_key if transaction is not None else b""
         if self._statements and (
@@ -128,7 +129,7 @@ class Intake:
     # ----------------------------------------------------------------- autocommit statements
 
     def _run_statements(self) -> None:
-        """Run the statements that have gathered in chains, and else one by one."""
+        """Run the collected statements, in chains where possible and otherwise one by one."""
         contexts, self._statements = self._statements, []
         while some := contexts[:CHAINED_MAX]:
             count = self._chain(some) if len(some) > 1 else 0
@@ -149,7 +150,7 @@ class Intake:
             if write is None:
                 return 0
             self._enter_statements(contexts[: len(write.results)], write, clock() - started)
-        except Exception:  # the statement that has caused it meets it again
+        except Exception:  # the statements rerun singly, and the culprit fails again
             return 0
         return len(write.results)
 
@@ -212,7 +213,7 @@ class Intake:
         write, has_schema = attempt.write, attempt.part.write_set.has_schema
         write.snapshot = snapshot
         if attempt.error is not None:
-            self.pipeline.check_conflicts(write)  # one may be the cause, and is reported instead
+            self.pipeline.check_conflicts(write)  # a conflict may be the cause, so report it first
             raise attempt.error
         write.applied = attempt.in_place_of(self.pipeline.newest())
         if write.applied is None and has_schema and long_write.attempts < SCHEMA_ATTEMPTS_MAX:
@@ -240,7 +241,8 @@ class Intake:
         except Overran:
             self.long_writes.add(context)
         except (RequiredPropertyError, ConnectedNodeError) as error:
-            # Its own doing: a relationship that another one has attached meanwhile is a conflict.
+            # The transaction itself is at fault. A relationship that another transaction attached
+            # meanwhile would have raised a conflict instead.
             self.entry.fail(context, error)
         except (ConflictError, ConstraintError) as error:
             self._overtaken(context, transaction, error)
@@ -273,7 +275,7 @@ class Intake:
     def _overtaken(
         self, context: RequestContext, transaction: OpenTransaction, error: GraphError
     ) -> None:
-        """Let a transaction move on and commit again, since a write without locks came first."""
+        """Retry a COMMIT on a newer state if possible, after a write without locks overtook it."""
         recording = transaction.recording
         may_move = recording is not None and not (recording.serializable or recording.obstacle)
         if may_move and transaction.commit_refreshes < COMMIT_REFRESHES_MAX:

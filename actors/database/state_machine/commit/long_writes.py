@@ -48,11 +48,11 @@ from rayft.graph.storage.writes.compaction import compact
 
 __all__ = ["Attempt", "LongWrite", "LongWrites", "moves_to_head"]
 
-# Statements of which it is remembered that they were long.
+# The number of plans that are remembered as long-running.
 REMEMBERED_MAX = 64
-# How often a query thread applies what the head has taken meanwhile. The writer does the rest.
+# The rounds in which a query thread applies the head's newer writes. The writer applies the rest.
 CATCH_UP_ROUNDS = 8
-# To apply a step takes about as long as so many of its rows.
+# The fixed cost of applying a step, expressed as a number of rows.
 ROWS_PER_STEP = 8
 
 
@@ -62,7 +62,7 @@ class Attempt:
 
     start: Root
     version: int  # of the database at ``start``
-    # What the head has taken since ``start``, and the fork lacks; None if that was too much.
+    # The head's writes since ``start`` that the fork lacks; None once they exceed the size limit.
     missed: deque[WriteSet] | None = field(default_factory=deque)
     missed_bytes: int = 0
     missed_work: int = 0
@@ -70,10 +70,10 @@ class Attempt:
     has_had_turn: bool = False  # in the writer, after it has finished
     error: Exception | None = None
     write: Write = field(default_factory=lambda: Write(None))
-    seconds: float = 0.0  # of the processor, if it has run without an error
+    seconds: float = 0.0  # processor time, set if the attempt succeeded
     work: float = 0.0  # of applying the write set
     fork: WriteFork | None = None
-    disturbs: dict[Attempt, bool] = field(default_factory=dict)  # those of older long writes
+    disturbs: dict[Attempt, bool] = field(default_factory=dict)  # cached for older attempts
 
     @property
     def part(self) -> Part:
@@ -185,7 +185,7 @@ class LongWrites:
         self.writes.append(LongWrite(context, transaction, self._read_set(context), None, attempts))
 
     def _read_set(self, context: RequestContext) -> ReadSet:
-        """A statement also reads the properties that decide what its user sees."""
+        """A write's read set, including the properties that decide what its user may see."""
         assert context.transaction is not None, "every long write belongs to one"
         found = _own_read_set(context)
         restrictions = self._executor.context_of(context.transaction).limits.restrictions
@@ -370,7 +370,7 @@ def moves_to_head(transaction: OpenTransaction) -> bool:
 
 
 def _own_read_set(context: RequestContext) -> ReadSet:
-    """What a transaction has read does not matter at its COMMIT, unless it is serializable."""
+    """A request's own read set. That of a COMMIT is empty, unless it is serializable."""
     if context.transaction is not None and moves_to_head(context.transaction):
         return ReadSet(everything=True, mentioned={""})  # so it resembles the others of its kind
     prepared = context.prepared

@@ -1,4 +1,4 @@
-"""Judges the writes of one log entry, and then gives a database on the leader its next head.
+"""Validates the writes of one log entry, and then gives a database on the leader its next head.
 
 A statement, a transaction, a long write, a merge and the changes of a followed database all hand in
 a ``Write``. The pipeline keeps these invariants:
@@ -57,7 +57,7 @@ class Locked(Exception):  # likewise
 
 
 class BatchLost(BaseException):
-    """A batch's graph cannot be made again. Nothing catches this: the server restarts."""
+    """A batch's graph cannot be rebuilt. Nothing catches this error, so the server restarts."""
 
 
 class Pipeline:
@@ -87,7 +87,7 @@ class Pipeline:
         self.long_writes = long_writes
 
     def newest(self) -> Root:
-        """The graph with all entered writes. It must not be changed, and lasts until the next."""
+        """The graph with all entered writes. It is read-only, and valid until the next write."""
         if self._unapplied:
             authors, whole = self._unapplied, WriteSet(self._steps, [], is_checked=True)
             self._unapplied, self._steps, self._claimed = [], [], set()
@@ -100,7 +100,7 @@ class Pipeline:
         return self.base
 
     def _drop_unappliable(self, authors: list[RequestContext]) -> None:
-        """Make the graph anew without those of the last writes that meet damage or a defect.
+        """Rebuild the graph without those of the last writes that hit damage or a bug.
 
         Nothing has read their changes yet, and they do not depend on one another.
         """
@@ -126,7 +126,7 @@ class Pipeline:
         self.database.head = self.newest()
 
     def commit(self, write: Write) -> None:
-        """Enter a write, or raise ``GraphError``, or what says to wait, and change nothing."""
+        """Enter a write, or change nothing and raise ``GraphError``, ``Held`` or ``Locked``."""
         if not write.parts:
             return
         database, long_writes = self.database, self.long_writes
@@ -268,7 +268,7 @@ class Pipeline:
 
 
 def check_size(size: int) -> None:
-    """Raise ``LimitError`` if a transaction of so many bytes is too large for the log."""
+    """Raise ``LimitError`` if a transaction of ``size`` bytes is too large for the log."""
     if size > limits.TRANSACTION_BYTES_MAX:
         raise LimitError(
             ErrorText(

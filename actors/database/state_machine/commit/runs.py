@@ -1,4 +1,4 @@
-"""Runs what a request has to run for its ``Write``: statements and triggers.
+"""Runs a request's statements and triggers to produce its ``Write``.
 
 Each run begins on a root that stays as it is. Generated code writes to an overlay, and yields only
 a write set. Operators and triggers need a graph with their own writes, so they yield a fork, too.
@@ -79,7 +79,7 @@ class Runner:
         return _write_of(contexts[0], start, work.write_set, work.root, results)
 
     def fire(self, write: Write, start: Root, supervision: Supervision) -> None:
-        """Add to the write of a transaction what the triggers of ``start`` do."""
+        """Fire the triggers of ``start``, and add their changes to a transaction's write."""
         for part in write.parts:
             assert write.author is not None, "it is a transaction"
             own, root, unique = part.write_set, applied(write, start), part.unique_keys(start)
@@ -93,7 +93,7 @@ class Runner:
 
 
 def applied(write: Write, start: Root) -> Root:
-    """The fork of ``start`` that has a write, which is made now if there is none."""
+    """Return the fork of ``start`` with a write applied, and create it if necessary."""
     if write.applied is None:
         root = start.fork()
         for part in write.parts:

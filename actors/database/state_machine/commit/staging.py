@@ -55,7 +55,7 @@ class StagedBytes:
 
 
 class Staging:
-    """How much of which attempt's write set the leader has proposed."""
+    """Tracks the write set that the leader is staging, and how much of it has been proposed."""
 
     def __init__(self) -> None:
         self.attempt: Attempt | None = None

@@ -53,7 +53,7 @@ class TriggerUsers:
         return False
 
     def known_roles(self, token_roles: tuple[str, ...]) -> tuple[str, ...]:
-        """Those of a token's roles that count here. No run may wait for the others to arrive."""
+        """The token's roles that this cluster knows. No run may wait for the unknown ones."""
         return tuple(filter(self._executor.guard.users.knows_role, token_roles))
 
     def obstacle(self, database: Database, trigger: Trigger) -> GraphError | None:

@@ -88,7 +88,7 @@ class TriggerFailed(GraphError):
 
 
 class Supervision(NamedTuple):
-    """What stops the triggers of one write, as in ``QueryLimits``."""
+    """The cancellation checks and the timeout for one write's triggers, as in ``QueryLimits``."""
 
     cancelled: Callable[[], bool]
     before_rows: Callable[[int], None] | None = None
@@ -96,13 +96,13 @@ class Supervision(NamedTuple):
 
 
 class _Fired(NamedTuple):
-    """A trigger with what one run of it gets."""
+    """A trigger with the inputs of one run."""
 
     trigger: Trigger
     context: StatementContext
     events: Events
     metadata: bytes  # of the transaction, if the trigger uses it
-    # Why its owner cannot run it now. The events then have what may be hidden from that user.
+    # Why the owner cannot run the trigger now. The events may then hold data hidden from the owner.
     absence: GraphError | None = None
 
 
@@ -133,7 +133,7 @@ class Firer:
         write_set: WriteSet,
         supervision: Supervision,
     ) -> WriteSet:
-        """Fire the triggers of ``before`` for a write set that has made ``root`` of it.
+        """Fire the triggers of ``before`` for the write set that turned ``before`` into ``root``.
 
         Changes ``root``, and returns the write set with those changes; the same object if there are
         none. After a ``GraphError``, the root must be dropped.
@@ -221,7 +221,7 @@ class Firer:
     def _owner(
         self, context: RequestContext, trigger: Trigger, may_wait: bool
     ) -> tuple[Request, GraphError | None]:
-        """A request with the rights of a trigger's owner; or else with all rights, and why."""
+        """A request with the trigger owner's rights, or one with all rights and the obstacle."""
         if may_wait and (obstacle := self.users.obstacle(context.database, trigger)):
             return Begin(), obstacle
         try:
@@ -371,7 +371,7 @@ class Firer:
             raise self._failure(context, trigger, error) from None
 
     def backlog_failure(self, context: RequestContext, newest: Root, error: Exception) -> Exception:
-        """What an error means for a firing. If there is no room for its writes, it stays."""
+        """Convert an error into a firing's failure. A firing that lacks room stays queued."""
         trigger = newest.triggers.by_name.get(context.trigger)
         if trigger is None or isinstance(error, TriggerFailed):
             return error
@@ -387,7 +387,7 @@ class Firer:
         error = for_client(cause)
         reason = "It ran longer than a trigger may." if error.code == TIMED_OUT else error.message
         may_pass = may_pass or error.code.startswith("Neo.TransientError")
-        passes = may_pass and not isinstance(error, LimitError)  # that would be reached again
+        passes = may_pass and not isinstance(error, LimitError)  # a retry would hit it again
         record = WriteSet(triggers=(Fail(trigger.name, _noted(error.code, reason)),))
         stall = Cause.TOO_LONG if error.code == TIMED_OUT else None
         if context.trigger and passes:

@@ -35,7 +35,7 @@ class Part(Struct):
 class Write(Struct):
     """Write sets that are committed together, and how they have come about."""
 
-    # Whom captured changes name; None for write sets that go into the change log as they are.
+    # The author named in captured changes; None if the write sets enter the change log unchanged.
     author: RequestContext | None
     parts: Sequence[Part] = ()
     # A fork of the newest graph with the parts applied and checked, if somebody has made one.
@@ -47,9 +47,9 @@ class Write(Struct):
     own_keys: ConflictKeys | None = None
     # The author's rights, unless the parts were made through a view that has checked them.
     restrictions: Restrictions | None = None
-    # Otherwise, the long writes that it disturbs begin again.
+    # If False, the long writes that this write disturbs are restarted.
     waits_for_long_writes: bool = False
-    # Otherwise, the transactions that hold locks on its keys find a conflict at their COMMIT.
+    # If False, the transactions that hold locks on this write's keys conflict at their COMMIT.
     waits_for_locks: bool = False
 
     @property

@@ -69,14 +69,14 @@ class Writer:
         self._mutex = threading.Lock()
         self.waiting: deque[RequestContext] = deque()
         self.waiting_bytes = 0
-        self.work_seconds = 0.0  # of the processor, since whoever plans checkpoints has taken them
+        self.work_seconds = 0.0  # processor time since the checkpoint scheduler last reset it
         self.firer = Firer(executor, lambda: replica.format)
         self.long_writes = LongWrites(
             executor, host.submit, Runner(executor, self.firer), lambda: replica.format
         )
-        self._released = 0  # so many at the front of ``waiting`` were held by a long write
-        self._busy: Collection[Database] = ()  # those that had much of the last batch
-        self._ahead = 0  # so many at the front of ``waiting`` have overtaken the busy databases
+        self._released = 0  # the number of writes at the front of ``waiting`` that were held
+        self._busy: Collection[Database] = ()  # databases with a large share of the last batch
+        self._ahead = 0  # the number of writes at the front that overtook the busy databases
         self._directory_version = 0  # of the last proposal that changes the directory
         self.room = RoomWatch(replica, host, executor.memory, self._clock)
         self._generation = 0  # see ``Proposal``
@@ -96,7 +96,7 @@ class Writer:
     def submit(self, contexts: Iterable[RequestContext], *, admitted: bool = False) -> None:
         """Queue writes, from any thread. Those beyond the limits are refused, unless ``admitted``.
 
-        So neither the state machine nor the server loop has any work with an overload.
+        Refusing them here keeps an overload away from the state machine and the server loop.
         """
         refused = []
         with self._mutex:
@@ -157,7 +157,7 @@ class Writer:
                 long_writes.writes.remove(finished)
                 self._release()
             self._execute(self._next_batch(), finished)
-        # What one long write has held goes before the next one, or it might never have its turn.
+        # Writes that one long write held run before the next one starts, or they could starve.
         if long_writes.writes and not (self._released and self.waiting):
             long_writes.start_queued()
         return delay
@@ -207,7 +207,7 @@ class Writer:
                 self.propose(log_commands.encode(StagedPart(0, memoryview(b""))))
 
     def _group_commit_delay(self) -> float:
-        """For how many seconds the waiting writes are to wait for further ones; 0 for none.
+        """The seconds to delay the batch so that more writes can join it; 0 for no delay.
 
         Among many reads, writes come one by one, and a batch for each would cost more than the
         writes themselves. Transactions that wait for a lock cannot join the batch.

@@ -1,4 +1,4 @@
-"""What changes a past besides writes: RESET DATABASE, ERASE PAST, and the passing of time.
+"""Changes to a past other than writes: RESET DATABASE, ERASE PAST, and expiry.
 
 Each server ends its own periods, and measures their space. The leader decides by its clock and its
 measurements what is forgotten, and says so in the log.
@@ -32,11 +32,11 @@ from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["PastCommands"]
 
-# A period ends after one part in so many of the retention. So much longer its data may stay.
+# A period ends after the retention divided by this. Data may outlive the retention by one period.
 _PERIODS_PER_RETENTION: Final = 8
 _PASTS_PER_SWEEP: Final = 128
 _BUILT_STATE_SECONDS: Final = 30.0
-# After a measurement, the next one waits for so many times as long as it took.
+# The pause after a measurement, as a multiple of the processor time that it took.
 _MEASURING_PAUSE: Final = 20
 
 

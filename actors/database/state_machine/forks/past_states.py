@@ -1,4 +1,4 @@
-"""Gets requests the states of the past that they name (``actors/database/past/DESIGN.md``).
+"""Provides the past states that requests name (``actors/database/past/DESIGN.md``).
 
 States are built in a query thread, one at a time. So requests for the same state share one
 replay, and a request for a later state can begin from an earlier one.
@@ -58,7 +58,7 @@ class PastStates:
         return own is not None and not own.includes(*past.latest[:2])
 
     def window(self, database: Database) -> Window:
-        """What can be read of a database's past now. Raises ``GraphError`` if it keeps none."""
+        """The readable part of a database's past. Raises ``GraphError`` if it keeps none."""
         if database.dropped:
             raise database.unavailable()
         if (window := self._executor.window(database)) is None:

@@ -20,8 +20,8 @@ _CALLS_PER_CHECK: Final = 16
 def limits_check(executor: Executor, context: RequestContext) -> Callable[[], None]:
     """Make the function that such work calls between its steps.
 
-    It lets other threads take their turn, and raises ``GraphError`` when the request is aborted,
-    its time is over, or the server has no memory for what it has grown by since this call.
+    The function yields to other threads. It raises ``GraphError`` if the request is aborted or
+    times out, or if the server cannot spare the memory that the process has gained since this call.
     """
     pool, calls = executor.memory, count()
     loan, before = pool.borrow(context.transaction), pool.resident_bytes()

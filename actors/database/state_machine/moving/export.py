@@ -32,7 +32,8 @@ from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["Export", "estimated_bytes"]
 
-# A piece ends at this size before compression, or after so many steps. It becomes one log command.
+# A piece, which becomes one log command, ends at ``PIECE_BYTES`` before compression or after
+# ``_PIECE_STEPS`` steps.
 PIECE_BYTES = 2 * 2**20
 _PIECE_STEPS: Final = 50_000
 

@@ -63,7 +63,7 @@ GROWTH_BYTES_MAX = 8 * 2**20
 _IDLE_SECONDS_MAX: Final = 120.0
 # No further blocks are taken while more bytes than this wait for a checkpoint.
 _HELD_BYTES_MAX: Final = 3 * CHECKPOINT_BYTES
-# The most arrived blocks that are named to a copy that begins anew. It sends the others again.
+# The maximum number of received blocks reported to a restarted copy, which resends the others.
 _NAMES_MAX: Final = 500_000
 
 
@@ -150,7 +150,7 @@ class Mover:
         return database
 
     def _drain(self, database: Database) -> str:
-        """Let a database's transactions end; return what its freezing must still wait for."""
+        """Drain a database's transactions; return why it cannot be frozen yet, or "" if it can."""
         family, now = self._replica.databases.with_branches(database), self._clock()
         running = [one for one in self._executor.transactions.all() if one.database in family]
         if any(one.is_batched and one.running for one in running):

@@ -83,11 +83,11 @@ __all__ = ["Restorer"]
 
 _PACKER = Packer()
 
-# What of a part goes into one entry, so that it needs no fragments.
+# The bytes of an uploaded part per log entry, chosen so that an entry needs no fragments.
 ENTRY_BYTES = log_commands.FRAGMENT_BYTES - 256
 # A backup is in memory as parts and as a graph, which is larger than the file.
 _COPIES = 2
-# No further blocks are taken while so many bytes of them wait for a checkpoint.
+# Backpressure: no blocks are accepted while more bytes than this wait for a checkpoint.
 _HELD_BYTES_MAX = 3 * CHECKPOINT_BYTES
 _READING_STEPS = StandbyStatus(None), DenialsWanted()
 

@@ -25,7 +25,7 @@ from rayft.actors.raft.ready import SoftState
 __all__ = ["LogOnlyMachine", "LogOnlyReplica", "SnapshotFetch"]
 
 
-# After so long without an answer a piece is asked for again.
+# The timeout after which a chunk is requested again.
 RETRY_SECONDS = 2.0
 
 

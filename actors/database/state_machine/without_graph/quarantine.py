@@ -53,7 +53,7 @@ class Case:
     found: str  # what is wrong, for people
     since: int  # an image must stand for the log up to here at least
     folder: str  # where the files of that time are
-    base_index: int = -1  # what the log follows on: the newest snapshot; -1: not looked up yet
+    base_index: int = -1  # the snapshot that the log follows; -1 if not looked up yet
     base_term: int = 0
     base_membership: str = ""
     aside: bool = False  # the files have been moved
