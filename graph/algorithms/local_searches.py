@@ -10,24 +10,28 @@ import numpy as np
 
 from rayft.graph.algorithms.catalogue import Job, Runner, result_bytes, run_charged
 from rayft.graph.algorithms.options import positions_of
-from rayft.graph.algorithms.paths import not_negative, routes
+from rayft.graph.algorithms.paths import not_negative, routes, visits
 from rayft.graph.algorithms.projection import OUT, Columns, Graph, Options, finite_weights
 from rayft.graph.cypher.runtime.procedure import Call
+from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.traversal.breadth import (
-    reached_subgraph,
-)
+from rayft.graph.traversal.breadth import breadth_first_tree, reachable, reached_subgraph
 from rayft.graph.traversal.cheapest import CheapestPaths
 from rayft.graph.traversal.layouts import Way
+from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.stored import StepRules, StoredNetwork
-from rayft.graph.traversal.subgraph import FloatArray
+from rayft.graph.traversal.subgraph import FloatArray, Subgraph, weighted_searches_per_call
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["local_search"]
 
 # Unbounded searches from more sources are a job, which may get a process of its own.
 _SOURCES_MAX = 8
+# The fixed cost of a projection equals that of this many nodes and steps.
+_PROJECTION_SIZE = 4_096
+# The spare memory for each node and step that further copies of a subgraph require.
+_COPY_BYTES = 256
 
 
 def local_search(
@@ -42,13 +46,57 @@ def local_search(
     search = _search(call, options)
     if name == "shortestPaths":
         targets = _nodes(call.root, options, "targets")
+        is_unbounded = targets is None and options["cost"] is None
+        if is_unbounded and (whole := _subgraph_for_job(call, search.network, sources)):
+            return run_charged(runner, _routes_job(whole, sources, wanted), call.budget)
         columns = routes(search, sources, targets, call.budget, wanted)
         call.budget.charge(result_bytes(columns))
         return columns
+    if name == "bfs" and (found := _shared_traversal(call, search.network, sources, options)):
+        call.budget.charge(result_bytes(found))
+        return found
     part = reached_subgraph(search.network, sources, options.get("depth"))
+    call.memo["projected"] += _PROJECTION_SIZE + part.size
     graph = Graph(part.nodes, part.sources().astype(np.int32), part.targets)
     given = {"direction": OUT, "sources": part.positions(sources), "depth": options.get("depth")}
     return run_charged(runner, Job(name, graph, given, wanted), call.budget)
+
+
+def _subgraph_for_job(call: Call, network: Network, sources: IntArray) -> Subgraph | None:
+    """All steps, if the sources reach many of them and only a job may give them to SciPy."""
+    stored = stored_root(call.root)
+    if weighted_searches_per_call(stored.node_count + 2 * stored.relationship_count):
+        return None
+    reached, _ = reachable(network, sources)
+    if (compact := network.compact()) is None or compact.subgraph.fits_one_weighted_call:
+        return None
+    whole = compact.subgraph
+    if 4 * len(reached) < len(whole.nodes) or (whole.positions(sources) < 0).any():
+        return None
+    return whole if _COPY_BYTES * whole.size <= call.budget.spare_bytes() else None
+
+
+def _routes_job(whole: Subgraph, sources: IntArray, wanted: frozenset[str]) -> Job:
+    ids = whole.relationships if wanted & {"path", "costs"} else None
+    graph = Graph(whole.nodes, whole.sources().astype(np.int32), whole.targets, ids, whole.weights)
+    given = {"direction": OUT, "sources": whole.positions(sources), "targets": None, "cost": None}
+    return Job("shortestPaths", graph, given, wanted)
+
+
+def _shared_traversal(
+    call: Call, network: Network, sources: IntArray, options: Options
+) -> Columns | None:
+    """Search breadth first in one sorted subgraph, once earlier rows have projected as much."""
+    if len(sources) != 1 or (compact := network.compact()) is None:
+        return None
+    whole = compact.subgraph
+    if call.memo["projected"] < whole.size or _COPY_BYTES * whole.size > call.budget.spare_bytes():
+        return None
+    if (starts := whole.positions(sources)).item() < 0:
+        return None
+    # Transposing twice sorts the neighbours of each node. The network keeps both results.
+    by_neighbour = compact.reversed().reversed()
+    return visits(whole.nodes, breadth_first_tree(by_neighbour, starts, options.get("depth")))
 
 
 def _nodes(root: GraphReads, options: Options, name: str) -> IntArray | None:
@@ -97,4 +145,5 @@ def _search(call: Call, options: Options) -> CheapestPaths:
     network = StoredNetwork(root, call.budget, (way,), rules)
     search = CheapestPaths(network, np.inf if cost is None else cost)
     call.memo["search"] = (way, labels, weight, cost), search
+    call.memo["projected"] = 0  # the nodes and steps that traversals have projected from it
     return search

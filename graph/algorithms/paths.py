@@ -32,6 +32,7 @@ __all__ = [
     "not_negative",
     "routes",
     "shortest_paths",
+    "visits",
     "yens",
 ]
 
@@ -45,7 +46,7 @@ def breadth_first(
 ) -> Columns:
     """Traverse the graph breadth first, and return the nodes in the order of their visit."""
     network = _by_neighbour(graph, options, budget)
-    return _visits(graph, breadth_first_tree(network, options["sources"], options.get("depth")))
+    return visits(graph.ids, breadth_first_tree(network, options["sources"], options.get("depth")))
 
 
 def depth_first(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
@@ -58,7 +59,7 @@ def depth_first(graph: Graph, options: Options, budget: Budget, wanted: Collecti
         is_near = np.zeros(graph.count, dtype=np.bool_)
         is_near[breadth_first_tree(network, options["sources"], options["depth"]).nodes] = True
         network = network.over(network.subgraph.where(is_near[network.subgraph.targets]))
-    return _visits(graph, scipy_depth_first(network, options["sources"].item()))
+    return visits(graph.ids, scipy_depth_first(network, options["sources"].item()))
 
 
 def _by_neighbour(graph: Graph, options: Options, budget: Budget) -> SubgraphNetwork:
@@ -71,8 +72,9 @@ def _by_neighbour(graph: Graph, options: Options, budget: Budget) -> SubgraphNet
     return SubgraphNetwork(subgraph, budget, is_isolated=True)
 
 
-def _visits(graph: Graph, tree: SearchTree) -> Columns:
-    nodes, parents = graph.ids[tree.nodes], tree.links.parents
+def visits(ids: IntArray, tree: SearchTree) -> Columns:
+    """The columns of a traversal, whose tree has positions in ``ids``."""
+    nodes, parents = ids[tree.nodes], tree.links.parents
     return {"node": nodes, "depth": tree.depths, "parent": (nodes[parents], parents >= 0)}
 
 
@@ -132,12 +134,14 @@ def routes(
     with_paths, held = "path" in wanted or "costs" in wanted, HeldMemory(budget)
     rows: list[tuple[IntArray, IntArray, FloatArray]] = [(NO_IDS, NO_IDS, np.zeros(0))]
     ways: list[tuple[IntArray, IntArray, IntArray, FloatArray]] = [(NO_IDS, *rows[0])]
-    for done, source in enumerate(sources.tolist()):
+    for done, tree in enumerate(search.trees(sources, targets)):
         budget.check()
         budget.progress = done / len(sources)
-        tree = search.tree(source, targets)
+        source = sources.item(done)
         if targets is None:
-            places = np.flatnonzero((tree.nodes != source) | to_itself)
+            places = (
+                np.arange(len(tree.nodes)) if to_itself else (tree.nodes != source).nonzero()[0]
+            )
         else:
             places = tree.nodes.searchsorted(targets[among(targets, tree.nodes)])
         held.add(32 * len(places))

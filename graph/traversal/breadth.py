@@ -78,13 +78,18 @@ class BreadthFirst:
         self._steps: list[_Steps] | None = [] if with_paths else None
         self._held: HeldMemory | None = None
 
+    def is_narrow(self) -> bool:
+        """Whether the next step is tried in plain Python."""
+        has_few_nodes = len(self.frontier) <= self.network.narrow_nodes_max
+        return has_few_nodes and self.depth >= self.network.narrow_depth_min
+
     def advance(self, goals: NodeNumbers | None = None) -> tuple[int, int, int] | None:
         """Go on to the next level, unless a step leads to one of ``goals``.
 
         That step ends the search. It is returned as the node left, the relationship and the goal.
         """
         network = self.network
-        if len(self.frontier) > network.narrow_nodes_max or self.depth < network.narrow_depth_min:
+        if not self.is_narrow():
             return self._advance_wide(goals)
         incident, entries_max = network.incident, network.narrow_entries_max
         incidents: list[Incident] = []
@@ -246,7 +251,9 @@ def _trees(
             del search
             yield scipy_breadth_first(network, starts, depth_max)
             return
-        if (compact := network.compact(next_work)) is not None:
+        # One last step in plain Python is cheaper than a new start in a subgraph.
+        is_ending = search.depth + 1 == depth_max and search.is_narrow()
+        if not is_ending and (compact := network.compact(next_work)) is not None:
             del search
             positions, work = compact.subgraph.positions(starts), network.work - begun
             present = (positions >= 0).nonzero()[0]

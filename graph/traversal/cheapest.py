@@ -8,16 +8,18 @@ radius that grows until the targets lie inside.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from heapq import heappop, heappush
 from math import inf
 
 import numpy as np
 
 from rayft.graph.storage.base.distinct import among
-from rayft.graph.traversal.compiled import scipy_dijkstra
+from rayft.graph.traversal.compiled import scipy_dijkstra, scipy_dijkstra_block
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network, SubgraphNetwork
 from rayft.graph.traversal.relaxation import Relaxation
+from rayft.graph.traversal.subgraph import weighted_searches_per_call
 from rayft.graph.traversal.tree import Links, SearchTree
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
@@ -33,6 +35,10 @@ _PREPARING_WORK = 1
 # A complete search of this many nodes and entries costs about as much as one more call of SciPy.
 _SMALL_SIZE_MAX = 4_096
 _NODE_BYTES = 250
+# A search of its own has this fixed work, and this work for each node that it reaches.
+_SEARCH_WORK, _REACHED_WORK = 60_000, 200
+# A search in a block takes this work and memory for each node of the subgraph.
+_BLOCK_NODE_WORK, _BLOCK_NODE_BYTES = 10, 64
 
 
 class CheapestPaths:
@@ -80,6 +86,41 @@ class CheapestPaths:
         tree = _search(self.network, source, targets, self._cost_max, work, 0.0)
         self._last = source, tree, not _has_all(tree, targets)
         return tree
+
+    def trees(self, sources: IntArray, targets: IntArray | None) -> Iterator[SearchTree]:
+        """The ``tree`` of each source. SciPy takes blocks of sources once that is cheaper."""
+        network, done = self.network, 0
+        saving = 0  # the work that blocks would have saved so far
+        while done < len(sources):
+            compact = network if isinstance(network, SubgraphNetwork) else network.compact()
+            if compact is not None and saving >= compact.scipy_work(0, by_weight=True):
+                block = sources[done : done + _block_size(compact)]
+                yield from self._block(compact, block)
+                done += len(block)
+                continue
+            begun = 0 if compact is None else compact.work
+            yield (tree := self.tree(sources.item(done), targets))
+            done += 1
+            if compact is not None:
+                count = len(compact.subgraph.nodes)
+                saving += _SEARCH_WORK + compact.work - begun - _BLOCK_NODE_WORK * count
+                if _has_all(tree, targets):  # a block cannot stop at the targets
+                    saving -= _REACHED_WORK * (count - len(tree.nodes))
+
+    def _block(self, compact: SubgraphNetwork, sources: IntArray) -> Iterator[SearchTree]:
+        if compact is self.network:
+            yield from scipy_dijkstra_block(compact, sources, self._cost_max)
+            return
+        starts = compact.subgraph.positions(sources)
+        found = scipy_dijkstra_block(compact, starts[starts >= 0], self._cost_max)
+        for source, start in zip(sources.tolist(), starts.tolist(), strict=True):
+            yield self.tree(source) if start < 0 else next(found).in_ids(compact.subgraph)
+
+
+def _block_size(network: SubgraphNetwork) -> int:
+    """The number of sources for one call of SciPy, within its limits of time and memory."""
+    room = network.budget.left_bytes // (_BLOCK_NODE_BYTES * (len(network.subgraph.nodes) + 1))
+    return max(min(weighted_searches_per_call(network.subgraph.size), room), 1)
 
 
 def _has_all(tree: SearchTree, targets: IntArray | None) -> bool:

@@ -6,18 +6,20 @@ whether a subgraph is small enough for that. SciPy is imported by the first call
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import SubgraphNetwork
 from rayft.graph.traversal.subgraph import Positions, Subgraph
 from rayft.graph.traversal.tree import Links, SearchTree
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["scipy_breadth_first", "scipy_depth_first", "scipy_dijkstra"]
+__all__ = ["scipy_breadth_first", "scipy_depth_first", "scipy_dijkstra", "scipy_dijkstra_block"]
 
 
 def scipy_breadth_first(
@@ -61,15 +63,25 @@ def scipy_depth_first(network: SubgraphNetwork, start: int) -> SearchTree:
 
 def scipy_dijkstra(network: SubgraphNetwork, start: int, cost_max: float) -> SearchTree:
     """Find the cheapest paths to all positions that cost at most ``cost_max``, which ascend."""
+    return next(scipy_dijkstra_block(network, np.array([start]), cost_max))
+
+
+def scipy_dijkstra_block(
+    network: SubgraphNetwork, starts: IntArray, cost_max: float
+) -> Iterator[SearchTree]:
+    """Yield the tree of ``scipy_dijkstra`` for each start. One call of SciPy finds them all."""
     _announce(network)
     from scipy.sparse import csgraph
 
-    costs, before = csgraph.dijkstra(
-        network.subgraph.matrix(), indices=start, return_predecessors=True, limit=cost_max
+    held = HeldMemory(network.budget)
+    held.add(12 * len(starts) * len(network.subgraph.nodes))
+    all_costs, all_before = csgraph.dijkstra(
+        network.subgraph.matrix(), indices=starts, return_predecessors=True, limit=cost_max
     )
-    reached = (costs < np.inf).nonzero()[0]
-    links = partial(_links, network.subgraph, reached, before)
-    return SearchTree(network.budget, reached, links, costs=costs.take(reached))
+    for costs, before in zip(all_costs, all_before, strict=True):
+        reached = (costs < np.inf).nonzero()[0]
+        links = partial(_links, network.subgraph, reached, before)
+        yield SearchTree(network.budget, reached, links, costs=costs.take(reached))
 
 
 def _announce(network: SubgraphNetwork) -> None:

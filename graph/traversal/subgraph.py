@@ -21,7 +21,14 @@ from rayft.graph.values.vector import BoolArray, IntArray
 if TYPE_CHECKING:
     from scipy.sparse import csr_array
 
-__all__ = ["NO_IDS", "FloatArray", "Positions", "Subgraph", "stable_order"]
+__all__ = [
+    "NO_IDS",
+    "FloatArray",
+    "Positions",
+    "Subgraph",
+    "stable_order",
+    "weighted_searches_per_call",
+]
 
 FloatArray = npt.NDArray[np.float64]
 Positions = npt.NDArray[np.signedinteger[Any]]
@@ -143,6 +150,11 @@ class Subgraph:
 
         values = np.ones(len(self.targets)) if self.weights is None else self.weights
         return csr_array((values, self.targets, self.offsets), shape=(len(self.nodes),) * 2)
+
+
+def weighted_searches_per_call(size: int) -> int:
+    """How many searches by weight fit one call of SciPy, for this many nodes and entries."""
+    return _WEIGHTED_CALL_SIZE_MAX // max(size, 1)
 
 
 def stable_order(keys: Positions) -> IntArray:

@@ -23,14 +23,25 @@ Config = Mapping[str, Any] | None
 _REFERENCE_BYTES = 88
 
 
+def _expansion(call: Call, config: dict[str, object]) -> Expansion:
+    """Parse a configuration. Consecutive rows share the result if it has only simple values."""
+    if not {*map(type, config.values())} <= {str, int, bool, type(None)}:
+        return Expansion.of(call.root, config)
+    key = repr(config)
+    kept: tuple[str, Expansion] | None = call.memo.get("expansion")
+    if kept is None or kept[0] != key:
+        kept = call.memo["expansion"] = key, Expansion.of(call.root, config)
+    return kept[1]
+
+
 def _paths(call: Call, start: Any, config: Config, **fixed: Any) -> Iterator[PathRef]:
-    wanted = Expansion.of(call.root, {**(config or {}), **fixed})
+    wanted = _expansion(call, {**(config or {}), **fixed})
     yield from expanded_paths(call, list(nodes_of(call.root, start)), wanted)
 
 
 def _nodes(call: Call, start: Any, config: Config) -> Iterator[tuple[IntArray, IntArray]]:
     """The nodes that an expansion reaches, each once, with their distances."""
-    wanted = Expansion.of(call.root, {**(config or {}), "uniqueness": "NODE_GLOBAL"})
+    wanted = _expansion(call, {**(config or {}), "uniqueness": "NODE_GLOBAL"})
     return expanded_nodes(call, list(nodes_of(call.root, start)), wanted)
 
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache, partial
 from typing import Any, NamedTuple
 
@@ -33,6 +33,7 @@ _UNIQUENESS = frozenset(
 ) | {"NONE"}
 # What a path that waits takes, roughly.
 _PATH_BYTES = 200
+_VERDICTS_MAX = 256
 
 
 class _Verdict(NamedTuple):
@@ -126,6 +127,8 @@ class Expansion:
     terminators: frozenset[int]
     allowed: frozenset[int]
     denied: frozenset[int]
+    # The results of ``by_labels`` so far.
+    _verdicts: dict[tuple[tuple[str, ...], int], _Verdict] = field(default_factory=dict, init=False)
 
     @staticmethod
     def of(root: GraphReads, config: Mapping[str, Any]) -> Expansion:
@@ -185,6 +188,13 @@ class Expansion:
         )
 
     def by_labels(self, labels: tuple[str, ...], depth: int) -> _Verdict:
+        if (verdict := self._verdicts.get((labels, depth))) is None:
+            if len(self._verdicts) == _VERDICTS_MAX:
+                self._verdicts.clear()
+            verdict = self._verdicts[labels, depth] = self._judge_labels(labels, depth)
+        return verdict
+
+    def _judge_labels(self, labels: tuple[str, ...], depth: int) -> _Verdict:
         ends_only = any(step.ends or step.terminators for step in self.labels)
         if not depth and not (self.filter_start and self.from_start):
             return _Verdict(not ends_only, True)

@@ -10,6 +10,7 @@ from unittest.mock import patch
 
 import pytest
 
+from rayft.graph.algorithms import local_searches
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.operators.paths import blocks
 from rayft.graph.engine import QueryLimits
@@ -275,3 +276,52 @@ def test_a_large_search_goes_to_scipy_unless_the_call_would_be_too_long(monkeypa
             with patch.object(compiled, "_announce") as calls:
                 assert ask(chain(5_000), [text], 5_000) == [[[5_000]]]
             assert calls.called == (size_max == 20_000), text
+
+
+ROUTES = (
+    "YIELD source, target, cost, path RETURN source.i, target.i, cost, "
+    "nodes(path)[0].i, nodes(path)[-1].i, reduce(s = 0, r IN relationships(path) | s + r.w)"
+)
+
+
+def ask_each_node(graph, text):
+    """The joined answers of one statement for each node ``n`` of a tangle."""
+    with forced("python"):
+        found = [ask(graph, [f"WITH a, b AS n {text}"], last=i)[0] for i in range(17)]
+    return [sorted([row for rows in found for row in rows], key=repr)]
+
+
+@pytest.mark.parametrize("option", ["maxCost: 4", "target: a", "direction: 'BOTH'"])
+def test_sources_in_blocks_find_what_each_finds_alone(option):
+    call = f"CALL algo.shortestPaths({{sources: l, weight: 'w', {option}}}) {ROUTES}"
+    expected = ask_each_node(tangle(1), f"WITH a, [n] AS l {call}")
+    with forced("scipy"), patch.object(subgraph, "_WEIGHTED_CALL_SIZE_MAX", 200):
+        assert ask(tangle(1), [f"MATCH (n:N) WITH a, collect(n) AS l {call}"]) == expected
+
+
+@pytest.mark.parametrize("method", ["python in a subgraph", "scipy"])
+@pytest.mark.parametrize(
+    "call",
+    [
+        "algo.bfs({source: n, direction: 'BOTH', maxDepth: 2 + n.i}) YIELD node, depth, parent "
+        "RETURN n.i, collect([node.i, depth, parent.i])",
+        "apoc.path.subgraphNodes(n, {maxLevel: n.i / 4, labelFilter: ['-Stop', '/Stop'][n.i / 9]}) "
+        "YIELD node RETURN n.i, collect(node.i)",
+    ],
+)
+def test_rows_of_one_call_find_what_each_finds_alone(call, method):
+    expected = ask_each_node(tangle(1), f"CALL {call}")
+    with forced(method):
+        assert ask(tangle(1), [f"MATCH (n:N) CALL {call}"]) == expected
+
+
+def test_an_unbounded_search_of_a_large_graph_becomes_a_job():
+    call = f"CALL algo.shortestPaths({{source: n, weight: 'w', direction: 'IN'}}) {ROUTES}"
+    expected = ask_each_node(tangle(1), call)
+    with (
+        forced("scipy"),
+        patch.object(subgraph, "_WEIGHTED_CALL_SIZE_MAX", 8),
+        patch.object(local_searches, "run_charged", wraps=local_searches.run_charged) as jobs,
+    ):
+        assert ask(tangle(1), [f"MATCH (n:N) {call}"]) == expected
+    assert 0 < jobs.call_count < 17  # a node without relationships needs no job
