@@ -56,7 +56,7 @@ __all__ = [
 COLUMNS_TAG = 0x72
 _UNIX_EPOCH_ORDINAL = 719_163
 _HEAD = bytes((0xB2, COLUMNS_TAG))
-# How a column of kind 0 begins, and the bytes of a list's size after each marker that has any.
+# The prefix of a column of kind 0, and the width of the size field after each list marker.
 _VALUES_HEAD, _SIZE_BYTES = b"\x93\x00", {0xD4: 1, 0xD5: 2, 0xD6: 4}
 _OFFSET_MAX = 2**31 - 1
 
@@ -248,7 +248,7 @@ class WireColumn:
 
 
 def row_count(body: bytes) -> int:
-    """How many rows a message has, which is not looked at otherwise."""
+    """Read a message's row count without decoding the rest."""
     count, _ = unpack(body, 2, RESULTS)
     return int(count)
 

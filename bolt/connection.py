@@ -213,7 +213,7 @@ class ServerConnection:
         return rest
 
     def _begin(self) -> None:
-        """Leave the handshake behind, if the version is known and the client has its answer."""
+        """Finish the handshake, once the version is known and the client has its answer."""
         if self._protocol is not None and self._greeting is None:
             self._state = initial(self._protocol)
 
@@ -424,7 +424,7 @@ class ServerConnection:
         return data
 
     def _may_ignore(self, asked: Request) -> bool:
-        """A request overtaken by a RESET may be ignored where the RESET has power already."""
+        """Whether a queued RESET allows ignoring this request in the current state."""
         return self._resets > 0 and self._state in INTERRUPTIBLE and not isinstance(asked, Reset)
 
     def _succeed(self, asked: Request, response: Success, row: Transition) -> bytes:

@@ -107,7 +107,7 @@ _OF_DETAIL: Final = {
 }
 
 _FIELD: Final = r"`\w+` (must|cannot) be"
-# The last part of the code (or nothing), what the message begins with -> the same.
+# Maps the last part of a code and a message's prefix to the status and its cause.
 _OF_MESSAGE: Final = [
     (code, re.compile(pattern), (status, cause))
     for code, pattern, status, cause in (
@@ -135,7 +135,7 @@ _OF_MESSAGE: Final = [
         ("SyntaxError", "All paths of a MATCH must have the same path mode", "", "42N61"),
         ("SyntaxError", "REPEATABLE ELEMENTS cannot be combined", "", "42N60"),
         ("SyntaxError", "Type mismatch: .* for (LIMIT|SKIP) but", "", "42N31"),
-        # Operands of operators, and what clauses take; below them, arguments of functions.
+        # Operands of operators and clauses. The rules for function arguments follow.
         (
             "SyntaxError",
             "Type mismatch: expected (a number|Boolean for|List (for|but)|Map or Node or"
@@ -145,7 +145,7 @@ _OF_MESSAGE: Final = [
         ),
         ("SyntaxError", r"Type mismatch: .* for (\|\||reverse\(\.\.\.\)) but", "", "22NB1"),
         ("SyntaxError", "Type mismatch", "22G03", "22N27"),
-        # Dates and times: of a text, of a map of fields.
+        # Dates and times, built from a text or from a map of fields.
         ("SyntaxError", "Text cannot be parsed", "22007", ""),
         ("SyntaxError", f"{_FIELD}|Unknown time zone|Invalid time of day", "22000", ""),
         ("ArgumentError", f"{_FIELD}|A part of a second|A time zone offset", "22007", ""),

@@ -261,13 +261,13 @@ def _unsupported_uuid(value: UUID) -> Structure:
     return Structure(_UNSUPPORTED, ("UUID", 6, 1, {"message": f"the value is {value}"}))
 
 
-# Bytes that only such a value has.
+# Byte sequences that occur only in placeholders for unsupported values.
 _PLACEHOLDER = pack({"reason": "UNKNOWN_TYPE"})[1:]
 _UNSUPPORTED_UUID = pack(Structure(_UNSUPPORTED, ("UUID", 6, 1, {})))[:-1]
 
 
 def unreadable(records: bytes, dialect: Dialect) -> bool:
-    """Whether records hold something in the place of a value that their client does not know."""
+    """Whether records contain a placeholder for a value that their client cannot read."""
     if dialect.uuids:
         return False
     return (_UNSUPPORTED_UUID if dialect.vectors else _PLACEHOLDER) in records
@@ -401,8 +401,11 @@ def _read_datetime_zone(seconds: int, nanoseconds: int, name: str) -> DateTime:
 
 
 def _read_datetime_zone_legacy(seconds: int, nanoseconds: int, name: str) -> DateTime:
-    """Local seconds do not tell the two passes of a repeated hour apart: standard time is taken. A
-    time that the clocks skip is as much later as they are put forward."""
+    """Decode a zoned date-time that is given in local seconds.
+
+    These are ambiguous in a repeated hour, for which standard time is chosen. A time that the
+    clocks skip is moved forward by the length of the gap.
+    """
     if (fixed := _named_offset(name)) is not None:
         return _read_datetime_legacy(seconds, nanoseconds, fixed)
     more, nanoseconds = divmod(nanoseconds, _NANOS)

@@ -1,8 +1,9 @@
 """Bounds on everything a client can make grow.
 
-Two sets: a stranger may send little more than a greeting; who has shown credentials may send
-work. The larger set stays in force after LOGOFF, because a driver that changes users pipelines
-LOGOFF, LOGON and the next query in one packet, and the peer has been trusted once already.
+Two sets: an unauthenticated client may send little more than a greeting; an authenticated one may
+send queries. The larger set stays in force after LOGOFF, because a driver that changes users
+pipelines LOGOFF, LOGON and the next query in one packet, and the peer has been trusted once
+already.
 """
 
 from __future__ import annotations

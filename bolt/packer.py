@@ -97,7 +97,7 @@ def _pack_float(value: float, _depth: int) -> bytes:
     return _write_f64(_MFLOAT, value)
 
 
-# From here on a list of floats, such as an embedding, is packed in one go.
+# The minimum length at which a list of floats, such as an embedding, is packed in one call.
 _FLOATS_MIN = 32
 _FLOAT, _STR = {float}, {str}
 
@@ -148,7 +148,7 @@ def _pack_key(key: Any) -> bytes:
     return raw
 
 
-# Fewer maps or structures are sooner packed one by one than field by field.
+# Below this count, maps or structures are faster to pack one by one than field by field.
 _ROWS_MIN = 4
 # The minimum length at which a list is packed as a column.
 _COLUMN_ITEMS_MIN = 8
@@ -179,7 +179,7 @@ def _joined(columns: Iterable[Iterable[bytes]]) -> list[bytes]:
     return list(map(b"".join, zip(*columns, strict=False)))
 
 
-# Types of NumPy whose ``item()`` is something else than the value: an element, a count of units.
+# NumPy types whose ``item()`` does not return the value, but an element or a count of units.
 _NO_SCALARS = ("ndarray", "datetime64", "timedelta64")
 
 

@@ -84,7 +84,7 @@ def _of_small_integers(values: list[Any]) -> bytes | None:
 
 @lru_cache(maxsize=1)
 def _small_rows() -> tuple[bytes, ...]:
-    """The RECORD with each of the integers from 0 on; made when it is first needed."""
+    """Precomputed RECORD messages for the small integers from 0 on, built on first use."""
     head = _RECORD + list_header(1)
     return tuple(frame(head + pack(value)) for value in range(SMALL_INTEGERS))
 

@@ -76,7 +76,7 @@ _R = RequestTag
 
 @dataclass(frozen=True, slots=True)
 class Transition:
-    """Where a request leads. ``more`` is None for requests that know no ``has_more``."""
+    """The states after a request. ``more`` is None for requests without ``has_more``."""
 
     success: States
     failure: States

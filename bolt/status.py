@@ -156,7 +156,7 @@ _CLIENT, _TRANSIENT, _DATABASE = "Neo.ClientError.", "Neo.TransientError.", "Neo
 _ARITHMETIC_ERROR = _CLIENT + "Statement.ArithmeticError"
 _UNEXPECTED = ("50N42", "unexpected error")
 
-# Each Neo4j code that the servers use: GQLSTATUS, and what it is in particular.
+# The GQLSTATUS and its description for each Neo4j code that the servers use.
 GQL_STATUSES: dict[str, tuple[str, str]] = {
     REQUEST_INVALID: ("08N06", "protocol error"),
     REQUEST_INVALID_FORMAT: ("08N06", "protocol error"),
@@ -276,7 +276,7 @@ _ARITHMETIC: dict[str, tuple[str, str]] = {
 }
 
 
-# Where the text of a statement is wrong, as its error says it.
+# Matches the position in a statement that an error message reports.
 _PLACE = re.compile(r"\(line (\d+), column (\d+) \(offset: (\d+)\)\)")
 
 

@@ -1,4 +1,4 @@
-"""Where a member of the cluster is, and which data directory is its own: text in the membership.
+"""The text by which the membership records a member's address and data directory.
 
 The Raft core keeps an address for each member and never looks into it. For us it is
 
@@ -25,7 +25,7 @@ _DIRECTORY = re.compile(r"[0-9a-f]{16}")
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """An address (host:port) and a directory's name; "" for what is not known."""
+    """An address (host:port) and a directory's name; "" for an unknown part."""
 
     address: str = ""
     directory: str = ""

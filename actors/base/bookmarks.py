@@ -26,7 +26,7 @@ def bookmark_of(index: int, group: int = 0) -> str:
 
 
 def index_of(bookmark: str) -> int | None:
-    """The number in a bookmark, which includes its group; None if it is none of ours."""
+    """The number in a bookmark, which includes its group; None if it has another form."""
     match = _FORM.match(bookmark)
     return None if match is None else int(match[1])
 

@@ -75,10 +75,10 @@ SERVER_ID_MAX = 9_999
 # one timeout, a single one that is late would depose a healthy leader.
 HEARTBEATS_PER_TIMEOUT_MIN = 3
 
-# An hour. A longer timer is a unit mistaken (microseconds, say), not a wish.
+# An hour. A longer timer was probably given in the wrong unit, such as microseconds.
 TIMEOUT_MS_MAX = 3_600_000
 
-# Fewer entries than this between two snapshots, and the server does nothing but write snapshots.
+# With fewer entries between two snapshots, the server would do nothing but write snapshots.
 LOG_THRESHOLD_MIN = 10
 
 # The log since the last snapshot is held in memory and replayed at start.
@@ -177,7 +177,7 @@ def host_problem(host: object, *, listening: bool = False) -> str | None:
 
 def _is_host_name(host: str) -> bool:
     labels = host.removesuffix(".").split(".")
-    # A name whose last label is a number would be an IPv4 address with a slip in it (RFC 3696).
+    # A name whose last label is a number would be a mistyped IPv4 address (RFC 3696).
     return not labels[-1].isdigit() and all(_HOST_LABEL.fullmatch(label) for label in labels)
 
 
@@ -352,7 +352,7 @@ def local_coordination(n: int = 3, host: str = "127.0.0.1", rpc_port: int = 7001
 def parse_coordination(
     text: str, file: str = "coordination", *, gaps: bool = False
 ) -> Coordination:
-    """The cluster that ``text`` describes, its members ordered by id; ``gaps``: ids may be missing.
+    """Parse a coordination file, ordering its members by id. With ``gaps``, ids may be missing.
 
     Raises :class:`ConfigurationError`, with ``file`` as the name of the source.
     """
@@ -406,7 +406,7 @@ class RaftConfig:
     read_lease: int = READ_LEASE_MS
 
     def validate(self, file: str = "raft configuration") -> None:
-        """Check each value, then how they stand to one another.
+        """Check each value, and then the relations between them.
 
         Raises :class:`ConfigurationError`.
         """
@@ -496,7 +496,7 @@ def _check_threshold(file: str, value: Any) -> None:
 
 
 def parse_raft(text: str, file: str = "raft configuration") -> RaftConfig:
-    """The constants that ``text`` gives.
+    """Parse the text of a raft file.
 
     Raises :class:`ConfigurationError`, with ``file`` as the name of the source.
     """
@@ -576,7 +576,7 @@ def _object(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def _parse_json(text: str, file: str) -> Any:
-    """The JSON document in ``text``. NaN and Infinity pass: the check of values names them."""
+    """Parse JSON. NaN and Infinity are accepted here, and reported when values are validated."""
 
     def fail(entry: str, message: str, remedy: str) -> NoReturn:
         raise ConfigurationError(file, entry, message, remedy) from None

@@ -48,7 +48,7 @@ class Fault(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Records:
-    """Consecutive records. Empty lines are none."""
+    """A batch of consecutive records. Empty lines do not count as records."""
 
     cells: list[Any]  # of one record after another
     widths: IntArray

@@ -93,66 +93,69 @@ NEWEST = 8
 # The format of release 0.4.0. Servers and gateways talk to no older one.
 OLDEST_PEER = 5
 
-# From here on element ids have the long form.
+# From this format on, element ids have the long form.
 ELEMENT_IDS = 3
-# From here on the log and snapshots may hold several databases.
+# From this format on, the log and snapshots may hold several databases.
 DATABASES = 4
-# From here on a snapshot is a checkpoint in mapped files (``storage/checkpoint.py``).
+# From this format on, a snapshot is a checkpoint in mapped files (``storage/checkpoint.py``).
 CHECKPOINTS = 4
 
-# From here on servers lend each other blocks and erase deleted data (``server/repair/``), and a
-# checkpoint may list suspended databases.
+# From this format on, servers lend each other blocks and erase deleted data (``server/repair/``),
+# and a checkpoint may list suspended databases.
 REPAIR = 5
-# From here on users have ids, roles keep their former names, homes follow their databases, and a
-# change names the user who has impersonated another (``auth/identities.py``).
+# From this format on, users have ids, roles keep their former names, homes follow their databases,
+# and a change names the user who has impersonated another (``auth/identities.py``).
 IDENTITIES = 5
-# From here on property values may be maps and nested lists, and indexes may be on parts of them.
+# From this format on, property values may be maps and nested lists, and indexes may be on parts of
+# them.
 NESTED_PROPERTIES = 5
-# From here on a backup has a manifest, and users and branches can be saved and restored.
+# From this format on, a backup has a manifest, and users and branches can be saved and restored.
 BACKUP_MANIFESTS = 5
-# From here on the log and snapshots may say how far a standby is behind.
+# From this format on, the log and snapshots may say how far a standby is behind.
 STANDBY_REPORTS = 5
-# From here on write sets and stored graphs may hold triggers, and roles the privilege for them.
+# From this format on, write sets and stored graphs may hold triggers, and roles the privilege for
+# them.
 TRIGGERS = 5
-# From here on a schema may have time to live, and a role the privilege for it.
+# From this format on, a schema may have time to live, and a role the privilege for it.
 TIME_TO_LIVE = 5
-# From here on the log and the past may hold small write sets as MessagePack.
+# From this format on, the log and the past may hold small write sets as MessagePack.
 PACKED_WRITE_SETS = 5
-# From here on graphs are stored in version 3 (``graph/storage/DESIGN.md``).
+# From this format on, graphs are stored in version 3 (``graph/storage/DESIGN.md``).
 COMPACT_ROOTS = 5
 
-# From here on a database may have the option ``dialect``.
+# From this format on, a database may have the option ``dialect``.
 DIALECT_OPTION = 6
-# From here on triggers can be altered, their backlogs may hold metadata and are kept in the past,
-# and a user may succeed the owners of another cluster's triggers.
+# From this format on, triggers can be altered, their backlogs may hold metadata and are kept in the
+# past, and a user may succeed the owners of another cluster's triggers.
 KEPT_TRIGGER_RUNS = 6
-# From here on roles and users may have Memgraph's privileges (``auth/memgraph_privileges.py``).
+# From this format on, roles and users may have Memgraph's privileges
+# (``auth/memgraph_privileges.py``).
 MEMGRAPH_PRIVILEGES = 6
-# From here on servers run parts of one another's reads (``parts/``).
+# From this format on, servers run parts of one another's reads (``parts/``).
 READS_IN_PARTS = 6
-# From here on gateways ask readers, and a transaction may move from a reader to the leader.
+# From this format on, gateways ask readers, and a transaction may move from a reader to the leader.
 READER_TRANSACTIONS = 6
 
-# From here on one of Memgraph's rules may be for a set of labels (``Privilege.label_set``).
+# From this format on, one of Memgraph's rules may be for a set of labels (``Privilege.label_set``).
 LABEL_SETS = 7
-# From here on a cluster may have further groups (``groups/DESIGN.md``).
+# From this format on, a cluster may have further groups (``groups/DESIGN.md``).
 GROUPS = 7
-# From here on checkpoints have text, point and full-text indexes, and the marks of vectors.
+# From this format on, checkpoints have text, point and full-text indexes, and the marks of vectors.
 STORED_SEARCHES = 7
 
-# From here on a lost group can be given up, a group can add a server with any id, and
+# From this format on, a lost group can be given up, a group can add a server with any id, and
 # servers tell gateways their catalog's version and their free space (``groups/DESIGN.md``).
 LOST_GROUPS = 8
-# From here on a write set in the log may have embeddings as matrices of 32-bit floats.
+# From this format on, a write set in the log may have embeddings as matrices of 32-bit floats.
 MATRIX_COLUMNS = 8
-# From here on a privilege may depend on a property's value (``Privilege.condition``).
+# From this format on, a privilege may depend on a property's value (``Privilege.condition``).
 PROPERTY_RULES = 8
-# From here on stored graphs may have packs (``graph/storage/cells/packing.py``).
+# From this format on, stored graphs may have packs (``graph/storage/cells/packing.py``).
 PACKED_CHUNKS = 8
 
 
 def require(needed: int, in_force: int, what: str) -> None:
-    """Refuse, with an error that drivers retry, what not all servers can read yet."""
+    """Raise a retryable error if ``what`` needs a format that not all servers can read yet."""
     if in_force < needed:
         raise GraphError(
             f"{what} cannot be written yet: a server of this cluster runs an older version, or has "
@@ -181,7 +184,7 @@ def skipped_text(older_server: int) -> str:
 def appendable(cls: _Class) -> _Class:
     """Let a frozen dataclass with slots read what other versions have pickled.
 
-    A newer one's additional fields are left out; those that an older one lacks have their defaults.
+    Extra fields of a newer version are dropped; fields that an older one lacks get their defaults.
     This is a decorator because before Python 3.11.4, ``dataclass`` replaces a ``__setstate__`` that
     the body of the class defines.
     """

@@ -70,7 +70,7 @@ def _point(point: Point, query_api: bool) -> Any:
 
 
 _UNCHANGED: Final = frozenset((type(None), bool, int, str))
-# A type that is not here has the form of the first of which it is a subclass.
+# A type that is not listed is converted as its first listed base class.
 _FORMS: Final[dict[type, Callable[[Any, bool], Any]]] = {
     **dict.fromkeys((Relationship, driver.Relationship), _relationship),
     **dict.fromkeys((Node, driver.Node), _node),

@@ -52,7 +52,7 @@ REPEATED_MAX = 200
 
 
 class _RotatingFile:
-    """A file that begins anew when it is full, while the newest old ones are kept.
+    """A log file that is rotated when it is full. The most recent old files are kept.
 
     Without ``files_kept``, it only follows the rotations of others. The handlers of ``logging``
     rotate by the path, where another database's logs may be by then.
@@ -65,7 +65,7 @@ class _RotatingFile:
         self._open()
 
     def _open(self) -> None:
-        """Open the file, and keep it open: a process that has no descriptors left must say so."""
+        """Open the file and keep it open, so that a process without free descriptors can log."""
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
         self._descriptor = self._folder.descriptor(self._name, flags, _LOG_MODE)
         self._status = os.fstat(self._descriptor)
@@ -118,7 +118,7 @@ def _append(file: logging.Handler, server_id: int, event: dict[str, Any]) -> Non
 
 
 class Repetitions:
-    """A processor of structlog that leaves out what was just said. Thread-safe."""
+    """A structlog processor that suppresses repeated events. Thread-safe."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
@@ -207,9 +207,9 @@ log = _Log()
 
 
 def use_own_log(own_log: OwnLog | None) -> OwnLog | None:
-    """Send what the calling thread logs to ``own_log``, or with None to the log of the process.
+    """Direct the calling thread's logging to ``own_log``, or with None to the process's log.
 
-    Returns where it has gone so far.
+    Returns the previous setting.
     """
     before, _current.own_log = _current.own_log, own_log
     return before

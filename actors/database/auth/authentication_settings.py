@@ -15,7 +15,7 @@ __all__ = ["NO_AUTHENTICATION", "AuthenticationSettings", "OidcSettings", "url_p
 
 @dataclass(frozen=True, slots=True)
 class OidcSettings:
-    """Whose tokens clients may log on with, and how their claims become a user."""
+    """The issuer whose tokens clients may log on with, and the mapping of claims to a user."""
 
     issuer: str
     audience: Sequence[str]  # a token must be for one of these

@@ -62,7 +62,7 @@ _ON_ELEMENTS: Final = (
     (_P.SET_PROPERTY, "SET", "UPDATE"),
     (_P.DELETE, "DELETE", "DELETE"),
 )
-# Ours hold for all visible nodes, so they take their permissions on all labels without exception.
+# Our label privileges apply to all visible nodes, so they require these permissions on all labels.
 _ON_LABELS: Final = (
     (_P.SET_LABEL, "SET", {"UPDATE", "CREATE"}),
     (_P.REMOVE_LABEL, "REMOVE", {"UPDATE", "DELETE"}),

@@ -5,9 +5,9 @@ software writes too::
 
     $scrypt$ln=14,r=8,p=5$<salt>$<hash>          both in base64 without padding
 
-so that a later version may make them dearer and still read the old ones. The parameters are those
-of OWASP's list with the least memory: 16 MiB and about 0.3 s of a core. That is the point of them,
-and also why this must never run in an event loop's thread (the interpreter is free meanwhile).
+so that a later version may raise their cost and still read old hashes. The parameters are those of
+OWASP's list with the least memory: 16 MiB and about 0.3 s of a core. That is the point of them, and
+also why this must never run in an event loop's thread (the interpreter is free meanwhile).
 """
 
 from __future__ import annotations
@@ -105,7 +105,7 @@ def _decode(text: str) -> bytes:
     return base64.b64decode(text + "=" * (-len(text) % 4))
 
 
-# Belongs to nobody: compared with where there is no such user, so that it takes as long. Its salt
+# A dummy hash that is checked for unknown users, so that their logins take just as long. Its salt
 # and hash are random, so no password is known that it matches.
 NO_PASSWORD = (
     f"$scrypt$ln={_LOG_N},r={_R},p={_P}"

@@ -120,7 +120,7 @@ def decide_access(
 def _copies(
     request: AccessRequest, pairs: Sequence[_Pair], directory: Directory
 ) -> Iterator[_Pair]:
-    """The other databases with a backup's graphs, which may have come before the roles."""
+    """Other databases that hold the backup's graphs, possibly restored before the roles."""
     by_uuid: dict[str, list[DatabaseRecord]] = {}
     for record, _ in request.databases:
         by_uuid.setdefault(record.uuid, []).append(record)
@@ -194,7 +194,7 @@ class _Merge:
         return [name] * exists + self._renamed.get(name, [])
 
     def _user_for(self, saved: User) -> User | None:
-        """The user here who is a user of the backup. Only another cluster goes by the name."""
+        """Find a backup's user by identity, or also by name if it is from another cluster."""
         namesake = None if self._is_same_cluster else self._present.named(saved.name)
         found = self._by_identity.get(saved.identity) or namesake
         return found and self._users.get(found.name, found)
@@ -268,7 +268,7 @@ class _Merge:
                 self._users[user.name] = replace(user, succeeds=succeeds)
 
     def _restrict_namesake(self, user: User, roles: list[str], privileges: list[Privilege]) -> None:
-        """Add only what denies, because a user of the same name may be another person."""
+        """Add only denials, because a user of the same name may be another person."""
         withheld = [
             name for name in roles if name not in user.roles and not self._only_denies(name)
         ]

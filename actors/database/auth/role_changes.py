@@ -282,7 +282,7 @@ def _granted_singly(named: _Privileges, held: Collection[Privilege]) -> _Privile
 
 
 def _check_no_other_rule_grants(named: _Privileges, held: Iterable[Privilege]) -> None:
-    """Refuse a REVOKE that would silently leave what it names, since it matches no rule."""
+    """Refuse a REVOKE that matches no rule, and would silently leave the permission granted."""
     revoked = {(one.element, one.name, one.key) for one in named}
     for one in held:
         if not one.denied and (one.element, one.name, one.key) in revoked:

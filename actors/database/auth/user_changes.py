@@ -4,8 +4,8 @@ A gateway makes one of these values from a command (``gateway/commands/users.py`
 password hashed already, and sends it as a PackStream map. ``decide`` says how the users concerned
 are afterwards, or refuses; only that result goes through the log.
 
-A cluster that has an administrator always keeps one who can log on: otherwise the door would be
-shut from inside. docs/guides/users.md says how to recover from a lost password.
+A cluster that has an administrator always keeps one who can log on: otherwise everybody would be
+locked out. docs/guides/users.md says how to recover from a lost password.
 """
 
 from __future__ import annotations

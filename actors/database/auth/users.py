@@ -362,7 +362,7 @@ def unique_text(cluster_id: str, random_text: str) -> str:
 
 
 def user_id(name: str, unique: str) -> str:
-    """The id for a new user. It has the name, so that what a dropped user has left can show it."""
+    """The id for a new user. It contains the name, so a dropped user's objects can show that."""
     return f"{name}{_ID_SEPARATOR}{unique}"
 
 

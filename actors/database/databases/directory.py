@@ -40,7 +40,7 @@ DEFAULT_DATABASE: Final = "neo4j"
 DEFAULT_ALIAS: Final = "memgraph"
 SYSTEM_DATABASE: Final = "system"
 SEPARATOR: Final = "@"  # between the names of a database and its branch
-# The parts of the table of names, and the numbers in one part of the other table.
+# The number of shards of the table by name, and the size of each shard of the table by number.
 _PARTS: Final = 128
 
 _Key = TypeVar("_Key", int, str)
@@ -212,7 +212,7 @@ class Directory:
         return record.group == self.group or record.is_branch
 
     def group_elsewhere(self, name: str) -> int | None:
-        """The group of a database, or of a branch's parent, if that is another than this one."""
+        """The group of a database, or of a branch's parent, unless it is this group."""
         record = self.named(name.partition(SEPARATOR)[0])
         return None if record is None or record.group == self.group else record.group
 

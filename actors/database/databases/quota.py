@@ -32,7 +32,7 @@ from rayft.graph.storage.writes.growth import catalog_bytes, growth_bytes
 
 __all__ = ["Quota", "check_names"]
 
-# A graph may exceed its limit by this part of it before it is measured again.
+# A graph may exceed its limit by this fraction before it is measured again.
 _TOLERANCE: Final = 0.01
 # After a refusal, (graph size / this value) further writes are refused without measuring again.
 _BYTES_PER_REFUSAL: Final = 4 * 2**20

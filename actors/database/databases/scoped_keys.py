@@ -27,7 +27,7 @@ def scoped_key(record: DatabaseRecord, key: bytes, *, with_owner: bool) -> bytes
 
 
 def owner_prefix(database: int) -> bytes:
-    """How the keys of a database and its branches begin."""
+    """The prefix of the keys of a database and its branches."""
     return _OWNED + database.to_bytes(4, "little")
 
 

@@ -18,10 +18,10 @@ _STALLS_MAX: Final = 512
 class Cause(Enum):
     """Why work does not go on."""
 
-    # The mark of these is how many firings had left the trigger's backlog.
+    # For the next two causes, the mark is the number of firings that had left the backlog.
     NO_USER = auto()
     NO_ROOM = auto()
-    # The mark of these is the time on the server's clock.
+    # For the next two causes, the mark is the time on the server's clock.
     GAVE_UP = auto()
     TOO_LONG = auto()
     # The mark is 1 while expired entities cannot be deleted, and otherwise 0.

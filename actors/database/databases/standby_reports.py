@@ -88,7 +88,7 @@ Reports: TypeAlias = Mapping[str, StandbyReport]  # by ``only``
 
 
 def with_report(reports: Reports, new: StandbyReport, directory: Directory) -> Reports:
-    """The reports after a new one. One about all databases ends the following of single ones."""
+    """Add a report. One about all databases replaces the active reports about single ones."""
     kept = {only: one for only, one in reports.items() if new.only or one.taken_over_at is not None}
     merged = {**kept, new.only: new}
     return {only: one for only, one in merged.items() if not only or directory.named(only)}

@@ -128,7 +128,7 @@ class Backups:
         if context.request.database and context.database is not databases.system:
             only = context.database.name
             parent = context.database.parent.record if context.database.parent else None
-            # A copy of a branch stands alone.
+            # A branch is backed up as an independent database.
             chosen = structs.replace(context.database.record, parent=None, parent_names=())
             if parent is not None:
                 chosen = structs.replace(chosen, group=parent.group, move_count=parent.move_count)

@@ -1,4 +1,4 @@
-"""Binds statements: decides once what holds for a statement, a user and a database.
+"""Binds statements, and caches the checks for each statement, user and database.
 
 A ``Bound`` is valid for one state of the users and the directory (``Guard.version``), and one
 record of its database. New functions make new engines, whose statements have other shapes. The
@@ -46,7 +46,7 @@ class Bound(Struct, frozen=True):
 
 
 class Binder:
-    """Has the engines, and binds their statements. Thread-safe, and it takes no lock."""
+    """Owns the engines, and binds their statements. Thread-safe without locks."""
 
     def __init__(
         self, runtime: Runtime, settings: QuerySettings, new_engine: NewEngine = Engine
@@ -64,7 +64,7 @@ class Binder:
         @cache
         def engine_for(language: int, dialect: str | None) -> Engine:
             engine = library_engine(functions, settings, runtime, self._new_engine)
-            # Under the default of 5, a query that names no version may use both.
+            # If the default is Cypher 5, a query that names no version may use both versions.
             engine.default_version = "" if language == 5 else str(language)
             engine.memgraph = settings.is_memgraph(dialect)
             return engine

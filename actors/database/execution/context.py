@@ -117,7 +117,7 @@ class OpenTransaction(Struct, eq=False):
         return work is None or not work.write_set.empty or is_own_key(self.idempotency_key)
 
     def on(self, event: Event, reason: Reason | None = None) -> Stage | None:
-        """Move as ``stages.py`` says. Returns the stage that is left; None if it is too late."""
+        """Apply an event (``stages.py``). Returns the previous stage; None if it is too late."""
         with _MOVING:
             before = self.stage
             if (after := MOVES[before].get(event)) is None:
@@ -206,7 +206,7 @@ class RequestContext(Struct, eq=False):
 
 
 def is_own_key(idempotency_key: bytes) -> bool:
-    """Whether a program has chosen a key, whose transaction must then pass the log."""
+    """Whether a program chose the key itself. Its transaction must then go through the log."""
     return bool(idempotency_key) and not _GENERATED_KEY.fullmatch(idempotency_key)
 
 

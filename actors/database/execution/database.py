@@ -72,11 +72,11 @@ from rayft.graph.storage.writes.repacking import Packer
 __all__ = ["READ_ONLY", "Database", "Databases", "RemoteDatabase", "View", "open_graph", "owner_of"]
 
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
-# Databases in each comparison of digests besides those that were written.
+# The number of unwritten databases that are added to each comparison of digests.
 _IDLE_COMPARED = 15
-# Written databases in each comparison that have been closed, so that all servers must open them.
+# The limit on written but closed databases in each comparison, since all servers must open them.
 _CLOSED_COMPARED = 4
-# Databases that one round of housekeeping looks at to close them.
+# The number of databases that one round of housekeeping considers for closing.
 _CLOSED_AT_ONCE_MAX = 500
 
 
@@ -251,7 +251,7 @@ class Database:
         self._databases.unsaved.pop(self.record.number, None)
 
     def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
-        """Begin anew with ``root``, or else with the graph that ``Databases.stored`` has."""
+        """Reset the graph to ``root``, or else to the one in ``Databases.stored``."""
         self.record, self._view, self.newest_file = record, None, inf
         self.is_suspended = False
         self._databases.suspended.discard(record.number)
@@ -268,7 +268,7 @@ class Database:
             self._own = root
 
     def replace_graph(self, root: Root | StoredRoot | None) -> None:
-        """Do as ``reset`` while the server serves. Open transactions will conflict at COMMIT."""
+        """Like ``reset``, on a running server. Open transactions will conflict at COMMIT."""
         self.leader_view = self.ids = None
         self.conflicts, self.unique_keys = Database.conflicts, Database.unique_keys
         self.reset(self.record, root)
@@ -449,7 +449,7 @@ class Database:
         return True
 
     def _show_head(self) -> None:
-        """Let the view have the head's pieces, whose contents are the same."""
+        """Refresh the view so that it shares the head's pieces, which have equal contents."""
         if self.version == self.view_version:  # otherwise the next commit replaces the view
             self._view = None if self.ids is None else self.head.fork()
             if self.leader_view is not None:
@@ -512,7 +512,7 @@ class Databases:
         self._by_number = {FIRST.number: Database(FIRST, self)}
         self._by_name: dict[str, Database] = {}  # a cache, replaced after the directory
         self.stored: Mapping[int, StoredRoot] = {}  # the graphs of the newest checkpoint
-        # The databases whose graphs differ from those, by number; None for one that is dropped.
+        # The databases whose graphs differ from ``stored``, by number; None if dropped.
         self.unsaved: dict[int, Database | None] = {}
         self.pasts = Pasts()
         self.suspended: set[int] = set()
@@ -520,7 +520,7 @@ class Databases:
         self.restored_count = 0
         self.transit: Transit | None = None  # this group's last move
         self._dropped_count = 0
-        # Each with the log index of the next one, while they are kept (``kept_views.py``).
+        # Superseded views, if they are kept, with their successors' indexes (``kept_views.py``).
         self.replaced_views: deque[tuple[Database, View, int]] | None = None
         self.open: dict[Database, None] = {}  # an ordered set
         self.branched: dict[Database, None] = {}  # likewise, those that have had branches
@@ -573,7 +573,7 @@ class Databases:
         return branch and branch.base
 
     def named(self, name: str) -> Database:
-        """Do as ``find``, but raise ``Redirect`` for a database of another group."""
+        """Like ``find``, but raise ``Redirect`` for a database of another group."""
         found = self._by_name.get(name) or self.find(name)
         if isinstance(found, RemoteDatabase):
             raise elsewhere(found.record.group)
@@ -613,7 +613,7 @@ class Databases:
             self.backlogged.pop(database, None)
 
     def describe(self, database: Database, root: Root) -> None:
-        """Repeat in the directory what must be known of a graph without opening it."""
+        """Copy to the directory the graph's metadata that is needed without opening the graph."""
         schedule, ttl_runs = ttl.schedule_of(root.schema), None
         if schedule is not None and not schedule.is_stopped:
             ttl_runs = schedule.period_seconds, schedule.first_run
@@ -774,7 +774,7 @@ class Databases:
     def _fork(branch: Database, origin: Root | None) -> None:
         """Give a new branch and its base ``origin``, or else its parent's committed graph."""
         if branch.parent is not None and branch.base is not None:
-            # The base is stored first, so that its heaps are a beginning of the branch's.
+            # The base is stored first, so that its heaps are a prefix of the branch's.
             for database in (branch.base, branch):
                 root = (origin or branch.parent.view()).fork()
                 root.changes = ChangeLog()  # those are the parent's

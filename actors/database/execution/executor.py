@@ -313,7 +313,7 @@ class Executor:
         return self._run_recorded
 
     def _common_view(self, context: RequestContext) -> View | None:
-        """A state that all servers have, if a transaction begins with a read on all of them."""
+        """A view that all servers have, if the transaction begins with a parallel read."""
         workers, prepared = self.runtime.workers, context.prepared
         is_parallel = prepared is not None and prepared.is_parallel and prepared.kind == "read"
         is_first = is_parallel and type(context.request) is Begin
@@ -434,7 +434,7 @@ class Executor:
         return found
 
     def context_before_view(self, waiting: RequestContext) -> StatementContext:
-        """The context of a request that waits for a state. Only that state may have its user."""
+        """The context of a request that waits for a view. Its user may exist only in that view."""
         if waiting.transaction is not None and (found := waiting.transaction.context):
             return found
         return replace(self.binder.unbound, staleness_seconds=self._staleness_seconds(waiting))
@@ -557,7 +557,7 @@ class Executor:
             self._send(gateway, batch)
 
     def _name_awaited(self, request: Request, reply: Reply) -> None:
-        """Have the gateway publish a change of what all groups share before it answers."""
+        """Tell the gateway to publish a change of the groups' shared state before it answers."""
         catalog = self.databases.directory.catalog
         if catalog.further and not (request.group or reply.head) and reply.status is Status.DONE:
             reply.head = awaiting_since(catalog, reply.index)
@@ -581,7 +581,7 @@ class Executor:
 
 
 def _waits_for_move(context: RequestContext, database: Database) -> bool:
-    """Whether a transaction that may write had better begin once its database has moved."""
+    """Whether a transaction that may write should wait until its database has moved."""
     begin = context.request
     may_write = type(begin) is Begin and not (begin.read_only or context.position)
     is_draining = context.received < (database.parent or database).drains_until

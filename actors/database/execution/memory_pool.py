@@ -81,19 +81,21 @@ _DECODED_PER_BYTE = 12
 # Below this part of the limit, freed pages stay while there is work: it would take them again at
 # once, and each would cost a fault.
 _AMPLE_PART = 0.125
-# A user's program has freed pages of its own, which stay until the process has grown by this.
+# In a user's program, which has freed pages of its own, pages are kept until the process has grown
+# by this size.
 _PROGRAM_GROWTH_BYTES = 32 * _MIB
 # Freed pages are also kept for this time after a large query, since the next one would fault them
 # in again.
 _QUERIED_SECONDS = 1.0
 # An uncommitted change of one entity.
 _STEP_BYTES = 512
-# A transaction that holds less, and is younger, is not closed to make room.
+# A transaction that is below both this size and this age is not closed to free memory.
 _LARGE_BYTES = _MIB
 _OLD_SECONDS = 2.0
 # A statement that is stopped has freed its memory within this time.
 _FREEING_SECONDS = 0.1
-# A statement that holds less is stopped if memory, once short, grows by this part of the limit.
+# A statement below ``_LARGE_BYTES`` is stopped if memory, once short, grows by this fraction of the
+# limit.
 _GROWTH_PART = 0.01
 
 
@@ -444,7 +446,7 @@ class MemoryPool:
         return has_halved or has_outlasted or may_keep_graph
 
     def _data_bytes(self, resident: int, log_bytes: int) -> int:
-        """Tell data from what queries hold: it has grown only as far as the log explains."""
+        """Estimate the data's size without query memory. The applied log bounds its growth."""
         if not self._loans or resident < self._quiet[0]:
             self._quiet = resident, log_bytes
         before, log_before = self._quiet

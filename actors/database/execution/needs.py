@@ -39,7 +39,7 @@ _P: Final = PrivilegeAction
 # A right or privilege, and the procedure or function that needs it; empty for the statement itself.
 Demand: TypeAlias = tuple[Right | PrivilegeAction, str]
 
-# These reach data without the engine's filter, so nothing may be hidden from their user.
+# These actions bypass the engine's filter, so they require a user from whom no data is hidden.
 RAW_ACTIONS: Final = frozenset({_P.BACKUP, _P.READ_CHANGES, _P.TTL_MANAGEMENT, _P.TRIGGER})
 
 # Before a request's database is known, a right or privilege in a database means only that the user
@@ -208,7 +208,7 @@ _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
         f"apoc.trigger.{name}": (_P.TRIGGER,)
         for name in ("add", "remove", "removeAll", "resume", "pause")
     },
-    # DROP GRAPH must not begin unless it may finish. DELETE stands for that of every entity.
+    # DROP GRAPH must not begin unless it may finish. DELETE must cover every entity.
     "@drop schema": (_P.DROP_INDEX, _P.DROP_CONSTRAINT, _P.DELETE),
     "db.createIndex": (_P.CREATE_INDEX,),
     "db.createNodeKey": (_P.CREATE_CONSTRAINT,),
@@ -255,7 +255,7 @@ def rights_for(prepared: Prepared) -> tuple[Demand, ...]:
 
 
 def actions_for(need: Right | PrivilegeAction, name: str) -> list[tuple[PrivilegeAction, str]]:
-    """The privileges that a demand comes to, each with the name that it must cover, if any."""
+    """The privileges that a demand requires, each with the name that it must cover, if any."""
     own = (need,) if isinstance(need, PrivilegeAction) else _PROCEDURES.get(name, _RIGHTS[need])
     actions = [(action, "") for action in (_P.ACCESS, *own)]
     if name.endswith(FUNCTION_SUFFIX):

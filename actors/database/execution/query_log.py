@@ -185,7 +185,7 @@ class QueryLog:
         return found
 
     def drain(self) -> tuple[float, list[tuple[int, TextTotals]]]:
-        """Return what was counted since the last call, and begin at 0. A reader reports it."""
+        """Return the totals since the last call, and reset them. A reader reports these."""
         with self._lock:
             used = [(key, entry) for key, entry in self._entries.items() if entry.calls]
             for key, entry in used:

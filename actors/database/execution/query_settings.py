@@ -64,7 +64,7 @@ class QuerySettings:
     download_bytes_max: int = 256 << 20
     # The edition that ``dbms.components()`` names. Nothing else depends on it.
     edition: str = EDITIONS[0]
-    # The number of databases from which on CREATE DATABASE is refused.
+    # The number of databases at which CREATE DATABASE is refused.
     databases_max: int = limits.DATABASES_MAX
     # The reader actors of each server (``readers/``); None: as its cores and its load demand.
     readers: int | None = None

@@ -24,7 +24,7 @@ __all__ = ["accept", "proceed"]
 
 
 def accept(executor: Executor, gateway: int, request: Any, now: float) -> RequestContext | None:
-    """Give a request its deadline, and the transaction that it continues. None: it is dealt with.
+    """Attach a request's deadline and open transaction. Returns None if it is fully handled.
 
     Ending a transaction needs no right, and so is done at once.
     """

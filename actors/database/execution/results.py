@@ -34,7 +34,7 @@ from rayft.graph.values.vector import Vector
 
 __all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "reply_without_rows", "whole_reply"]
 
-# Errors that a query meets at some row: the rows before it are results.
+# Errors that occur at a particular row. The rows before it are still valid results.
 _ROW_ERRORS = (CypherTypeError, CypherArgumentError)
 # How many rows are encoded at a time, which bounds how far a reply exceeds its size.
 ENCODED_ROWS_MAX = 256
@@ -177,7 +177,7 @@ class Cursor:
             columns = [_cut(column, start, start + rows) for column in columns]
         if self._by_columns:
             data = encode_columns(columns, rows, dialect)
-            # The next message is to have a reply's size, if its rows are like these.
+            # Size the next message to fill a reply, assuming similar rows.
             fitting = rows * limits.REPLY_BYTES_MAX // len(data)
             self._columns_rows = min(max(fitting, 1), 4 * self._columns_rows, COLUMNS_ROWS_MAX)
             if self._sent is not None:
@@ -239,7 +239,7 @@ def _cut(column: list[Any] | Vector, start: int, stop: int) -> Any:
 
 
 def _ms(seconds: float) -> bytes:
-    """The time with which a head or a summary ends."""
+    """Encode the duration in milliseconds that ends a result's header or summary."""
     return _cached_pack(int(seconds * 1000))
 
 
@@ -289,7 +289,7 @@ def _encode_summary(
     has_bookmark: bool,
     more: dict[str, Any] | None,
 ) -> bytes:
-    """A summary up to the value of its bookmark if it has one, or else to that of its time."""
+    """Encode a summary's prefix, which ends before the bookmark's value, or else the time's."""
     # Memgraph's C client reads has_more without looking whether it is there.
     metadata: dict[str, Any] = {"type": query_type, "db": database, "has_more": False}
     if counts is not None and any(counts):

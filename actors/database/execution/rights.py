@@ -177,7 +177,7 @@ class Guard:
         need: Right | PrivilegeAction,
         name: str = "",
     ) -> None:
-        """Check what a statement needs in a database, or what a call of ``name`` in it needs."""
+        """Check the rights for a statement in a database, or for its call of ``name``."""
         if request.login == CLUSTER and not request.impersonated:
             return
         admitted = self._admitted

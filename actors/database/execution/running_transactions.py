@@ -49,7 +49,7 @@ def transaction_rows(executor: Executor, asker: Request) -> list[list[Any]]:
 def terminate(
     executor: Executor, asker: Request, names: Iterable[str]
 ) -> dict[str, OpenTransaction | None]:
-    """Abort the named transactions that ``asker`` may end; return each name's one or None."""
+    """Abort the named transactions that ``asker`` may end; map names to transactions or None."""
     found: dict[str, OpenTransaction | None] = dict.fromkeys(names)
     for transaction in _visible(executor, asker, _P.TERMINATE_TRANSACTION):
         name = transaction.name

@@ -39,7 +39,7 @@ _NO_MUTEX = nullcontext()
 Replies = list[tuple[RequestContext, Reply]]
 # The reply, the next phase, or None if the request has been passed on.
 Outcome: TypeAlias = "Reply | Phase | None"
-# Is told whether it runs in the short lane, and has its transaction's mutex.
+# A phase runs under its transaction's mutex. Its flag says whether it is in the short lane.
 Phase: TypeAlias = Callable[[RequestContext, bool], Outcome]
 _Cohort = deque[tuple[Phase, RequestContext]]
 
@@ -95,7 +95,7 @@ class Scheduler:
         return _AT_ONCE if waiting else 0.0
 
     def _advance(self, cohort: _Cohort, replies: Replies) -> _Cohort:
-        """Take one phase of the first requests out of a cohort, and return those that go on."""
+        """Run one phase of each request until time is up; return those with a next phase."""
         following: _Cohort = deque()
         end = self._clock() + self.phase_seconds
         while cohort:
@@ -160,7 +160,7 @@ class Trial:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        # Also without an error: a procedure may have caught the one that was to stop it.
+        # Raise even without an error, since a procedure may have caught the stopping error.
         if self._overran and isinstance(error, GraphError | None):
             raise Overran
 

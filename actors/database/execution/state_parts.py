@@ -105,7 +105,7 @@ def _has_error_of(earlier: Trigger, later: DatabaseState) -> bool:
 
 
 def _has_backlog_of(earlier: Trigger, later: DatabaseState) -> bool:
-    """Whether runs still wait that did so earlier. A busy trigger always has some newer ones."""
+    """Whether runs of the ``earlier`` backlog still wait. A busy trigger always has newer ones."""
     trigger = later.root.triggers.by_name.get(earlier.name)
     last = earlier.dequeued + len(earlier.backlog)
     return trigger is not None and bool(trigger.backlog) and trigger.dequeued < last
@@ -193,7 +193,7 @@ def _stuck_expiry(state: DatabaseState) -> Iterator[str]:
 # --------------------------------------------------------------------- the table
 
 PARTS: Final = (
-    # The quota measures it by itself. An erasure rewrites it, and a repair reports its damage.
+    # The quota measures the graph itself. An erasure rewrites it, and a repair reports its damage.
     StatePart(
         name="graph",
         fields=(
@@ -212,7 +212,7 @@ PARTS: Final = (
         holders=_none,
         stuck=_stuck_indexes,
     ),
-    # Names are no values, and nobody can delete them. They have a ``memoryLimit`` to themselves.
+    # Names are not values, and cannot be deleted. They count against ``memoryLimit`` separately.
     StatePart(
         name="names",
         fields=("label_names", "type_names", "key_names"),
@@ -221,7 +221,7 @@ PARTS: Final = (
         holders=_none,
         stuck=_none,
     ),
-    # The oldest ones are dropped when there are too many. A standby reports its own lag.
+    # The oldest changes are dropped when there are too many. A standby reports its own lag.
     StatePart(
         name="captured_changes",
         fields=("changes",),

@@ -1,8 +1,9 @@
-"""Whose a statement is, and what it may use. Every way of running a statement takes this value.
+"""A statement's user, database and limits. Every execution path takes this value.
 
-All begin as ``unbound``. ``Binder.context`` adds a user and a database, and ``Executor.context_of``
-the freshness, deadline, cancellation and memory of one transaction. A way enters the engine by
-``new_transaction``, so it cannot leave a field out. ``actors/DESIGN.md`` lists the ways.
+Every context begins as ``unbound``. ``Binder.context`` adds a user and a database, and
+``Executor.context_of`` the freshness, deadline, cancellation and memory of one transaction. Each
+path enters the engine by ``new_transaction``, so it cannot leave a field out. ``actors/DESIGN.md``
+lists the paths.
 """
 
 from __future__ import annotations

@@ -57,7 +57,7 @@ class BoltSettings:
 
     @property
     def has_dealer(self) -> bool:
-        """Whether the first process deals. A command of 0.4.0 gives its processes no secret."""
+        """Whether the first process distributes connections. Release 0.4.0 passes no secret."""
         return self.dealt and bool(self.secret)
 
 

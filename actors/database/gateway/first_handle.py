@@ -36,7 +36,8 @@ __all__ = ["FirstHandleEndpoint"]
 Answer = dict[str, Any]
 _DIALECT = dialect_number(HANDLE_DIALECT)
 _PACKER = Packer()
-# No server has more than this open. The oldest are forgotten, since a handle may just vanish.
+# No server has more open transactions and cursors. The oldest are forgotten, since a handle may
+# just vanish.
 _OPEN_MAX = limits.TRANSACTIONS_MAX + limits.CURSORS_MAX
 
 

@@ -62,7 +62,7 @@ METHODS = frozenset(
         "deliver",
     }
 )
-# Calls under way on one line: some are open for as long as their actor lives.
+# The limit on pending calls of one connection. Some stay open as long as their actor lives.
 CALLS_MAX = 10_000
 # A gateway that is not known to its server has died, unless the server has just started.
 INTRODUCED_SECONDS_MAX = 30.0

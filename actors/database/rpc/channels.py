@@ -58,16 +58,16 @@ LOOPBACK = "127.0.0.1"
 STRANGERS_MAX = 32
 STRANGER_SECONDS_MAX = 5.0
 ACCEPT_SECONDS = 1.0
-# Between two lines in the log about them.
+# The minimum interval between log lines about refused connections.
 TELL_SECONDS = 10.0
-# Between two attempts to connect, or to listen.
+# The backoff delays between attempts to connect or to listen.
 RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)
-# A gateway's messages are acknowledged with the next reply, or by themselves when these many wait.
+# A gateway's messages are acknowledged with the next reply, or separately at this count.
 ACKNOWLEDGE_MESSAGES = 32
-# Replies that a gateway leaves unread; it is told of further ones that they are lost.
+# The limit on a gateway's unacknowledged replies. Further ones are reported to it as lost.
 UNREAD_BYTES_MAX = 32 * 2**20
 
-# Takes connections from other Ray clusters, and what proves that they may call.
+# The handler for connections from other Ray clusters, and the secret that authenticates them.
 Bridge = tuple[Callable[[Connection], None], bytes]
 
 _UNREADABLE = "a channel carries what cannot be read"

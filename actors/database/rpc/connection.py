@@ -67,7 +67,7 @@ HANDSHAKE_BYTES_MAX = 64 * 1024
 
 
 def target_of(endpoint: str) -> tuple[int, str | tuple[str, int]] | None:
-    """Family and address of an endpoint; None for what cannot be reached from here."""
+    """Family and address of an endpoint; None if it cannot be reached from here."""
     kind, _, rest = endpoint.partition(":")
     if kind == "unix" and HAS_UNIX_SOCKETS:
         return socket.AF_UNIX, "\0" + rest
@@ -229,7 +229,7 @@ class Connection:
         self._closed = False
         # ``recv`` would allocate this size for each message, which is slow in a fragmented heap.
         self._buffer = memoryview(bytearray(RECEIVE_BYTES))
-        # Received, and not asked for yet; some may have come with the end of TLS's handshake.
+        # Data received but not yet consumed. Some may arrive with the end of the TLS handshake.
         self._rest = encryption.decrypt(b"") if encryption is not None else b""
 
     def fileno(self) -> int:

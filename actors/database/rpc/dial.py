@@ -19,7 +19,7 @@ __all__ = ["dial"]
 
 
 def dial(endpoints: Sequence[str], secret: bytes, greeting: Greeting) -> Connection | None:
-    """Connect to a server, and make sure that it is the one; None if that is not possible now."""
+    """Connect to a server and authenticate it; None if that is not possible now."""
     for endpoint in endpoints:
         opened = open_socket(endpoint)
         if opened is None:

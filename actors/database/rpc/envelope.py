@@ -85,8 +85,8 @@ class Sender:
         self.newest_format = newest
         self.format_in_force = formats.OLDEST
         self._formats: dict[int, int] = {}  # the newest that each peer has announced
-        # Nearly all messages of a peer have the same head, and so have ours. Both are made anew
-        # whenever something changes that they depend on.
+        # Headers rarely change, so accepted ones and our own are cached. Both caches are reset
+        # whenever their inputs change.
         self._taken_heads: dict[bytes, int] = {}  # with their senders
         self._own_head = self._new_head()
 
@@ -151,7 +151,7 @@ class Sender:
         return bool(directory and expected and directory != expected)
 
     def is_outdated(self, format: int) -> bool:
-        """Whether a server that reads formats up to that one cannot read this cluster's log."""
+        """Whether a server that reads formats up to ``format`` cannot read this cluster's log."""
         return format < self.format_in_force
 
     def met(

@@ -51,12 +51,12 @@ CONFIRMATION_BYTES = _PROOF_BYTES
 
 _HEAD = struct.Struct("<IBQQ")
 _AFTER_LENGTH = _HEAD.size - 4
-# More than any message has: a transaction's parameters, or a batch of log entries.
+# Larger than any valid message, such as a transaction's parameters or a batch of log entries.
 FRAME_BYTES_MAX = 1 << 30
 
 
 class HandshakeError(Exception):
-    """The other end is none of this cluster's actors."""
+    """The peer is not an actor of this cluster."""
 
 
 class Caller(IntEnum):

@@ -1,6 +1,6 @@
 """The record by which servers and gateways are introduced to one another.
 
-Imports little: the command that starts them does not need what they consist of.
+This module has few imports: the command that starts the actors does not need their code.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ KEPT_MESSAGES_MAX = 1_000
 # How long the others wait for a message that is missing. It was lost with a connection of Ray's;
 # the gateway, which will have noticed, gives up what it asked.
 MISSING_SECONDS_MAX = 5.0
-# Early messages beyond this number do not wait any more.
+# With more out-of-order messages than this, the receiver stops waiting for the missing one.
 EARLY_MESSAGES_MAX = 10_000
 
 T = TypeVar("T")

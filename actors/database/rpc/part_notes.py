@@ -27,7 +27,7 @@ OWN, EVERY = 0, -1
 
 
 class Address(NamedTuple):
-    """A process. The sender's server is ``OWN``, and so is the reader that is the server itself."""
+    """A process's address. ``OWN`` means the sender's server, or as a reader the server itself."""
 
     server: int
     reader: int

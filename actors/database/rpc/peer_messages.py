@@ -77,8 +77,8 @@ class DigestFound:
 class ImageWanted:
     """A request for a chunk of the snapshot (index, term) from ``offset`` on.
 
-    If not, and where index is 0, the newest one from its beginning; it must stand for the log up to
-    ``at_least`` or more.
+    If that snapshot is unavailable, or ``index`` is 0, the request is for the newest snapshot from
+    its beginning, which must cover the log up to ``at_least``.
     """
 
     at_least: int
@@ -134,7 +134,7 @@ class FreshnessAsked:
 
 @dataclass(frozen=True, slots=True)
 class FreshnessTold:
-    """The leader's answer: all that was acknowledged by then has this log index, or a lower one.
+    """The leader's read index: no write acknowledged by then has a higher log index.
 
     A majority has confirmed that the sender led.
     """

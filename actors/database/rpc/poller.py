@@ -30,7 +30,7 @@ class Poller:
         self._selector.register(self._woken, selectors.EVENT_READ, self._on_woken)
 
     def add(self, connection: Connection, take: Take, ended: Callable[[], None]) -> None:
-        """Have ``take`` called with all that arrives, until it returns False or nothing more can.
+        """Pass received data to ``take``, until it returns False or the connection ends.
 
         Then ``ended`` is called, which must release the connection.
         """

@@ -238,7 +238,7 @@ class ReadPart(_WithStatement, kw_only=True, tag=11):
 
     The transaction may belong to another gateway. With ``for_reader``, its server only checks the
     request, and answers DECLINED with the index of that state, the name of its database, and as
-    ``rows`` that one's number. A reader takes these as ``index``, ``database`` and ``number``.
+    ``rows`` that database's number. A reader takes these as ``index``, ``database`` and ``number``.
     """
 
     gateway: int

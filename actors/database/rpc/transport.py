@@ -30,9 +30,9 @@ from rayft.actors.database.rpc.replies import Reply, lost_replies
 __all__ = ["FOREIGN", "LOST", "OUTDATED", "REMOVED", "Transport"]
 
 
-# Between two looks for a peer to which the connection broke.
+# The interval between probes of a peer whose connection broke.
 LOOK_AGAIN_SECONDS = 0.5
-# How often replies are forgotten that nobody came for.
+# The interval at which expired undelivered replies are dropped.
 SWEEP_SECONDS = 10.0
 # Replies that wait for a gateway; see ``_Kept``. After a long partition gRPC lets two minutes pass
 # between two attempts to connect, so one direction may heal that much later than the other.
@@ -40,16 +40,17 @@ KEPT_SECONDS = 180.0
 KEPT_BYTES_MAX = 16 * 2**20
 
 # Why a server is refused: it was removed from the cluster; it comes without the data directory that
-# it had; it belongs to another cluster; its version cannot read the log. All but the third end it.
+# it had; it belongs to another cluster; its version cannot read the log. Every reason except
+# FOREIGN stops the refused server.
 REMOVED, LOST, FOREIGN, OUTDATED = "removed", "lost", "foreign", "outdated"
 
 
 class _Kept:
-    """Replies to gateways that are not known here yet, or not any more, or out of sight.
+    """Buffers replies to gateways that are currently unknown or unreachable.
 
     A gateway that is introduced to this server may ask before this server is introduced to it, and
-    after a partition it may find this server first. A reply that were dropped then would be waited
-    for until the request's deadline, which is that of the longest query.
+    after a partition it may find this server first. If the reply were dropped, the gateway would
+    wait until the request's deadline, which is that of the longest query.
     """
 
     def __init__(self) -> None:
@@ -60,7 +61,7 @@ class _Kept:
     def keep(self, gateway: int, replies: Sequence[Reply]) -> None:
         """Keep replies for a gateway; beyond a limit, keep only markers that they were lost.
 
-        A gateway has a limit of requests under way, so what is left of them needs no other one.
+        The markers need no limit of their own, because a gateway limits its outstanding requests.
         """
         if self._bytes + sum(map(_size, replies)) > KEPT_BYTES_MAX:
             log.warning("replies to a gateway out of reach are dropped", replies=len(replies))
@@ -130,7 +131,7 @@ class Transport:
         self._thread.start()
 
     def meet(self, newcomer: Introduction) -> bool:
-        """Record a server or gateway in place of its older self; return whether it is new."""
+        """Record a server's or gateway's latest incarnation; return whether it is new."""
         kept: list[Sequence[Reply]] = []
         with self._lock:
             if newcomer.kind == "server":

@@ -54,9 +54,9 @@ QUERIES_MAX: Final = 4_096
 QUERY_CHARS_MAX: Final = 2_048
 
 _queries: dict[str, UseClauses | None] = {}
-# A text in lower case that lacks this has no SHOW TRANSACTIONS or SHOW DATABASES.
+# A prefilter: lowercased text without a match has no SHOW TRANSACTIONS or SHOW DATABASES.
 _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
-# A query in lower case that lacks this neither changes the schema nor commits by itself.
+# A prefilter: a lowercased query without a match neither changes the schema nor commits by itself.
 _MAY_NEED_ITS_OWN: Final = re.compile(
     r"index|constraint|ttl|trigger|schema|transactions|periodic|drop|\\u"
 )

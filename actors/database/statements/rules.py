@@ -120,7 +120,7 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.ShowOwnRoles: _ABOUT_ONESELF,
     c.ShowOwnPrivileges: _ABOUT_ONESELF,
     c.TransactionControl: Rule(ExecutedBy.SESSION, OpenTo.USER),
-    # Asking may keep a write from ever being done.
+    # This needs the right to write, since asking can prevent a pending write from committing.
     c.ShowOutcome: Rule(ExecutedBy.LEADER, Right.WRITE),
     # Other users' transactions need SHOW TRANSACTION or TERMINATE TRANSACTION on their database.
     c.ShowTransactions: Rule(ExecutedBy.ALL_SERVERS, Right.READ),

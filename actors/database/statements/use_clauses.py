@@ -19,7 +19,7 @@ from rayft.graph.errors import CypherError
 
 __all__ = ["UseClauses", "find_use_clauses", "without_use"]
 
-# A text in lower case that lacks this has no USE clause.
+# A prefilter: lowercased text without a match has no USE clause.
 _MAY_USE: Final = re.compile(r"use(?<!\wuse)[\s`/\ufeff]|\\u")
 _MAY_GO_ON: Final = re.compile(r"(?<![:.])next\b", re.IGNORECASE)  # the keyword NEXT
 _NOT_A_LINE_END: Final = re.compile(r"[^\r\n]")

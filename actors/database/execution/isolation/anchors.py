@@ -6,7 +6,7 @@ hops from the nodes with those values, whether they exist or not. So it is unaff
 node is that near to such a node, in the old state or in the new one. These are precision locks
 (Jordan, Banerjee and Batman, 1981), checked against a diff of the two states.
 
-The answer may be "affected" without need, never the other way round.
+The analysis is conservative: it may report an unaffected statement, but never misses one.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _Constants = dict[str, list[Any]]  # all values that each variable may have
 
 
 class _Unknown(Exception):
-    """The question cannot be answered, or not cheaply."""
+    """The analysis is impossible or too expensive."""
 
 
 def _reads_of(prepared: Prepared) -> ReadSet | None:
@@ -118,7 +118,7 @@ class _Finder:
     def _equalities(
         self, node: s.NodePattern, where: s.Expression | None
     ) -> Iterator[tuple[str | None, list[Any] | None]]:
-        """Keys of a node, each with the values among which its own must be."""
+        """Yield each constrained property key of a node pattern, with its possible values."""
         if isinstance(node.properties, s.MapLiteral):
             yield from ((key, self._values(value)) for key, value in node.properties.items)
         for test in (*_conjuncts(node.where), *_conjuncts(where)):
@@ -212,7 +212,7 @@ class Reach:
         self.touched |= nodes_among(as_array(conflict_keys(WriteSet(steps))).tolist())
 
     def add(self, prepared: Prepared, parameters: Mapping[str, Any]) -> None:
-        """Take the next statement."""
+        """Add the read scope of the next statement."""
         self.count += 1
         if prepared.shape not in self._reads:
             self._reads[prepared.shape] = _reads_of(prepared)

@@ -24,7 +24,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["ConflictLog", "graph_replaced", "write_conflict"]
 
-# A folded key's byte lies at its id. Greater ids and hashes share the places behind these.
+# A folded key's slot is its id. Larger ids and hashes share the slots after ``_OWN_PLACES``.
 _OWN_PLACES, _SHARED_PLACES = 2**27, 2**24
 _GENERATIONS_MAX = 255
 
@@ -85,7 +85,7 @@ class ConflictLog:
             self._fold()
 
     def _fold(self) -> None:
-        """Fold the oldest keys, so that half of the room is free."""
+        """Fold the oldest keys, so that half of the capacity is free."""
         size, last = self._size, 0
         for version, keys in self._recorded:
             if size > limits.TOUCHED_IDS_MAX // 2:
@@ -166,7 +166,7 @@ def graph_replaced() -> ConflictError:
 
 
 def _places(keys: IntArray) -> Iterator[tuple[int, IntArray]]:
-    """The kinds among some keys, each with the places of its keys in a table of ``_Folded``."""
+    """Group keys by kind, and yield each kind with its keys' slots in a ``_Folded`` table."""
     kinds, ids = keys >> ID_BITS, keys & (1 << ID_BITS) - 1
     places = np.where(ids < _OWN_PLACES, ids, _OWN_PLACES + ids % _SHARED_PLACES)
     for kind in np.flatnonzero(np.bincount(kinds)).tolist():

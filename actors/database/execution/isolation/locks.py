@@ -1,6 +1,6 @@
 """Locks on what open transactions have written, so that the next writer waits instead of failing.
 
-Locks only save failures. COMMIT looks for conflicts whatever was locked (``conflicts.py``).
+Locks only avoid failures. COMMIT checks for conflicts regardless of locks (``conflicts.py``).
 
 A statement asks for all its keys at once, and gets all or none. So transactions of one statement
 never deadlock. No thread waits: a waiter leaves a function, which is called when it has the locks.
@@ -86,8 +86,8 @@ class WriteLocks:
         self._entries: dict[Owner, _Entry] = {}
         self._queue: list[_Entry] = []  # by ticket
         self._tickets = count()
-        # All keys that are held or wanted, and some that were. Most statements meet none of them,
-        # and need not look at each transaction. None while there is only one, or a large one.
+        # A superset of the keys that are held or wanted. Most statements overlap none of them, and
+        # need not check each transaction. None while there is only one transaction, or a large one.
         self._seen: KeySet | None = None
 
     @property
@@ -182,7 +182,7 @@ class WriteLocks:
             return [other.owner.name for other in list(self._holders(entry)) or [entry.behind]]
 
     def sweep(self, now: float) -> None:
-        """End the waits that are late, and take the locks of who keeps others waiting too long."""
+        """End overdue waits, and release the locks of owners that block others for too long."""
         with self.mutex:
             ended = [waiter.owner for waiter in self._queue if waiter.owner.deadline < now]
             awaited = KeySet()
@@ -218,7 +218,7 @@ class WriteLocks:
         return bool(kept) and any(w is not entry and kept.meets(w.opposed) for w in self._queue)
 
     def _refuse_deadlock(self, entry: _Entry) -> None:
-        """Raise ``GraphError`` if those for whom ``entry`` would wait are waiting for it."""
+        """Raise ``GraphError`` if a wait of ``entry`` would close a cycle of waits."""
         paths, seen = [[entry]] if self._is_awaited(entry) else [], {entry}
         for path in paths:
             for other in self._holders(path[-1]):
@@ -230,7 +230,7 @@ class WriteLocks:
                     paths.append([*path, other])
 
     def _grant(self, waiters: list[_Entry]) -> list[Resume]:
-        """Give their locks to those of ``waiters`` who can have them now, the oldest first."""
+        """Grant locks to the ``waiters`` that are no longer blocked, oldest first."""
         resumed = []
         for waiter in sorted(waiters, key=_TICKET):
             if waiter.resume:

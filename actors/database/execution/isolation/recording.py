@@ -78,7 +78,7 @@ _Ranges = Sequence[tuple[bool, int, int]]
 class _Statement(Struct):
     prepared: Prepared
     request: Statement  # its parameters are still encoded: decoded ones take ten times the memory
-    # Both are drawn when the statement first asks, which most never do.
+    # The time and the seed are set on first use. Most statements need neither.
     now: Moment | None = None
     seed: int | None = None
     ids: _Ranges = ()
@@ -116,7 +116,7 @@ class Answered(Struct, array_like=True):
 
 
 class _LazyRandom(Struct):
-    """Stands for a statement's ``Random``, which takes as long to make as a small one to run."""
+    """Creates a statement's ``Random`` lazily, since that costs as much as a small statement."""
 
     statement: _Statement
     seeds: Random
@@ -131,7 +131,7 @@ class _LazyRandom(Struct):
 
 
 class _Inputs(Struct):
-    """Gives a statement its time and new ids: those of its last run, if any."""
+    """Supplies a statement's time and new ids. A replay gets those of the previous run."""
 
     _source: IdAllocator
     _runtime: Runtime
@@ -306,7 +306,7 @@ class Recording:
     def keep(self, whole: Reply | None = None) -> SentRows | None:
         """Keep the last statement, which is about to be answered. Raises ``LimitError``.
 
-        Unless its ``whole`` reply is given, the caller enters the rows into what is returned.
+        Unless its ``whole`` reply is given, the caller adds the rows to the returned object.
         """
         statement, sent = self._last, self._last.request
         statement.told, statement.ends = whole, self.written.ends
@@ -459,7 +459,7 @@ class Recording:
         return self._statements[count - 1].ends[0] if count else 0
 
     def _merged(self, changes: Changes, count: int, replay: Transaction) -> Root | None:
-        """The transaction's graph with the changes, if ``count`` statements have run as before."""
+        """Merge changes into the transaction's graph, if the replay wrote the same as before."""
         whole, again, (old, new) = self.work.write_set, replay.write_set.steps, changes.roots
         before = whole.steps[: self._steps_of(count)]
         if whole.projections or whole.triggers or whole.has_schema or len(before) != len(again):

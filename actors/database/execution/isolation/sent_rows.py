@@ -61,7 +61,7 @@ class SentRows(Struct):
         return self.foreign_digest or self._hashed().digest()
 
     def are_first_of(self, result: Result) -> bool:
-        """Whether ``result`` would have told the client the same. Takes those rows from it."""
+        """Whether ``result`` begins with the rows that were sent. Consumes those rows."""
         other, batches = SentRows(self.dialect), result.chunks()
         rest: list[Batch] = []
         while not rest and (other.count < self.count or self.has_more is not None):

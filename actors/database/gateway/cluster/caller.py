@@ -64,11 +64,11 @@ class Caller:
         return [group for group in sorted(routers) if not group or routers[group].view.servers]
 
     def in_any_group(self) -> Caller:
-        """A caller for what all groups know, such as users: of the first that has a leader."""
+        """A caller for shared state, such as users. It asks the first group that has a leader."""
         return self.in_group(self.router.locator.by_health()[0].group)
 
     def own_or_member(self) -> int:
-        """The gateway's own server; another one if there are groups, and that is no member here."""
+        """The gateway's own server, or another one if the own server is not in this group."""
         return self.view.nearest if self.router.locator.has_groups else self.view.home
 
     async def in_group_of(self, database: str) -> Caller:
@@ -87,7 +87,7 @@ class Caller:
         return await self._written(request, answer.reply)
 
     async def write_about(self, database: str, request: Request) -> Reply:
-        """Do as ``write`` in the group of a database, even if that moves meanwhile."""
+        """Like ``write``, in a database's group, even if the database moves meanwhile."""
 
         def send(delivery: Delivery) -> Steps[Reply]:
             return (yield from delivery.write(self.client, request)).reply
@@ -104,7 +104,7 @@ class Caller:
         return reply
 
     async def read_about(self, database: str, request: StateRequest) -> Any:
-        """Do as ``read`` in the group of a database, even if that moves meanwhile."""
+        """Like ``read``, in a database's group, even if the database moves meanwhile."""
 
         def send(delivery: Delivery) -> Steps[Reply]:
             return (yield from delivery.read(self.client, request)).reply

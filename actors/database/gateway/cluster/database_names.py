@@ -1,4 +1,4 @@
-"""A gateway's short memory of which database a name stands for.
+"""A gateway's short-lived cache of resolved database names.
 
 Gateways have no directory of databases: a request names its database, and the server resolves the
 name. But ROUTE and BEGIN are answered at the gateway, and must tell a driver its home database.

@@ -235,9 +235,9 @@ class Delivery:
             self._release(request)
 
     def offer(self, client: Client, request: Begin | Backup | ReadPart) -> Steps[Answer | None]:
-        """Have a reader of this machine answer a read; return None if a server is to.
+        """Have a reader of this machine answer a read; return None if a server must do so.
 
-        Raises ``NotLeader`` or ``GraphError`` if readers have died under its statement.
+        Raises ``NotLeader`` or ``GraphError`` if readers have died while running its statement.
         """
         readers, suspects, statement = self.readers, self.reader_suspects, request.statement
         assert statement is not None, "a reader begins no transaction without a statement"
@@ -276,7 +276,7 @@ class Delivery:
             self._release(request)
 
     def _ask_reader(self, reader: ReaderPlace, ask: Ask) -> Steps[Reply]:
-        """Perform a step to a reader, and keep track of the statements that it calls long."""
+        """Send a request to a reader, and track the statements that it reports as long."""
         request, suspects = ask.request, self.reader_suspects
         try:
             reply: Reply = yield ask
@@ -580,7 +580,7 @@ class Delivery:
         view = self.view
         if self._is_read_server(view.home):
             return view.home
-        # Only if no read server is left is a server asked that may be far behind, or no member.
+        # Fall back to servers that may lag or not be members only if no read server is left.
         servers = [server for server in view.responsive if not view.is_witness(server)]
         chosen = list(filter(self._is_read_server, servers)) or servers
         return chosen[request.id % len(chosen)] if chosen else 0

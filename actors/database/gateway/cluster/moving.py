@@ -91,7 +91,7 @@ class MoveDriver:
         log.info("a move has ended", database=move.database, target=move.target, stage=stage.value)
 
     async def serve_if_left(self) -> None:
-        """Have the target serve a database that has left its source. This needs only those two."""
+        """Have the target serve a database that has left its source. No third group is needed."""
         move = self._move
         if (await self._ask(move.source, Look(move))).stage is Stage.LEFT:
             await self._ask(move.target, Advance(move, Stage.SERVING))
@@ -124,7 +124,7 @@ class MoveDriver:
         await self._step(move.source, Advance(move, Stage.LEFT))
 
     async def _copy(self, target: Answer) -> bytes:
-        """Copy the blocks in rounds, the last one of the frozen database; return its top."""
+        """Copy blocks in rounds, freezing the database for the last; return its top block."""
         known = target.data
         move, pieces, rounds = self._move, count(), Rounds(self._clock())
         copy = self._caller.view.key ^ self._caller.router.delivery.new_id()

@@ -148,7 +148,7 @@ async def tell_host(caller: Caller, host: int, catalog: Catalog) -> bool:
 
 
 async def keep_publishing(caller: Caller, has_groups: Callable[[], bool] = lambda: True) -> None:
-    """Finish what other gateways have left, whenever this one's server leads the first group."""
+    """Complete unfinished publishing whenever this gateway's server leads the first group."""
     view = caller.view
     told: dict[int, object] = {}  # by host: its server's incarnation, and what that has stored
     problems: dict[int, str] = {}

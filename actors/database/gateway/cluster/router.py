@@ -209,7 +209,7 @@ class Router:
             self._end(waiting, AnswerLost() if reply.status is _LOST else reply)
 
     def _is_notice(self, reply: Reply) -> bool:
-        """Act on a reply if it is one that ends no step, and return whether it is."""
+        """Handle a reply if it is a notice, which ends no step, and return whether it was one."""
         if reply.status is Status.ABORTED:
             self.delivery.open_transactions.discard(reply.id)
         elif reply.status is Status.READERS:

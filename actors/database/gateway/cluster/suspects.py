@@ -1,4 +1,4 @@
-"""Statements under which a server has died.
+"""Tracks the statements that were running when a server died.
 
 A statement that kills its server would kill one after the other if it were sent again each time,
 by the gateway or by a driver. But most statements that are under way at a death are innocent. So a
@@ -28,7 +28,7 @@ KEPT_AWAY_SECONDS = 120.0
 
 
 class Suspects(dict[int, tuple[Hashable, float]]):
-    """The last server death under each statement and its time, by the statement's hash."""
+    """Maps a statement's hash to the last server that died while running it, and the time."""
 
     refusal = (
         "Two servers were lost, one after the other, while they were running this statement. It "
@@ -40,8 +40,9 @@ class Suspects(dict[int, tuple[Hashable, float]]):
     def note_death(self, request: Request, death: Hashable, now: float, began: float = inf) -> None:
         """Note that a request's server has died, and that nothing of the request was done.
 
-        ``death`` stands for the process. Raises ``GraphError`` if another one had died under this
-        statement before the request ``began`` to run. Readers end together with their server.
+        ``death`` identifies the process. Raises ``GraphError`` if another one had died while
+        running this statement before the request ``began`` to run. Readers end together with their
+        server.
         """
         statement = _statement_of(request)
         if statement is None:

@@ -1,4 +1,4 @@
-"""TERMINATE TRANSACTIONS, as far as the gateway of the transactions has a part in it.
+"""The gateway's part in TERMINATE TRANSACTIONS.
 
 A gateway sends a statement again when its server is lost or deposed. So to end it on a server is
 not enough: its gateway is told first, and says where the statement is. A reader commits nothing, so

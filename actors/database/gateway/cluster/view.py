@@ -222,7 +222,7 @@ class ClusterView:
 
     @property
     def best_informed(self) -> int:
-        """The leader, which knows first, or without one the ``nearest`` server."""
+        """The leader, which has the newest state, or else the ``nearest`` server."""
         return self.serving_leader or self.nearest
 
     @property

@@ -25,7 +25,7 @@ from rayft.actors.database.rpc.requests import Vouch
 __all__ = ["PulseSource", "vouch_for"]
 
 
-# Between two looks at the pulse of a server whose loop has not begun.
+# The polling interval for the pulse of a server whose loop has not started.
 FIRST_LOOK_MS = 100
 # A shorter stall would not have caused an election with the default time-outs, and is not logged.
 LOGGED_MS_MIN = 500

@@ -88,7 +88,7 @@ def _may_move_a_home(action: c.Action) -> bool:
 
 
 async def _then_outlast_names(change: HeldChange) -> int:
-    """Make a change, and return once no gateway uses what it knew of names before that."""
+    """Make a change, and wait until all gateways' cached database names have expired."""
     index = await change()
     await asyncio.sleep(FRESH_SECONDS)
     return index

@@ -87,7 +87,7 @@ async def shown_databases(
 
 
 async def _completed(caller: Caller, listing: Listing, names: Sequence[str] | None) -> Listing:
-    """Add what only a database's own group knows: some fields of its record, and its branches."""
+    """Complete a listing with the fields and branches that only each database's group knows."""
     records = {record.number: record for record in listing.records}
     wants_branch = any(SEPARATOR in name for name in names or ())
     holders = {*caller.groups()} if wants_branch else {record.group for record in listing.records}
@@ -212,7 +212,7 @@ async def _show(context: Context, action: c.ShowDatabases) -> Table:
 
 
 def _only_name(context: Context) -> list[str] | None:
-    """The one name that the command's WHERE lets pass, so that no other row need be made."""
+    """The only name that the command's WHERE can match, so that no other rows are built."""
     selection = context.step.command.selection
     if selection is None or selection.order is not None:
         return None

@@ -121,7 +121,7 @@ async def _show(context: Context, action: c.ShowGroups) -> Table:
 
 
 async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
-    """Add to a statement about databases what the first group does not know of the others."""
+    """Add the facts about other groups that the first group needs to decide a change."""
     if isinstance(change, CreateDatabase):
         serving = await serving_groups(caller)
         full = tuple(number for number, status in serving.items() if status.is_full)
@@ -141,7 +141,7 @@ async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
 
 @asynccontextmanager
 async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncIterator[bool]:
-    """Have a host start the server that a group is to get, and keep a host that is needed.
+    """Have a host start a group's new server, and refuse to remove a host that is in use.
 
     Yields whether the server's id is below one that the group has had. The catalog hears of a
     server that has left from ``keep_publishing``.

@@ -53,7 +53,7 @@ async def ask_all_groups(
     seconds: float = limits.INFORMATION_SECONDS_MAX,
     **fields: Any,
 ) -> dict[tuple[int, int], Any]:
-    """Do as ``ask_all`` in every group, and return the answers by group and server."""
+    """Run ``ask_all`` in every group, and return the answers by group and server."""
     callers = [caller.in_group(group) for group in caller.groups()]
     found = await asyncio.gather(*(ask_all(one, request, seconds, **fields) for one in callers))
     return {

@@ -63,7 +63,7 @@ _GATEWAY_SILENT: Final = (
     "The transaction's server has stopped it. Its gateway did not answer, and may have sent it to "
     "another server."
 )
-# Rows that SHOW TRANSACTIONS may make of those of the step before it.
+# The limit on rows when SHOW TRANSACTIONS is joined with the preceding clause's rows.
 _JOINED_ROWS_MAX: Final = 100_000
 
 

@@ -121,7 +121,7 @@ class Admission:
         return ""
 
     def is_half_full(self, address: str) -> bool:
-        """Whether half of the clients that may log on have, in all or from ``address``."""
+        """Whether half of the client limit is reached, in total or for ``address``."""
         is_many = 2 * len(self._clients) >= self._clients_max
         return is_many or 2 * self._clients_of[address] >= self._clients_per_address_max
 
@@ -213,7 +213,8 @@ def descriptors_for(clients_max: int) -> tuple[int, int]:
             resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
     if allowed == needed:
         return limits.STRANGERS_MAX, clients_max
-    # Too few for all: half of what Ray and the logs leave (a quarter of it at least) for strangers.
+    # Descriptors are short. Reserve at most three quarters for Ray and the logs, and give up to
+    # half of the rest to connections that have not logged in.
     left = max(allowed - limits.OTHER_DESCRIPTORS, allowed // 4, 2)
     strangers = min(limits.STRANGERS_MAX, left // 2)
     return strangers, min(clients_max, left - strangers)

@@ -162,7 +162,7 @@ class Dealer:
 
 
 class Sibling:
-    """A further process's end. ``take`` gets each connection, and what to call at its end.
+    """A sibling process's end. ``take`` gets each connection, and a callback for its close.
 
     ``orphaned`` is set when the first process has ended.
     """
@@ -178,7 +178,7 @@ class Sibling:
         self._ended: deque[int] = deque()  # of which the first process has not been told
 
     def connect(self) -> None:
-        """Ask the first process for connections, unless it deals some already."""
+        """Connect to the first process to receive connections, unless already connected."""
         if self._link is not None:
             self._tell()
             return

@@ -26,7 +26,7 @@ __all__ = ["Listener", "has_body", "is_http"]
 
 
 BACKLOG = 1_024
-# Connections accepted in one turn of the loop, between which those that are there are served.
+# The limit on accepts in one turn of the loop, so that existing connections are served in between.
 ACCEPTS_MAX = 32
 # The pause in accepting connections when descriptors or memory have run out.
 EXHAUSTED_SECONDS = 1.0
@@ -140,7 +140,7 @@ class Listener:
                 loop.call_later(EXHAUSTED_SECONDS, self._accept_again, listening)
                 return
             accepted.setblocking(False)
-            # A peer that vanished without a word is noticed.
+            # TCP keep-alive detects a peer that vanished without closing.
             accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             _Arrival(self, accepted, str(peer[0]))

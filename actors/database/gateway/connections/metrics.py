@@ -246,7 +246,7 @@ class Metrics:
         return next((value for _, item, value in rows if item == "largest_databases"), [])
 
     async def _has_built_in_roles_only(self, login: Login) -> bool:
-        """Whether a user is no tenant. One that exists only to collect metrics has no role."""
+        """Whether a user is not a tenant. A user that only collects metrics has no role."""
         caller = Caller(self._router, Client(login=login), SYSTEM_DATABASE)
         request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
         try:

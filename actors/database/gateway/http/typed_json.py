@@ -82,7 +82,7 @@ def _itself(value: Any) -> Any:
     return value
 
 
-# The type's name, or what tells it from the value; and the value's form.
+# For each type: its name (or a function from a value to the name), and the value's encoder.
 _TYPED: dict[type, tuple[str | Callable[[Any], str], Callable[[Any], Any]]] = {
     type(None): ("Null", _itself),
     bool: ("Boolean", _itself),

@@ -8,8 +8,8 @@ No password gets in. The text of a statement is written only if it has no mistak
 a password without its quotes makes a statement wrong. Strings are masked in queries and in commands
 about users, and parameters appear by name. Of a wrong statement, the first keywords are written.
 
-Programs log on many times a second, and repeat what they may not do. Of such events the first is
-written at once, and how many were like it after a minute.
+Programs log on many times a second, and repeat forbidden requests. The first such event is written
+at once, and the number of repetitions after a minute.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ __all__ = ["AuditLog", "AuditTrail", "open_audit_log", "statement_text"]
 FILES_KEPT = 10
 TEXT_CHARS_MAX = 2_000
 REPEATS_SECONDS = 60.0
-# Events whose repetitions are counted; those beyond are all written.
+# The number of distinct events whose repetitions are counted. Further events are all written.
 REPEATS_MAX = 1_000
 # The maximum number of events buffered for one transaction. Further ones are written at once.
 HELD_MAX = 1_000

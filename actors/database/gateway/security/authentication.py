@@ -68,7 +68,7 @@ _PACKER = Packer()
 
 # Credentials that are remembered; each takes some 200 bytes.
 PROVEN_MAX = 10_000
-# Clients whose passwords wait for being hashed: the last of them waits half a minute.
+# The limit on logins queued for password hashing. The last one waits half a minute.
 WAITING_MAX = 100
 # The delay that each wrong password adds to the next login, at an address where the user has logged
 # on before.
@@ -268,7 +268,7 @@ class Authenticator:
         return json.dumps(answer).encode()
 
     async def _ask_first(self, name: str, password: str, host: str) -> _Identity | None:
-        """Do as ``_prove`` in the first process. Returns None if that is gone."""
+        """Run ``_prove`` in the first process. Returns None if that process is gone."""
         if not (data := await ask_first(self._first, json.dumps([name, password, host]).encode())):
             return None
         answer = json.loads(data)

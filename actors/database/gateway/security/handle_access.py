@@ -50,7 +50,7 @@ _WRONG = (
     "Connect again."
 )
 
-# A protocol for a new connection; whether it is trusted.
+# Makes the protocol for a new connection. The flag says whether the connection is trusted.
 Greeter = Callable[[Visitor, bool], asyncio.Protocol]
 
 

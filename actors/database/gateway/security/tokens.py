@@ -28,7 +28,7 @@ from rayft.bolt import status as codes
 __all__ = ["TokenVerifier"]
 
 
-# Only those with public keys: with a shared secret, whoever knows a key could sign.
+# Only public-key algorithms: with a shared secret, anybody who can verify could also sign.
 ALGORITHMS: Final = (
     *(family + bits for family in ("RS", "PS", "ES") for bits in ("256", "384", "512")),
     "EdDSA",

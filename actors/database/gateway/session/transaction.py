@@ -144,7 +144,7 @@ class Transaction:
         return (yield from self.run(statement))
 
     def _leave_reader(self, statement: Statement, declined: Reply) -> Steps[Reply]:
-        """Go on at a server with a statement that the transaction's reader has declined."""
+        """Move the transaction to a server, because its reader has declined a statement."""
         begin, delivery = self.begin, self._delivery
         reader = delivery.readers.get(self.server)
         self.forget()
@@ -191,7 +191,7 @@ class Transaction:
             redirects += 1
 
     def _turn_to(self, delivery: Delivery, request: StateRequest) -> None:
-        """Choose the transaction's group, and say in its terms how new a state must be."""
+        """Choose the transaction's group, and translate its bookmark for that group."""
         self._delivery, self.group = delivery, delivery.group
         group, request.bookmark = place_of(self._bookmark)
         if self._bookmark and group != self.group:
