@@ -79,7 +79,8 @@ class Poll:
         return age
 
     def wait(self, seconds_max: float) -> None:
-        """Wait until all have said whether they help. Nothing but answers can come yet."""
+        """Wait until all helpers have accepted or declined. Only answers can arrive at this
+        point."""
         while not self._is_complete() and self.age_seconds < seconds_max:
             self.repeat(REPEAT_SECONDS / 4)
             with suppress(Empty):
@@ -114,7 +115,7 @@ class Coordinator:
 
     Args:
         poll: has the answers of the helpers so far; None if only this process's threads work.
-        beside_readers: so many threads work here however many readers of this server help.
+        beside_readers: the minimum number of local threads while this server's readers help.
         closed: is called at the end.
     """
 

@@ -1,6 +1,6 @@
 """A process as a helper: it holds a state for another process's read, and runs parts on it.
 
-Its context has no user. Each task brings the restrictions and the budget of its statement.
+A helper's context has no user. Each task carries its statement's restrictions and budget.
 """
 
 from __future__ import annotations

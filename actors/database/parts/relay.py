@@ -30,7 +30,7 @@ class Relay:
 
     Args:
         own: takes the notes for the server's own process.
-        readers: gives what takes the notes of each reader, or of each ready one, by its number.
+        readers: returns the send functions of all readers, or of the ready ones, by number.
         peers: gives the other servers that know these notes.
     """
 

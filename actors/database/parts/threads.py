@@ -1,8 +1,9 @@
 """The threads that run parts in this process, and whether they gain anything for a statement.
 
-They gain because NumPy and SciPy release the interpreter's lock. They take no turns with the query
-threads, so a statement has them only while it is the only long one. It loses them when they turn
-out to wait for one another, or for a core. ``runtime=parallel`` has them in any case.
+The threads gain speed because NumPy and SciPy release the interpreter's lock. They are not
+scheduled with the query threads, so a statement gets them only while it is the only long one. It
+loses them if they turn out to wait for one another or for a core. A statement with
+``runtime=parallel`` always gets them.
 """
 
 from __future__ import annotations

@@ -41,12 +41,13 @@ BOARD_BYTES = _RING_AT + RING_BYTES
 
 
 class Posting(NamedTuple):
-    """What a server has posted last. Times are those of ``server_clock``."""
+    """A server's most recently posted state. Times are those of ``server_clock``."""
 
     commit_index: int
     # Until then, ``commit_index`` includes every write that has been acknowledged.
     lease_until: float
-    # It includes those acknowledged before then. Negative infinity if the server knows no leader.
+    # ``commit_index`` includes the writes acknowledged before this time. It is negative infinity if
+    # the server knows no leader.
     fresh_at: float
 
 
@@ -81,7 +82,7 @@ class Board:
         return Posting(*_HEAD.unpack(head)) if stored[-_SUM_BYTES:] == _checksum(head) else None
 
     def entries(self, after: int, until: int) -> list[Entry]:
-        """The entries behind index ``after``, up to ``until`` or the first one that is missing."""
+        """The entries after index ``after``, up to ``until`` or the first missing one."""
         memory, found = self._memory, []
         for index in range(after + 1, until + 1):
             place = _slot_at(index)

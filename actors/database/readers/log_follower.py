@@ -1,4 +1,4 @@
-"""A reader's copy of the replicated state: the newest checkpoint, and the log entries behind it."""
+"""A reader's copy of the replicated state: the newest checkpoint, and the log entries after it."""
 
 from __future__ import annotations
 

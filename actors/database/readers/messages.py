@@ -53,7 +53,7 @@ class Answer(_Message):
 
 
 class EntriesWanted(_Message):
-    """Ask for the committed entries behind an index."""
+    """Ask for the committed entries after an index."""
 
     after: int
 

@@ -107,7 +107,7 @@ def _adopt(
     context: RequestContext,
     _: bool,
 ) -> None:
-    """Without a ``kept`` view, the earlier statements must give the same rows on the newest."""
+    """Adopt a transaction. Without ``kept``, its statements must give equal rows on ``newest``."""
     transaction, record, binder = context.transaction, context.database.record, executor.binder
     assert transaction is not None, "the dispatcher has opened it"
     view = newest if kept is None else structs.replace(kept, index=moved.index)

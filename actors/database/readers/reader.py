@@ -5,7 +5,7 @@ query threads. Whoever receives the server's messages answers its ticks, so a re
 an entry takes long.
 
 A first statement is refused with DECLINED if no reader can run it, and with NOT_LEADER if this one
-lacks its state. A later statement is refused by ``moving.describe``. Nothing was done in all cases.
+lacks its state. A later statement is refused by ``moving.describe``. In each case nothing was done.
 """
 
 from __future__ import annotations

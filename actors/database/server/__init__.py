@@ -1,1 +1,1 @@
-"""The server actor: its event loop, its threads, and what it answers about itself."""
+"""The server actor: its event loop, its threads, and its status reports."""

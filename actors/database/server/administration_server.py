@@ -13,8 +13,8 @@ leader's first entry is committed, its membership either has the change or never
 success, or makes the change.
 
 ``ADD SERVER`` and ``REPLACE SERVER`` wait until the new server has introduced itself, because its
-data directory's name goes into the membership with its address (``addresses.py``). Whoever starts
-servers finds in ``wanted`` which ones are asked for. One that is to be a witness is notified first
+data directory's name goes into the membership with its address (``addresses.py``). ``wanted`` lists
+the servers that should be started. A server that is to be a witness is notified first
 (``KindWanted``): it starts again, without a graph, before it is sent any data.
 
 No entry names the directories of a cluster's initial members, so the leader records their addresses
@@ -78,8 +78,8 @@ __all__ = [
 ]
 
 
-# How long a statement waits for a change before it, and for a server to be started: less than the
-# gateway waits for its answer.
+# The timeouts for an earlier change to finish, and for a new server to start. Both are shorter than
+# the gateway's timeout for the answer.
 PATIENCE_SECONDS = 15.0
 START_PATIENCE_SECONDS = 45.0
 # The maximum number of pending statements on one leader.
@@ -172,7 +172,7 @@ class Administrator:
         core: the Raft core, which is given membership changes, reads and transfers.
         reply: sends a reply to a gateway.
         place, incarnation: those of this server.
-        silent_ms: after so long without an answer a server counts as down.
+        silent_ms: the time without an answer after which a server counts as down.
         unhealthy: returns the servers' health problems, by id.
         has_users: whether the cluster has any, so that clients should have to log on.
         preferred: chooses the preferred leader.
@@ -201,7 +201,7 @@ class Administrator:
         self._preferred = preferred or PreferredLeader((), silent_ms, bool)
         me = PeerRecord(place, alive=True, incarnation=incarnation, version=installed_version())
         self.met: dict[int, PeerRecord] = {core.server_id: me}
-        self.refusal = ""  # why no statement may change the servers, if that is so
+        self.refusal = ""  # if set, the reason why all changes to servers are refused
         # The addresses, by id, of servers to be added that have not started.
         self.wanted: dict[int, str] = {}
         self._pending: dict[int, _Pending] = {}  # by token
@@ -325,7 +325,7 @@ class Administrator:
         """An addition with the name of the server's directory; None until that server runs."""
         membership, server_id = self._core.membership, added.server_id
         if server_id <= membership.last_used_id and not added.any_id:
-            return added  # the core says what is wrong
+            return added  # the core will refuse it with the reason
         known = self.met.get(server_id)
         if known is None or not known.alive or not known.place.directory:
             self.wanted[server_id] = added.address

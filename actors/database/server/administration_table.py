@@ -38,7 +38,7 @@ _NOTE_COLUMN = SERVER_COLUMNS.index("note")
 
 @dataclass(slots=True)
 class PeerRecord:
-    """What this server knows of another one that has introduced itself."""
+    """This server's record of a peer that has introduced itself."""
 
     place: Place = field(default_factory=Place)
     alive: bool = False  # its process had not ended when we last heard of it

@@ -551,7 +551,7 @@ class Assembly(Keeper):
     def turn(self, run_step: RunStep) -> bool:
         """Give each lane that has work one step, and the Raft core its events before each.
 
-        Returns False as soon as ``run_step`` does. The next turn then begins with what is left.
+        Returns False as soon as ``run_step`` does. The next turn then runs the remaining steps.
         """
         mailbox, now, steps = self.mailbox, self._around.clock(), self._next_steps
         if len(steps) < len(self._steps):
@@ -577,7 +577,7 @@ class Assembly(Keeper):
         return 0.0
 
     def note_silent_gateway(self, name: str) -> None:
-        """Tell the leader, whose note lasts for some seconds. Any thread may call this."""
+        """Report a silent gateway to the leader, which shows it for some seconds. Thread-safe."""
         note = ServerNote(NoteKind.STUCK, f"{name} does not answer")
         if (leader := self.replica.soft_state.leader) == self.server_id:
             self.machine.note_health(leader, note)

@@ -1,4 +1,4 @@
-"""Where each request of a gateway goes. One thread at a time calls the dispatcher.
+"""Routes the requests of gateways. One thread at a time calls the dispatcher.
 
 ::
 

@@ -381,7 +381,7 @@ class RaftServer:
             self._on_membership()
         if ready.sequence:
             self._persist(ready)
-        if ready.committed:  # before others are told, because clients wait for it
+        if ready.committed:  # applied before sending, because clients are waiting
             self._log.committed(ready.committed[-1].index)
             self._machine.apply(ready.committed)
         if ready.messages:

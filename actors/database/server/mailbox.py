@@ -1,8 +1,9 @@
 """A server's one mailbox. Channels, Ray calls, the program itself and the simulator all lead here.
 
-It has the events of the Raft core, and a *lane* of tasks for each other part of the server. The
-server loop takes them in turns (``Assembly.turn``). Nothing here starts a thread or waits. One lock
-guards all fields, and whoever brings work wakes the loop only if it would sleep for too long.
+The mailbox holds the events of the Raft core, and a *lane* of tasks for each other part of the
+server. The server loop takes them in turns (``Assembly.turn``). Nothing here starts a thread or
+waits. One lock guards all fields, and whoever brings work wakes the loop only if it would sleep for
+too long.
 """
 
 from __future__ import annotations

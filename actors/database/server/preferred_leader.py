@@ -33,7 +33,7 @@ class PreferredLeader:
 
     Args:
         order: server ids, the most preferred first; empty: there is no preference.
-        silent_ms: after so long without an answer a server is down.
+        silent_ms: the time without an answer after which a server counts as down.
         busy: whether clients of this server have transactions open that write.
     """
 

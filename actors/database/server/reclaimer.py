@@ -5,8 +5,8 @@ have used a fraction of the remaining memory.
 
 Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
 compacts (``graph/storage/writes/compaction.py``). The log since the last snapshot is in memory, so
-a snapshot is taken when the log is large for the limit, or when large writes have ended. What is
-freed by either stays with the process until the pool returns it (``execution/memory_pool.py``).
+a snapshot is taken when the log is large for the limit, or when large writes have ended. The memory
+that either frees stays with the process until the pool returns it (``execution/memory_pool.py``).
 
 A compacted column is in memory until the next checkpoint, and the log is cut only by one. So large
 work is followed by a *last checkpoint*. Two checkpoints cannot have one log index, so where nobody

@@ -3,8 +3,8 @@
 A thread watches the peers' ``watch`` calls: when a peer's process dies the core is told at once
 (``PeerDown``), which is much faster than an election time-out.
 
-What the server is made of, apart from Ray and threads, is put together in ``assembly.py``. The
-process ends itself when a thread fails, when the disk fails, and when its supervisor is gone.
+``assembly.py`` builds all parts of the server other than Ray and threads. The process ends itself
+when a thread fails, when the disk fails, and when its supervisor is gone.
 """
 
 from __future__ import annotations
@@ -214,7 +214,7 @@ class ServerProcess:
         self._incarnation = self._directory.identity.incarnation
 
     def stop(self, hand_over: bool = False) -> None:
-        """Stop the server cleanly. What was acknowledged is durable already.
+        """Stop the server cleanly. All acknowledged writes are already durable.
 
         With ``hand_over`` a leader first hands its leadership to another server. It asks a few
         times, each for as long as an election takes: a busy successor is still better than none.

@@ -272,7 +272,7 @@ class MachineThread:
         has_room = self._run_bytes < bytes_max and len(run) < RUN_ENTRIES_MAX
         is_long = self._run_bytes > LONG_RUN_BYTES and not self.machine.replica.leading_term
         self.lane.submit_later(partial(self._apply, run), is_long=is_long)
-        # Asked last, so that a read which begins to wait meanwhile finds the task in the lane.
+        # Checked last, so that a read which begins to wait meanwhile finds the task in the lane.
         if not (has_room and self.machine.may_put_off(entries)):
             self._run = deque()
             self.lane.submit(lambda: None)

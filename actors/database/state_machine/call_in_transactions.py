@@ -10,10 +10,10 @@
 
 No thread waits: each step is a task that queues the next one.
 
-While nothing is committed the statement is refused like any other, and may be sent again. Later its
-error tells how many batches stay. If the leadership is lost while a batch is on its way, this
-server says nothing, because it does not know. The gateway asks the next leader, which has counted
-the batches in the log (``outcomes.py``).
+While nothing is committed the statement is refused like any other, and may be sent again.
+Afterwards, its error says how many batches remain committed. If the leadership is lost while a
+batch is on its way, this server says nothing, because it does not know. The gateway asks the next
+leader, which has counted the batches in the log (``outcomes.py``).
 """
 
 from __future__ import annotations

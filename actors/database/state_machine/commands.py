@@ -3,8 +3,8 @@
 They concern databases, users, functions, groups and restores.
 
 The leader decides on a command from the committed state. So commands are executed one at a time:
-the next one waits until what the last one has proposed is committed. A command that needs long
-work leaves the queue while a query thread does that, and is then executed again with the result.
+the next one waits until the previous one's proposal is committed. A command that needs long work
+leaves the queue while a query thread does that, and is then executed again with the result.
 """
 
 from __future__ import annotations

@@ -48,8 +48,8 @@ class EntriesFound:
 class EntriesAsked:
     """An event that asks the server loop for the committed entries after index ``after``.
 
-    The answer has as many as fit into ``bytes_max``, but at least one. ``answer`` is called in the
-    loop, so it must not wait or compute.
+    The answer has as many entries as fit into ``bytes_max``, but at least one. ``answer`` is called
+    in the loop, so it must not wait or compute.
     """
 
     after: int
@@ -139,7 +139,7 @@ class CommandAssembler:
             if entry.kind == EntryKind.FRAGMENT:
                 self._fragments.append(entry.data)
             elif entry.kind == EntryKind.NOOP:
-                self._fragments.clear()  # what a lost leader left unfinished
+                self._fragments.clear()  # discard a lost leader's unfinished command
             elif entry.kind == EntryKind.COMMAND:
                 payload, time_ms = log_commands.join([*self._fragments, entry.data])
                 self._fragments.clear()

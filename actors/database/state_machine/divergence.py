@@ -1,7 +1,7 @@
 """Detects divergence: servers compare digests of their graphs at the same log index.
 
-Raft makes the logs equal; that equal logs make equal graphs is our own promise, and memory, disks
-and code can break it. So from time to time all servers compare, through the log:
+Raft makes the logs equal, but faults in memory, disks or code can still make the graphs differ. So
+all servers periodically compare their graphs, through the log:
 
 1. The leader proposes ``DigestAsked``. Where that entry is applied, at index I, every server keeps
    the roots of the databases that it names, which costs nothing, and takes their digest in a query

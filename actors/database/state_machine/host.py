@@ -1,4 +1,4 @@
-"""What the state machine needs from the server around it (``server/assembly.py``)."""
+"""The interface through which the state machine uses its server (``server/assembly.py``)."""
 
 from __future__ import annotations
 

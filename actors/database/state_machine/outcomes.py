@@ -1,6 +1,6 @@
 """The replicated tables of transaction outcomes, by request id and by idempotency key.
 
-*By our own ids.* Every committed transaction leaves its id here, on every server and in every
+*By request ids.* Every committed transaction leaves its id here, on every server and in every
 snapshot, until the gateway that sent it says (with a later request) that its client has been
 answered. After the loss of a leader the gateway asks the next one: an id that is not here when that
 leader has committed an entry of its own term was not committed and never will be (Raft
@@ -80,7 +80,7 @@ class NameTable:
     def __init__(self) -> None:
         self._names: dict[bytes, tuple[int, bool]] = {}  # (log index, done), in log order
         self._bytes = 0
-        self.forgotten_to = 0  # log index; what was settled up to there may be forgotten
+        self.forgotten_to = 0  # outcomes up to this log index may have been evicted
 
     def record(self, named: Named, index: int) -> None:
         """Record the outcome of a key, unless the key has one already."""

@@ -195,11 +195,12 @@ class Recovery:
         index = replica.applied_index
         term = max(recovered.hard_state.term, replica.applied_term) + 1
         membership = _alone(me, _newest_membership(restored))
-        # What a new leader's first entry does: it ends a large transaction that is not complete.
+        # Like a new leader's first entry, this discards an incomplete large transaction.
         replica.apply(Entry(index + 1, term, EntryKind.NOOP, b""))
         replica.apply(Entry(index + 2, term, EntryKind.CONFIG, membership.encode()))
         replica.cluster_id = plan.cluster_id
-        # Changes may be lost that others have read: their positions are not taken for new ones.
+        # Changes that clients have read may be lost. A new timeline keeps their positions from
+        # being mistaken for those of new changes.
         for database in replica.databases:
             if database.record.capture != OFF:
                 with suppress(DamageError):  # it cannot be copied either

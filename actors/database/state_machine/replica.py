@@ -117,7 +117,7 @@ class Replica:
     def __init__(self, newest_format: int = formats.NEWEST, keeper: Keeper | None = None) -> None:
         keeper = keeper or Keeper()
         self.newest_format = newest_format
-        self.format = formats.OLDEST  # in force: what the entries may be that come next
+        self.format = formats.OLDEST  # the format in force for the next entries
         self.databases = Databases(keeper.error_of)
         self.pasts = self.databases.pasts
         self.applied_index = 0
@@ -244,7 +244,7 @@ class Replica:
             self.membership = entry.data
         elif entry.kind is EntryKind.NOOP:
             self._apply_gathered()  # this server may lead from here on
-            self._fragments.clear()  # what a lost leader left unfinished
+            self._fragments.clear()  # discard a lost leader's unfinished command
             self.staged.clear()
             self.restore_parts.clear()
         elif entry.kind is EntryKind.FRAGMENT:

@@ -5,8 +5,8 @@ writes do as soon as there is room again.
 
 *Disks.* A log that cannot be written ends the process. So a leader refuses new data while its own
 disk has less than ``limits.DISK_FREE_BYTES_MIN`` left, or while those with room are no majority. A
-leader without room hands over as soon as another server has said that it has some. What is left is
-a reserve for writes that add nothing, and for the checkpoints that then free the space.
+leader without room hands over as soon as another server has said that it has some. The remaining
+space is a reserve for writes that add nothing, and for the checkpoints that then free the space.
 
 *Memory.* Every voter applies every write, so the one with the least room decides, and another
 leader would not help. Only writes that add data are refused. Large ones are refused first

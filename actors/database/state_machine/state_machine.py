@@ -186,7 +186,7 @@ class StateMachine:
         except CorruptionError:
             raise  # of a newer version: nothing is wrong with the graph
         except GraphError as error:
-            # The leader has executed it, and so must everybody else be able to.
+            # The leader has executed the entry, so every server must be able to apply it.
             text = f"log entry {entry.index} cannot be applied to this server's graph: {error}"
             self._give_up(Divergence(entry.index, entry.index, text))
         check = self.replica.check

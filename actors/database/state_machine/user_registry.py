@@ -1,7 +1,7 @@
 """The servers' side of users and roles: the leader changes them, and any server reports them.
 
-The leader decides on a change from the users as they are (``user_changes.py``). What they are
-afterwards goes through the log as an entry of its own (``log_commands.UsersChanged``).
+The leader decides on a change from the users as they are (``user_changes.py``). The resulting
+change goes through the log as an entry of its own (``log_commands.UsersChanged``).
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ def check_memgraph_privileges(change: UserChange, log_format: int) -> None:
 
 
 def identity(users: Users, name: str, *, current: bool) -> dict[str, Any]:
-    """What a gateway must know to check a user's password. Its hash is None for no such user.
+    """The data with which a gateway checks a password. The hash is None for an unknown user.
 
     ``current`` says that this server has applied all that it ever had, so that an unknown user
     really does not exist.

@@ -26,7 +26,7 @@ class Job(Struct, frozen=True):
 
 
 class Wanted(Struct, frozen=True):
-    """What a client asks a backup to hold."""
+    """The contents that a client requests for a backup."""
 
     users: bool = False
     branches: bool = False

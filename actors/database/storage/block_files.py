@@ -269,5 +269,5 @@ class BlockWriter:
             file.close()
 
     def unlink(self) -> None:
-        """Remove the file's name. What ``finish`` has opened stays readable."""
+        """Remove the file's name. The file that ``finish`` opened stays readable."""
         self._disk.remove(self._path)

@@ -1,4 +1,4 @@
-"""Who a data directory belongs to: ``identity.json``, the lock, the incarnation number.
+"""The ownership of a data directory: ``identity.json``, the lock, and the incarnation number.
 
 A directory belongs to one server of one cluster for ever. The cluster's id is drawn by its first
 leader and comes through the log (``actors.state_machine.log_commands``), so a directory learns it

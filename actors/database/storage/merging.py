@@ -7,8 +7,8 @@ A file is removed when none of its blocks is live. Two kinds of files are emptie
 * Small files, when there are many. The smallest are merged first, and a file joins them only if it
   is not much larger than they are together. So a block is moved a logarithmic number of times.
 
-What counts as small grows with the data, which bounds the number of files at any size. One
-checkpoint moves a bounded number of bytes, and the next one goes on where it has stopped.
+The size limit for a small file grows with the data, which bounds the number of files at any size.
+One checkpoint moves a bounded number of bytes, and the next one goes on where it has stopped.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def blocks_to_move(
         sizes: the bytes of each old file.
         places_in: gives the live blocks of a file.
         written: the bytes of the checkpoint's new blocks.
-        room: what the disk can spare.
+        room: the bytes that the disk can spare.
     """
     small_bytes = max(SMALL_BYTES, sum(used.values()) // SMALL_PARTS)
     by_use = sorted(used, key=used.__getitem__)

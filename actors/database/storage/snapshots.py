@@ -10,9 +10,9 @@ that is read for a follower renews its *lease* on the file. A snapshot that come
 written to ``incoming.part`` as its chunks arrive, checked, and renamed in the same way.
 
 Format 1 had no membership in its meta data, format 2 no functions, and format 3 neither users nor
-the format of the log, and format 4 no name of the database; they are still read. What is written is
-the format that came with the log's (``FORMATS``): whoever may be sent the file, or go back to the
-version before, can read it (``formats.py``).
+the format of the log, and format 4 no name of the database; they are still read. Files are written
+in the format that matches the log's (``FORMATS``), so every server that may receive one, or be
+downgraded to the previous version, can read it (``formats.py``).
 """
 
 from __future__ import annotations

@@ -4,8 +4,9 @@
 
 One ``append`` is one frame, whatever number of records it holds (only a very large one is several):
 term, vote and entries that belong together become durable together. ``sync`` makes all frames so
-far durable, so many appends can share one sync. A frame with a sector of zeros would pass for torn
-if it were damaged later. So ``sync`` adds an empty frame behind it, which says that it was synced.
+far durable, which lets many appends share one sync. A frame with a sector of zeros would pass for
+torn if it were damaged later. So ``sync`` adds an empty frame behind it, which says that it was
+synced.
 
 Data that was read may exist only in the page cache: a process may have been killed before its sync,
 or a failed sync may have marked lost pages as clean. So opening the log rewrites and syncs the last

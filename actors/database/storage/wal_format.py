@@ -17,7 +17,7 @@ type u8, length u32, payload.
 * A floor record says how far the log reached before it lost entries to damage. It accompanies each
   (term, vote) until the log has reached that far again.
 
-The *spare* is a small file beside the segments, with what no other server could supply.
+The *spare* is a small file beside the segments, with the state that no other server could supply.
 """
 
 from __future__ import annotations

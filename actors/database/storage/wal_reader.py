@@ -1,9 +1,9 @@
 """Reads a write-ahead log, and decides what a server may still rely on if it is damaged.
 
-A frame that does not check is *torn* if a crash can have left it so: it stands in the last segment,
-the file ends in it or a disk sector of it holds nothing but zeros, and neither a later frame nor
-the spare says that it had been synced. Then nobody was told of it, nor of anything behind it, and
-the log is cut there. (The sectors of several unsynced frames reach the disk in any order.)
+An invalid frame is *torn* if a crash can explain it: it stands in the last segment, the file ends
+in it or a disk sector of it holds nothing but zeros, and neither a later frame nor the spare says
+that it had been synced. Then nobody was told of it, nor of anything behind it, and the log is cut
+there. (The sectors of several unsynced frames reach the disk in any order.)
 
 Every other bad or missing frame is *damage*, and reading goes on behind it. Damage divides the
 entries into *runs*. The first run is the log as it once was, and the last run is the log's true

@@ -3,7 +3,7 @@
 A deleted value can stay in three places. Live blocks have it as garbage: in a heap, beneath a
 patch, in an index. Files have dead blocks, and the log has the write. So each graph is purged,
 which replaces the blocks with garbage. Then the files with dead blocks get holes or are emptied,
-and the log is cut. What may still hold values is reported, as each part of the state says
+and the log is cut. Each part of the state reports whether it may still hold deleted values
 (``execution/state_parts.py``).
 """
 
@@ -206,8 +206,9 @@ def _purge(
 ) -> dict[int, list[Holder]]:
     """Give the first of these databases purged graphs, and return the holders of each.
 
-    A past is purged if it has one period, as after ERASE PAST. Several share their blocks.
-    The ``used`` databases are opened, for which the state machine's thread would hold up writes.
+    A past is purged if it has one period, as after ERASE PAST. Several share their blocks. The
+    ``used`` databases are opened here, because opening them in the state machine's thread would
+    block writes.
     """
     holders, tops = dict[int, list[Holder]](), dict[int, bytes]()
     with closing(purged.series):

@@ -1,4 +1,4 @@
-"""Which databases the blocks of a checkpoint belong to."""
+"""Finds the databases to which the blocks of a checkpoint belong."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
 """Change data capture on the leader: it records before-images, and applies a followed database.
 
 While changes are captured, each transaction runs by itself, and not together with others like it.
-So each one has a write set, a user and a time of its own. What it touches is read from the graph
-before it, and travels with the write set through the log (``graph/storage/cdc/``). Followers
-only enter it.
+So each one has a write set, a user and a time of its own. The before-images of the entities that it
+touches travel with the write set through the log (``graph/storage/cdc/``). Followers only enter it.
 
 A database that follows another one applies that one's write sets as they are, in their order. Its
 change log is then the same, with the same identifiers. So its own newest identifier says how far it

@@ -1,7 +1,8 @@
 """Of the transactions with one idempotency key, at most one is ever executed.
 
-A key is looked up in what is committed, in what is proposed, and in the entry that is being made.
-So it is decided here, once, in the order of the log, and followers only record it.
+A key is looked up among the committed outcomes, the pending proposals, and the entry under
+construction. So each key is decided here, once, in log order, and followers only record the
+outcome.
 """
 
 from __future__ import annotations

@@ -13,9 +13,9 @@ on a fork of the head:
 
 Nothing that it has read has changed by then, so it is serializable at its place in the log.
 
-Among long writes the older one wins. One that has finished waits for older ones that it would
-disturb, and younger ones that it disturbs begin again. So the oldest always comes to its end, and
-nobody waits in a circle.
+Among long writes the older one wins. A finished write waits for older ones that it would disturb,
+and younger ones that it disturbs are restarted. So the oldest always completes, and no deadlock is
+possible.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ a ``Write``. The pipeline keeps these invariants:
 
 1. The head changes only in ``finish``, which the caller follows with the entry's proposal. So the
    head equals the committed view plus the proposed entries, and nothing is ever undone here.
-2. Whatever could refuse a write is asked before the write is *entered*. Followers refuse nothing.
+2. Every check that could refuse a write runs before it is *entered*. Followers refuse nothing.
 3. The keys of an entered write are in the conflict log before anybody else can lock them, and every
    long write has either noted it or begins again.
 

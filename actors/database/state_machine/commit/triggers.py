@@ -8,7 +8,7 @@ and returns its writes together with the firing's removal. Followers only apply 
 The events are those of the transaction's own steps, and nobody calls ``fire`` for the writes of a
 backlog. So no trigger fires a trigger.
 
-What constraints require of an entity is checked after the triggers, which may supply it.
+The constraints' requirements on an entity are checked after the triggers, which may satisfy them.
 
 ``runs.py`` calls both methods, under a ``Trial`` or in the thread of a long write.
 """

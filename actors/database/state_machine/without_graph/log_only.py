@@ -1,4 +1,4 @@
-"""Servers that keep the log and hold no graph: what witnesses and servers in quarantine share.
+"""The common base of witnesses and quarantined servers, which keep the log and hold no graph.
 
 Such a server votes and acknowledges entries as any other does, so it counts in majorities. It
 refuses all requests of clients. It cannot write snapshots of its own either, so it fetches those of

@@ -1,9 +1,9 @@
 """Quarantine: a server whose graph has diverged serves nobody until it has another one's state.
 
-What is wrong is the *state*, not the log: entries are checksummed on the disk, and that logs agree
-is Raft's own work. So such a server keeps its log, its term and its vote, goes on acknowledging
-entries and voting, and no promise that it ever gave is broken. But it serves nobody, takes no
-snapshots, and does not stand for election. The course of it:
+The *state* is wrong, not the log: entries have checksums on disk, and Raft keeps the logs in
+agreement. So the server keeps its log, term and vote, continues to acknowledge entries and to vote,
+and breaks none of its promises. But it serves no clients, takes no snapshots, and does not stand
+for election. The steps are:
 
 1. The state machine finds out (``divergence.py``), or a file of the newest snapshot turns out to be
    damaged. A *case* is written to ``diverged.json``, and the process ends.
