@@ -1,4 +1,4 @@
-"""What the parts of the planner share: scope, fresh names, statistics, and pattern lifting.
+"""The planner's shared state: scope, fresh names, statistics, and pattern lifting.
 
 A ``Scope`` says which variables are bound where a clause begins and what each is known to hold.
 Patterns inside expressions (``(a)-->(b)`` as a predicate, ``COUNT {}``, comprehensions) are
@@ -55,8 +55,8 @@ __all__ = [
     "united",
 ]
 
-# What a variable holds: NODE, RELATIONSHIP, OBJECT (a path or a list of relationships), PLAIN, or
-# None (not known).
+# The kind of each variable: NODE, RELATIONSHIP, OBJECT (a path or a list of relationships), PLAIN,
+# or None (unknown).
 Scope = dict[str, Kind | None]
 Planned = tuple[p.Plan, Scope]  # a plan, and the variables of its rows
 Patterns = tuple[s.PathPattern, ...]
@@ -96,7 +96,7 @@ class IndexUse:
     def rows_of(self, length: int | None = None) -> float:
         """Entries expected for one value of each of the first ``length`` keys; None: of all.
 
-        Between none and all of the keys, each is taken to tell equally much.
+        For a prefix of the keys, all keys are assumed to be equally selective.
         """
         if length is None or length == len(self.keys):
             return 0.95 if self.unique else max(self.size / self.distinct, 1.0)
@@ -148,7 +148,7 @@ def united(parts: list[PlannedQuery], *, distinct: bool, in_order: bool = False)
     plan = p.RowOrder(plan, rows=rows) if in_order else plan
     if distinct and names:
         plan = p.Distinct(plan, names, rows=rows)
-    # Of a column it is known what all parts agree on.
+    # A column's kind is known only if all parts agree on it.
     scope = {n: kinds[n] if all(o.scope.get(n) is kinds[n] for o in parts) else None for n in names}
     return PlannedQuery(plan, names, scope)
 

@@ -26,7 +26,7 @@ _RELATIONSHIPS_MAX = 16_384
 _ENDS_MIN = 64
 _ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
 _ARRIVALS_MAX = 256
-# The values of a property that are read, and of one that may have large ones.
+# The sample size for a property, and for a property that may have large values.
 _VALUES_MAX, _LARGE_MAX = 255, 16
 # The same for a restricted user, whose estimates must not show whether a hidden value is large.
 _RESTRICTED_MAX = 64
@@ -38,7 +38,8 @@ _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 # Relationships are sampled in runs of consecutive ids: the length of a run, the maximum number of
 # runs, and the number of runs that should have the wanted types.
 _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
-# The samples of a large graph serve later statements, until they hold more than this.
+# Samples are cached for graphs with at least ``_KEPT_RELATIONSHIPS_MIN`` relationships, until the
+# cache exceeds its limit on arrays or on numbers,
 _KEPT_RELATIONSHIPS_MIN, _KEPT_ARRAYS_MAX, _KEPT_NUMBERS_MAX = 10_000, 128, 4_096
 _DRIFT_PARTS = 128  # or until an underlying count has changed by more than 1 / _DRIFT_PARTS
 # Values count as common if they occur this number of times in a sample, on average.
@@ -49,7 +50,7 @@ _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 @dataclass(slots=True)
 class _Known:
-    """What samples have shown of a graph with some ``counts``, also of ``labels`` and ``types``."""
+    """Cached sample results, with the graph, label and type counts at which they were taken."""
 
     counts: tuple[int, ...]
     labels: dict[str, int] = field(default_factory=dict)
@@ -85,7 +86,7 @@ def _known_of(root: GraphReads) -> _Known:
 
 
 class Sample:
-    """Averages of one root, each computed when it is first asked for. None is ever 0."""
+    """Sampled averages of one root, computed lazily. No average is ever 0."""
 
     __slots__ = ("_degrees", "_known", "_nodes", "_root", "_values")
 
@@ -97,8 +98,8 @@ class Sample:
     def degree(self, label: str | None, types: tuple[str, ...], direction: str) -> float:
         """Relationships that a node with the label has on average.
 
-        Without a label, of the nodes that have any: who asks follows them from a node of theirs.
-        No ``types`` means all, and ``direction`` is ``out``, ``in`` or ``both``.
+        Without a label, the average covers only nodes that have such relationships, since a query
+        expands from those. Empty ``types`` means all. ``direction`` is ``out``, ``in`` or ``both``.
         """
         key = label, types, direction
         found = self._known.degrees.get(key)
@@ -159,7 +160,7 @@ class Sample:
         return self._known.reached[way]
 
     def _relationships(self, types: tuple[str, ...]) -> IntArray:
-        """Those of some types in short runs of ids all over the graph. A scan could take long."""
+        """Sample relationships of ``types`` in short runs of ids, since a scan could take long."""
         root, counts = self._root, counts_of(self._root)
         count = sum(map(counts.type_count, types))
         if count < max(_ENDS_MIN, counts.relationship_count // _RUNS):
@@ -169,7 +170,8 @@ class Sample:
         return ids[np.isin(root.relationship_types(ids), wanted)]
 
     def _share_of_type(self, types: tuple[str, ...], direction: str, end: str) -> float:
-        """The same for all relationships of types that few nodes have, from the label's side."""
+        """Estimate ``share`` from the degree of the label ``end``, for types that few nodes
+        have."""
         counts = counts_of(self._root)
         total = sum(map(counts.type_count, types)) if types else counts.relationship_count
         ending = self.degree(end, types, _OPPOSITE[direction]) * max(counts.label_count(end), 1)
@@ -208,7 +210,7 @@ class Sample:
         return len(counts) * _COMMON_ROWS <= sum(counts)
 
     def values(self, entity: str, label: str | None, key: str) -> tuple[float, float]:
-        """The share of these that have the key, and how many distinct values they have in all."""
+        """The share of the entities that have the key, and their estimated distinct values."""
         if (entity, label, key) not in self._values:
             ids, total = self._holders(entity, label, key)
             found = self._value_counts(ids, key, entity == "node")
@@ -259,7 +261,7 @@ class Sample:
         return sum(sides[1:], start=sides[0])
 
     def _noted(self, label: str) -> str:
-        """The label, on whose count the samples depend from now on."""
+        """Record that the samples depend on this label's count, and return the label."""
         if self._known.counts:
             self._known.labels.setdefault(label, self._root.label_count(label))
         return label

@@ -1,4 +1,4 @@
-"""What the planner knows of a root, and when a plan is too old for one."""
+"""The planner's statistics of a root, and the coarse graph size that invalidates cached plans."""
 
 from __future__ import annotations
 

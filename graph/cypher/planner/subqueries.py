@@ -52,7 +52,7 @@ def applied(
 ) -> p.Apply:
     """Each row of ``plan`` with each of ``inner``, which imports ``seen`` and binds ``found``.
 
-    With None for that, the rows of ``plan`` stay as they are.
+    If ``found`` is None, the rows of ``plan`` pass through unchanged.
     """
     ids, changes = (Kind.NODE, Kind.RELATIONSHIP), writes(inner)
     names = tuple((n, int(k if k and k in ids else Kind.OBJECT)) for n, k in (found or {}).items())

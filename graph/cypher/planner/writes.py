@@ -171,7 +171,7 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
         return ""
     entities = {name for name, kind in scope.items() if kind is not PLAIN}
     if merge.named and items:
-        # Rows go by the names that they give. By a changed label, others would find the node.
+        # Rows are batched by dynamic name. A changed label would let other rows find the node.
         names = free_variables(replace(made[0], properties=None))
         if names & entities or actions & {"add_labels", "remove_labels"}:
             return ""

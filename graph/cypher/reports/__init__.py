@@ -1,1 +1,1 @@
-"""What people are told about a statement: its plan, its notifications and missing indexes."""
+"""Reports on a statement: its plan, its notifications and missing indexes."""

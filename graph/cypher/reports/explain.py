@@ -47,10 +47,11 @@ _NAMES: dict[type, str] = {
 }
 # Arguments beyond this many characters are cut: a plan must not repeat a query of a mebibyte.
 _DETAILS_CHARS_MAX = 2_000
-# Operators within one another. Each takes a map and a list, and a value that is sent to a client is
-# nested at most 128 levels deep. The table in ``string-representation`` has the whole tree.
+# The maximum nesting of operators. Each takes a map and a list, and a value that is sent to a
+# client is nested at most 128 levels deep. The table in ``string-representation`` has the whole
+# tree.
 _NESTING_MAX = 56
-# A literal that ``normalise`` made a parameter of; no client can name one so.
+# Matches a literal that ``normalise`` turned into a parameter. Clients cannot use such names.
 _LIFTED = re.compile(r"\$( \d+)")
 
 
@@ -130,7 +131,7 @@ def _operators(
     while stack:
         node, earlier, siblings = stack.pop()
         measured, has_run = Measured(), False
-        # Nobody asks about these steps, so they count as the one below them.
+        # These steps are not shown. Their measurements are added to the step below them.
         while isinstance(node, (p.Prune, p.Stages, p.PreviousStage)):
             has_run |= _add(measured, profile, numbers[id(node)])
             if isinstance(node, p.Prune):

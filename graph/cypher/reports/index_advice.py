@@ -31,7 +31,7 @@ __all__ = ["AdvisedIndex", "advised_indexes"]
 
 # A scan of fewer nodes or relationships takes about as long as a lookup.
 _ENTITIES_MIN: Final = 1_000
-# An index on a property with fewer different values leaves out too little.
+# An index on a property with fewer distinct values is not selective enough.
 _DISTINCT_MIN: Final = 10
 _SAMPLE_ROWS: Final = 256
 # These bound the time that advice takes.

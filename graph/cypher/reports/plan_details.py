@@ -76,7 +76,7 @@ def _index(node: _Indexed) -> str:
 
 
 def _index_tests(node: _Indexed) -> list[str]:
-    """What an index is asked for."""
+    """The conditions of an index lookup, as text."""
     if isinstance(node, p.IndexArea):
         first, second = map(text, node.values)
         if node.shape == "distance":

@@ -29,9 +29,9 @@ _IS_KNOWN: Final[dict[str, Callable[[GraphReads, str], int | None]]] = {
 
 
 def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification, ...]:
-    """What the client should know of a statement that ran on ``root``.
+    """The notifications for a statement that ran on ``root``.
 
-    Ask only if ``prepared.shape.remarks`` has any.
+    Call this only if ``prepared.shape.remarks`` is not empty.
     """
     shape = prepared.shape
     left: list[Remark] = []
@@ -65,7 +65,7 @@ _BEFORE_NAMES: Final = frozenset(":|&!.{,(") | {"IS"}
 
 
 def _place(remark: Remark, key: str, text: str) -> Position:
-    """Where in ``text`` stands what a remark on ``key`` is about."""
+    """Map the position of a remark in the normalised ``key`` to the client's ``text``."""
     number, before = None, ""
     for at, (start, token) in enumerate(placed_tokens(key)):
         if start >= remark.position:

@@ -1,7 +1,7 @@
 """Warns of the vectors that a statement has left out of an index, because of their length.
 
-Such a write succeeds, as in Neo4j. Its steps name the suspects, and the graph after the statement
-decides. That graph is the user's view, so a warning tells nothing of a hidden value.
+Such a write succeeds, as in Neo4j. The write steps give the candidates, which are checked in the
+graph after the statement. That graph is the user's view, so a warning reveals no hidden value.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Columns that nobody asks for any more are dropped before rows are multiplied.
+"""Column pruning: unused columns are dropped before rows are multiplied.
 
 ``MATCH (u:User) WITH u, -u.age AS up MATCH (u)-[r:KNOWS]->(f) RETURN f``::
 
@@ -45,12 +45,12 @@ _COPYING += (p.ProcedureCall, p.VariableExpand)
 
 
 def prune_columns(plan: p.Plan, names: Iterable[str]) -> p.Plan:
-    """The plan with columns dropped; ``names``: what the result needs."""
+    """Drop the unused columns of a plan. ``names`` are the columns of the result."""
     return _pruned(plan, frozenset(names))[0]
 
 
 def _pruned(plan: p.Plan, needed: Names) -> tuple[p.Plan, Names]:
-    """The pruned plan, and what it needs of its lowest step."""
+    """The pruned plan, and the columns that it needs from its lowest step."""
     first, chain = split_chain(plan)
     kept: list[p.Step] = []
     for whole in reversed(chain):

@@ -57,7 +57,7 @@ __all__ = ["count_matches"]
 
 # The fixed cost of a link or a term, as the number of rows that can be listed in that time.
 _FIXED_ROWS = 2_000
-# From fewer nodes than this, ``ends.py`` finds the ends of a chain sooner.
+# With fewer source nodes than this, ``ends.py`` finds the ends of a chain faster.
 _FEW_SOURCES = 64
 # From this number of matches, finding the first is faster than counting all by intersections.
 _MANY_MATCHES = 500
@@ -74,7 +74,7 @@ _PASSING += (p.Cartesian, p.HashJoin, p.Optional, p.RollUp, p.SemiApply, p.Unwin
 
 
 def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
-    """The plan with ``CountMatches`` where it may be, and is expected to pay."""
+    """Use ``CountMatches`` wherever it is valid and is estimated to be faster."""
     return _Rewriter(statistics).visit(plan, _Place(float(work_of(plan) >= _FIXED_ROWS), False))
 
 
@@ -104,17 +104,17 @@ class _Rows(NamedTuple):
 
 
 class _Asked(NamedTuple):
-    """What is asked of a chain of steps: the columns that each must give, and more of the last."""
+    """The requirements on a chain of steps: the columns of each, and the reader of the last."""
 
     needs: Sequence[Names]
     reader: _Reader
-    is_sorted: bool  # the rows below have an order, which groups are to follow
-    is_given: bool  # they come from a list or a procedure, whose order groups of their nodes keep
+    is_sorted: bool  # the input is sorted, and groups must keep that order
+    is_given: bool  # the input comes from a list or procedure, whose order groups by its nodes keep
     statistics: Statistics
 
 
 class _Run(NamedTuple):
-    """Steps that are a pattern: their node without its plans and weight, and each node's steps."""
+    """Steps that form a pattern, the incomplete step that counts it, and each node's own steps."""
 
     steps: Sequence[p.Step]
     shape: p.CountMatches | p.Degree
@@ -125,7 +125,8 @@ class _Rewriter:
     def __init__(self, statistics: Statistics) -> None:
         self._statistics = statistics
         self._numbers = count(1)
-        # A plan that is left as it is gets a second visit. Its entry keeps its id in use.
+        # Caches visits, since an unchanged plan is visited twice. An entry holds the plan, so that
+        # its id is not reused.
         self._visited: dict[tuple[int, _Place], tuple[p.Plan, p.Plan]] = {}
 
     def _fresh(self, word: str) -> str:
@@ -226,9 +227,9 @@ class _Rewriter:
     def _weighted(
         self, top: p.Plan, needed: Names, counts: bool, place: _Place, reader: _Reader = None
     ) -> _Rows:
-        """Rows for a reader of the columns ``needed``; ``counts``: it heeds duplicates.
+        """Plan weighted rows with the columns ``needed``. ``counts``: duplicates matter.
 
-        If the rows come from a ``CountMatches``, that may lack what ``reader`` can measure.
+        A ``CountMatches`` may omit the columns whose aggregates in ``reader`` it can compute.
         """
         chain: list[p.Step] = []
         needs: list[Names] = []  # of the rows that each step gives
@@ -353,7 +354,8 @@ def _run_of(gathered: Gathered, run: Sequence[p.Step], asked: _Asked, place: _Pl
     links = [link for link in pattern.links if link.relationship in needed]
     if needed & gathered.columns - {*pattern.nodes, *(link.relationship for link in links)}:
         return None
-    if len(pattern.links) == 1 and (links or pattern.links[0].tests):  # each is looked at anyway
+    # each relationship is read anyway
+    if len(pattern.links) == 1 and (links or pattern.links[0].tests):
         return None
     if (degree := _as_degree(gathered, run[0], needed)) is not None:
         return _Run(run, degree, {})
@@ -426,7 +428,7 @@ def _as_degree(gathered: Gathered, first: p.Step, needed: Names) -> p.Degree | N
 
 
 def _of_degree(step: p.RollUp | p.SemiApply, degree: p.Degree) -> p.Plan:
-    """What a step does whose inner plan is one degree, without an inner plan."""
+    """Replace a step whose inner plan is a single ``Degree`` by steps without an inner plan."""
     if isinstance(step, p.SemiApply) and not step.negated:
         return degree
     count, degree = s.Variable(degree.name), replace(degree, every=True)
@@ -497,7 +499,7 @@ def _passing(step: p.Step, name: str | None) -> p.Step:
 
 
 def _trimmed(step: p.Step, needed: Names, counts: bool) -> p.Step | None:
-    """A step that hands on only what is needed; None if its reader would not notice it."""
+    """Trim a step to the ``needed`` columns; None if the step can be dropped."""
     if isinstance(step, p.Project):
         items = [
             item for item in step.items if item[0] in needed or type(item[1]) is not s.Variable

@@ -41,7 +41,7 @@ _Identities = dict[str, str | None]
 
 _SCANS = (p.AllNodesScan, p.NodeLabelScan, p.RelationshipScan)
 _LOOKUPS = (p.IndexIn, p.IndexRange, p.IndexSeek)
-# What may stand below the first scan, and so runs whole in each part.
+# The steps allowed below the first scan. Every part runs them in full.
 _CHEAP = (p.Extend, p.Filter, p.Project, p.Prune, p.Unwind)
 # The steps that share no work between their input rows.
 _LINEAR: tuple[type, ...] = (*_CHEAP, p.Aggregation, p.Argument, p.Distinct, p.Limit, p.Sort, p.Top)
@@ -66,8 +66,8 @@ def is_row_by_row(plan: p.Plan) -> bool:
 def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     """A pure plan with a ``Gather`` wherever it can have one.
 
-    A UNION has some only below a step that needs all rows. Otherwise a later branch could not go
-    back to one piece, since rows have left.
+    A UNION is divided only below a step that needs all rows. Otherwise a later branch could not
+    fall back to a serial run, since rows have already been returned.
     """
     leaf, chain = split_chain(plan)
     if isinstance(leaf, p.Union):

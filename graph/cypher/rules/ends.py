@@ -33,7 +33,7 @@ from rayft.graph.cypher.syntax.variables import Names
 
 __all__ = ["ends"]
 
-# Shorter chains have few duplicates to drop, and so have those of fewer expected walks for a row.
+# The minimum hops, and estimated walks per input row. Smaller chains have few duplicates to drop.
 _HOPS_MIN = 3
 _WALKS_MIN = 2_000
 _ROW_WISE = (p.Filter, p.Extend, p.Project, p.Prune)

@@ -45,7 +45,7 @@ __all__ = ["index_order"]
 
 # Steps whose rows each come from one input row, in no certain order.
 _ROW_WISE = (p.Apply, p.Optional, p.Repeat, p.ShortestPath, p.VariableExpand)
-# These hold something for all their input, so they cannot run chunk by chunk.
+# These steps keep state across their whole input, so they cannot run chunk by chunk.
 _SPANNING = (p.Cartesian, p.Distinct, p.HashJoin)
 # Where duplicates do not matter, ``ends.py`` does better than to walk longer chains.
 _PLAIN_EXPANSIONS_MAX = 2
@@ -135,7 +135,7 @@ class _Rule:
     def _ordered(
         self, plan: p.Plan, order: Order, *, limited: bool, extreme: bool = False
     ) -> tuple[p.Plan, int]:
-        """The same rows, and by how many values of ``order`` they are sorted; maybe by none."""
+        """A plan for the same rows, and the number of leading ``order`` keys that sort it."""
         trace = _traced(plan, order, self.statistics if limited else None)
         if trace is None or (not trace.plain and (extreme or not limited)) or has_state(plan):
             return plan, 0

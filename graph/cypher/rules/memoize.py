@@ -52,7 +52,7 @@ __all__ = ["memoize"]
 
 # In a smaller graph no branch takes long.
 _ENTITIES_MIN = 2_000
-# The rows that a branch must handle for an input row, and for each row that it gives.
+# The minimum number of rows that a branch must process per input row, and per output row.
 _WORK_MIN, _GAIN_MIN = 8.0, 3.0
 # A first step with less work leads to the node at which the work begins, which repeats more often.
 _FIRST_WORK_MIN = 2.0
@@ -60,7 +60,7 @@ _FIRST_WORK_MIN = 2.0
 _SEARCH_WORK = 4.0
 # If the first row is enough, stopping early beats finishing a branch with more rows than this.
 _FEW_ROWS = 16.0
-# Nodes with no more relationships in the mean count as having one.
+# Nodes up to this mean degree are treated as having a single relationship.
 _ONE_DEGREE_MAX = 1.5
 _STEPS_MAX = 16
 _JOINS = (p.Apply, p.Optional, p.RollUp, p.SemiApply)

@@ -5,8 +5,8 @@ leaf and from the filters above it, which all stay. An OR narrows the range to t
 branches. That serves the two usual forms of paging by key, ``a > $x OR (a = $x AND b > $y)`` and
 ``$x IS NULL OR a > $x``.
 
-A lookup is only ever replaced by one that asks for at least as much. A scan is replaced unless a
-filter is likely to leave so few rows that finding them by a scan and sorting them is cheaper.
+A lookup is replaced only by one that enforces at least the same conditions. A scan is replaced
+unless a selective filter is likely to make scanning and sorting cheaper.
 """
 
 from __future__ import annotations
@@ -37,13 +37,13 @@ OrderedLeaf = p.IndexRange | p.IndexSeek | p.NodeLabelScan | p.RelationshipScan
 
 # An OR with more branches is left to its filter.
 _BRANCHES_MAX = 8
-# Below DISTINCT, an index with more entries for each key is walked too far for each row it gives.
+# Below DISTINCT, an ordered scan reads too much per output row if keys have more entries than this.
 _DISTINCT_ENTRIES_MAX = 64
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """What is asked of a leaf.
+    """The order, filters and limits that the plan above requires of a leaf.
 
     Attributes:
         order: the keys to sort by, each with whether it descends; None stands for any other value.

@@ -1,9 +1,9 @@
 """Whether a plan gives the same rows in the same order, however its first scan is cut.
 
-Many steps order their rows by the chunks that they get: OPTIONAL MATCH, for one, puts the rows
-without a match last in each. Parts have other chunks than one piece. So a read is divided unasked
-only if all steps keep the order of their input, or if a later step makes that order irrelevant: an
-aggregation to one row, or an ORDER BY that leaves no ties between different rows.
+The row order of many steps depends on chunk boundaries: OPTIONAL MATCH, for example, puts the
+unmatched rows last in each chunk. Parallel and serial runs have different chunks. So a read is
+divided automatically only if all steps keep the order of their input, or if a later step makes that
+order irrelevant: an aggregation to one row, or an ORDER BY without ties between different rows.
 
 Sums of floats depend on the order, too. Types are not known here, so a run refuses those.
 """
@@ -29,7 +29,7 @@ _CHOOSING = (p.SelectPaths, p.ShortestPath)
 
 
 class _OrderShows(Exception):
-    """The order of some rows decides on a value, or on which rows there are."""
+    """Raised when the order of rows affects a value, or which rows are returned."""
 
 
 def is_repeatable(plan: p.Plan) -> bool:
@@ -40,7 +40,7 @@ def is_repeatable(plan: p.Plan) -> bool:
 
 
 def _order(step: p.Plan) -> tuple[bool, Key]:
-    """Whether the rows of a plan have one order, and if they have not, their key."""
+    """Whether a plan's row order is deterministic, and the key of its rows in case it is not."""
     below = getattr(step, "input", None)
     inner = [_order(child)[0] for child in p.children(step) if child is not below]
     if isinstance(step, _CHOOSING) or (getattr(step, "mode", "") == "collect" and not all(inner)):

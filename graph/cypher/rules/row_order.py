@@ -13,18 +13,18 @@ finds what earlier rows created. So the rows may run together if
 * what one write does is neither read nor overwritten by anything else in the inner plan, and
 * each write gets its rows in the order of the outer rows.
 
-What a row has just created is its own until another row finds it. So its properties count as a part
-of its creation, and a MERGE of a relationship to it reads nothing of other rows. Two MERGEs of a
-node by the same labels and keys give the same in any order, if equal values are also the same: a
-guard makes sure that there is no 1.0 beside a 1.
+An entity that a row has just created is private to it until another row finds it. So setting its
+properties counts as part of its creation, and a MERGE of a relationship to it reads nothing from
+other rows. Two MERGEs of a node by the same labels and keys commute if equal values are also
+identical: a guard ensures that 1.0 does not occur beside 1.
 
 A uniqueness constraint sees the values of all rows, also one that each row holds only for a while.
 So these exceptions do not apply where a row may replace a value that it has written.
 
-What a node reads and a write does is defined in ``algebra/effects.py``. ``SET n += row`` is the
-exception: its keys are in the data. So it gets a *guard*, which looks at the maps of a chunk before
-it runs: none may have a key that anybody else looks at, unless ``n`` was found by it with the same
-value.
+``algebra/effects.py`` defines the reads and writes of each plan node. ``SET n += row`` is the
+exception, because its keys are in the data. It gets a *guard*, which checks the maps of a chunk
+before the chunk runs. No map may have a key that another step uses, unless ``n`` was found by that
+key with the same value.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["row_order"]
 
-# What finds nodes by themselves, and what may stand around it in ``_deletes_what_it_finds``.
+# The scans and lookups, and the other steps that ``_deletes_what_it_finds`` allows.
 _FINDERS = (p.AllNodesScan, p.IndexIn, p.IndexRange, p.IndexSeek, p.IdSeek, p.NodeLabelScan)
 _PASSES_ON = (p.Argument, p.Filter, p.Prune, p.RowOrder)
 _EXACT = s.ValueType((s.TypeName("INTEGER"), s.TypeName("STRING"), s.TypeName("BOOLEAN")))
@@ -207,7 +207,7 @@ class _Judge:
         self._merges = {id(node): self._merged_by(node) for node in self.nodes}
 
     def guards(self) -> tuple[p.Guard, ...] | None:
-        """What must hold for a chunk to run at once; ``None`` if no chunk may."""
+        """The guards under which a chunk may run as a batch; ``None`` if no chunk may."""
         if self._deletes_what_it_finds():
             return ()
         if _replaces(self.nodes):
@@ -231,9 +231,9 @@ class _Judge:
         return (*found, *exact) if len(found) < 2 else None
 
     def _deletes_what_it_finds(self) -> bool:
-        """Whether all that is done is to find nodes, one by one, and to delete these.
+        """Whether the inner plan only finds entities by one scan or lookup, and deletes them.
 
-        What an earlier row has deleted a later one does not find, or would delete anyway.
+        If an earlier row deletes an entity, a later row that matches it would delete it anyway.
         """
         delete, *others = self.nodes
         finders = [node for node in others if isinstance(node, _FINDERS)]

@@ -36,7 +36,8 @@ from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["separate_aggregates"]
 
-# Fewer rows are sooner aggregated together, and so are those that a part shrinks by less.
+# The minimum number of input rows, and the minimum factor by which each part must reduce them.
+# Otherwise a single aggregation is faster.
 _ROWS_MIN = 50_000
 _GAIN_MIN = 4
 

@@ -53,7 +53,7 @@ from rayft.graph.cypher.plan.walk import stacked, steps_of
 from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Parameter, Variable
 
 __all__ = ["limit_early", "rows_wanted", "top", "top_below_joins"]
-# Fewer rows are sooner extended than sorted twice.
+# With fewer rows than this, joining them all is faster than sorting twice.
 _ROWS_MIN = 32
 
 

@@ -97,5 +97,5 @@ def plan_pieces(
 
 
 def _kind(kind: Kind | None) -> Kind | None:
-    """What a held column certainly is: the planner's other kinds say less than that."""
+    """The kind of a column between pieces. Only the planner's entity kinds are exact."""
     return kind if kind is Kind.NODE or kind is Kind.RELATIONSHIP else None

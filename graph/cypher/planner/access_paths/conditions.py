@@ -1,4 +1,4 @@
-"""What some predicates say about one variable, in the terms in which it can be looked up.
+"""Extracts from predicates the conditions by which one variable can be looked up.
 
 Each comparison is read once, from both of its sides. Lookups by id or index, ordered scans and the
 hints of plain scans all ask here.

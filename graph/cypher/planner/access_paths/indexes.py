@@ -43,7 +43,7 @@ from rayft.graph.cypher.syntax.variables import all_of, free_variables
 __all__ = ["IN_ROWS", "AccessPath", "index_paths", "list_length", "measured_range"]
 
 IN_ROWS = 5.0  # members expected of a list whose length is not known
-_WIDER = 1.01  # of two indexes that find the same, the narrower one or a range index is taken
+_WIDER = 1.01  # breaks ties between indexes in favour of the narrower one, or a range index
 _BOUNDED_SHARES = (1.0, 0.3, 0.1)  # of a range with unknown values, by the number of its bounds
 # Fewer entries say nothing about those that a statement may add, so their ranges are guessed.
 _COUNTED_ENTRIES_MIN = 100
@@ -85,7 +85,7 @@ class AccessPath:
         return self.answers(test) or any(link in self.implied for link in links_of(test))
 
     def needs(self, bound: Set[str]) -> bool:
-        """Whether what it finds may differ between rows with the variables ``bound``."""
+        """Whether the result may differ between input rows with the variables ``bound``."""
         leaf = self.leaf
         named = not bound.isdisjoint(free_variables(leaf))
         parts = leaf.parts if isinstance(leaf, p.AccessUnion) else (leaf,)

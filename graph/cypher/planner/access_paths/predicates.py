@@ -24,7 +24,7 @@ _PROPERTIES_MAX = 8
 
 
 def members_of(value: s.Expression) -> s.Expression:
-    """The different values for which ``x IN value`` holds; what is no list counts as one."""
+    """The distinct values for which ``x IN value`` holds. A non-list counts as a single member."""
     return s.FunctionCall("coll.distinct", (s.Binary("+", s.ListLiteral(()), value),))
 
 
@@ -59,7 +59,7 @@ def _factored(predicate: s.Expression) -> list[s.Expression]:
 
 
 def _common_factors(predicate: s.Expression) -> list[s.Expression]:
-    """What all branches of an OR require, then the rest: as ``property IN list`` if it can be."""
+    """Factor out the conjuncts common to all branches of an OR. The rest may become an IN test."""
     parts = [conjuncts(part) for part in junction_operands(predicate, "OR")]
     common = [test for test in parts[0] if all(test in part for part in parts[1:])]
     left = [[test for test in part if test not in common] for part in parts]

@@ -28,7 +28,7 @@ __all__ = ["optimized"]
 
 # A longer pipeline is a script. It gets only the pushdown, so that planning takes linear time.
 _OPERATORS_MAX = 192
-# What follows the one MATCH of most small statements. They have nothing to rewrite.
+# Most small statements have these operators after a single MATCH, and need no rewrite.
 _PLAIN_RESULTS = ([Projecting], [Grouping], [Mutation], [Mutation, Projecting])
 
 

@@ -1,4 +1,4 @@
-"""How many rows a step of a pattern is expected to give, by what the pattern says of its nodes."""
+"""Cardinality estimates for the steps of a pattern."""
 
 from __future__ import annotations
 
@@ -59,12 +59,12 @@ class Estimates:
             self.tests.setdefault(min(variables), []).append(test)
 
     def label(self, name: str) -> str | None:
-        """The label that says most about a node."""
+        """The most selective label of a node."""
         labels = sorted(self.labels.get(name, ()))
         return min(labels, key=self.statistics.label_count, default=None)
 
     def nodes(self, name: str) -> float:
-        """How many nodes a variable could be."""
+        """The number of candidate nodes for a variable."""
         label = self.label(name)
         count = self.statistics.nodes if label is None else self.statistics.label_count(label)
         return max(float(count), 1.0)
@@ -143,7 +143,7 @@ class Estimates:
         return self.fan_out(edge, edge.left) / self.nodes(edge.right)
 
     def share(self, predicate: s.Expression, reached: Reached) -> float:
-        """The share of rows that a predicate lets through."""
+        """The selectivity of a predicate: the estimated share of rows that pass."""
         match predicate:
             case s.HasLabels(s.Variable(name), labels) if name in reached:
                 return prod(self.statistics.share(*reached[name], label) for label in labels)

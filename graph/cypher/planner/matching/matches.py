@@ -26,10 +26,10 @@ _MANY_ROWS = 10
 def apart_from_rows(
     clause: Match, names: Set[str], rows: float
 ) -> tuple[list[Expression], list[Expression]] | None:
-    """The conditions of a MATCH whose paths can be found once for all of ``rows`` before it.
+    """Split the conditions of a MATCH whose paths can be found once for all input ``rows``.
 
-    They are those for the search, and those for later, which use ``names``: the variables of the
-    rows. None: the rows say where to search.
+    Returns the conditions for the search, and those to test afterwards, which use the input
+    variables ``names``. Returns None if the search must run for each row.
     """
     if free_variables(clause.patterns) & names:
         return None
@@ -48,7 +48,7 @@ def apart_from_rows(
 def _with_guards_kept(
     clause: Match, of_rows: list[Expression]
 ) -> tuple[list[Expression], list[Expression]]:
-    """Split the conditions. A test of nodes that one ``of_rows`` may guard fails only after it."""
+    """Split the conditions, deferring the errors of node tests that ``of_rows`` may guard."""
     types, own, later = pattern_types(clause.patterns), list[Expression](), list[Expression]()
     for test in conjuncts(clause.where):
         is_of_nodes = all(types.get(name) == NODE for name in free_variables(test))

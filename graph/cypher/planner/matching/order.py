@@ -16,7 +16,7 @@ from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph
 
 __all__ = ["best_order"]
 
-# Sets of bound nodes that are looked at; beyond that, the cheapest beginning found is taken.
+# The maximum number of sets of bound nodes to explore. After that, the cheapest prefix is used.
 _STATES_MAX = 128
 # In longer patterns the next relationship is the one with the fewest rows.
 _EDGES_MAX = 12

@@ -113,7 +113,7 @@ def plan_selected(
 
 
 def _repeated_parts(pattern: s.PathPattern) -> tuple[tuple[int, int], ...]:
-    """The lengths that ``SelectPaths`` reckons with."""
+    """The value of ``SelectPaths.parts`` for a pattern."""
     # A search is not limited, and may find a path without relationships.
     listed = [step for step in pattern.relationships if not getattr(step, "search", None)]
     repeated = [repetition(step) for step in listed if step.hops is not None]

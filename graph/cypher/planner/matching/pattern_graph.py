@@ -51,14 +51,14 @@ class Edge:
     many: bool = False
     minimum: int = 1
     maximum: int | None = 1
-    # What each step of several must satisfy; see ``plan.searches``.
+    # The predicate on each step of a variable-length edge; see ``plan.searches``.
     test: s.Expression | None = None
     weight: s.Expression | None = None
     search: s.PathSearch | None = None
     path: str | None = None
-    # What is repeated, if it is more than a relationship whose steps a test can judge.
+    # The repeated path, unless it is one relationship that ``test`` can check step by step.
     group: s.PathPattern | None = None
-    lists: tuple[str, ...] = ()  # the variables of that, which are lists outside of it
+    lists: tuple[str, ...] = ()  # the variables of ``group``, which are lists outside it
     selector: s.PathSelector | None = None
     mode: s.PathMode | None = None
     pair_test: s.Expression | None = None  # see ``plan.VariableExpand``
@@ -81,7 +81,7 @@ class Edge:
 
     @property
     def needs(self) -> frozenset[str]:
-        """What must be bound before this edge is followed, beside an end."""
+        """The variables that must be bound before this edge is followed, besides one end."""
         if self.group is not None:
             return free_variables(self.group) - frozenset(self.lists)
         if self.test is None and self.search is None:
@@ -95,7 +95,7 @@ class Edge:
 
     @property
     def searched(self) -> bool:
-        """Whether some paths are wanted and not all."""
+        """Whether the edge is a search for selected paths, such as the shortest."""
         return self.search is not None or self.selector is not None
 
     def overlaps(self, other: Edge) -> bool:
@@ -113,7 +113,7 @@ def of_step(function: s.Lambda) -> s.Expression:
 
 
 def step_test(path: s.PathPattern) -> s.Expression | None:
-    """What a repeated path of one relationship asks of each step."""
+    """The predicate on each step of a repeated path of one relationship."""
     parts: list[s.NodePattern | s.RelationshipPattern] = [*path.nodes, *path.singles]
     columns = [*zip(parts, (p.FROM, p.STEP, p.EDGE), strict=True)]
     left, right, own = (own_tests(part, column) for part, column in columns)
@@ -123,7 +123,7 @@ def step_test(path: s.PathPattern) -> s.Expression | None:
 
 
 def own_tests(part: s.NodePattern | s.RelationshipPattern, column: str) -> Iterator[s.Expression]:
-    """What the pattern of a node or relationship asks of the one in a column, but for types."""
+    """Yield the predicates of a node or relationship pattern on ``column``, except its types."""
     if isinstance(part, s.NodePattern) and part.labels:
         yield s.HasLabels(s.Variable(column), part.labels, position=part.position)
     if part.test is not None:
@@ -139,8 +139,8 @@ def own_tests(part: s.NodePattern | s.RelationshipPattern, column: str) -> Itera
 
 
 def judged_by_steps(path: s.PathPattern) -> bool:
-    """Whether one step can tell whether it belongs to a quantified path: one relationship long,
-    with different nodes, and without patterns in its predicates."""
+    """Whether a quantified path can be tested step by step: it has one relationship, different end
+    variables, and no patterns in its predicates."""
     if len(path.relationships) != 1 or has_pattern(path):
         return False
     first, last = path.nodes
@@ -148,7 +148,7 @@ def judged_by_steps(path: s.PathPattern) -> bool:
 
 
 def narrows(predicate: s.Expression, edges: list[Edge]) -> bool:
-    """Whether the predicate only names types of a relationship, which then walks no others."""
+    """Narrow an edge's types by a predicate. Return whether that makes the predicate redundant."""
     if (named := label_test(predicate)) is None:
         return False
     edge = next((e for e in edges if e.variable == named[0]), None)
@@ -252,6 +252,6 @@ class PatternGraph:
         return PatternGraph(nodes, self.labels, edges, predicates=own)
 
     def discard(self, answered: Iterable[s.Expression]) -> None:
-        """Remove these very predicates."""
+        """Remove these predicates, compared by identity."""
         gone = set(map(id, answered))
         self.predicates = [t for t in self.predicates if id(t.expression) not in gone]

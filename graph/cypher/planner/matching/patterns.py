@@ -77,23 +77,24 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["PatternSolver", "plan_pattern"]
 
-# Nodes and relationships seen from one end in the time that a search between two nodes takes.
+# The cost of a search between two nodes, in entities visited by a search from one end.
 _SEARCH_ENTRIES = 10_000
-# If many rows search together: nodes reached from one end in the time that a pair of ends takes,
-# and nodes scanned in the time that one is reached.
+# For searches batched over many rows: the cost of one pair of ends, in nodes reached from one end,
+# and the cost of reaching one node, in nodes scanned.
 _PAIR_NODES = 4
 _SCANNED_NODES = 50
 
 
-# Starts whose whole cost is compared: the best few, if they give rows of like numbers.
+# The number of best starts whose total cost is compared, and the factor within which their row
+# estimates must lie.
 _STARTS_MAX = 4
 _ALIKE = 10.0
-# With more starts, those with long scans are not looked at.
+# With more starts than this, long scans with selective predicates are not considered.
 _COMPARED_MAX = 32
 
 # A lookup with at most this estimated number of rows is treated like one by a unique key.
 _SINGLE_ROWS = 1.5
-# Another way than the plain one is taken if it is expected to cost less by this factor.
+# An alternative replaces the default plan only if it is estimated to be cheaper by this factor.
 _CLEARLY = 2.0
 # A scan can stop at a LIMIT or give an order, so a semi-join must save much more.
 _SEMI_JOIN_GAIN = 4.0
@@ -103,7 +104,7 @@ _HASHED = 3.0
 _OUTER_ROWS = 10.0
 
 _SCANS = (p.AllNodesScan, p.NodeLabelScan, p.AccessUnion)
-# What one of all relationships of a type costs, if one that is found from a node costs 1.
+# The cost of a relationship in a scan by type, relative to one found by expanding a node.
 _SCANNED = 0.5
 # Costs of edges with nothing left to find: one that is bound, and those between two bound nodes.
 _BOUND, _BETWEEN, _PATHS_BETWEEN = -3.0, -2.0, -1.0
@@ -169,7 +170,7 @@ class PatternSolver:
             return
         free = free_variables(expression) & self.names
         if not free and is_random(expression):
-            free = self.names  # it is asked of each row, and not once before there are rows
+            free = self.names  # evaluate it for each row, and not once before the pattern
         self.graph.predicates.append(Predicate(expression, free))
         self.estimates.add_predicate(expression, free)
         if isinstance(expression, s.HasLabels) and isinstance(expression.subject, s.Variable):
@@ -409,7 +410,7 @@ class PatternSolver:
         self.solved.append(edge)
 
     def _lift_steps(self, edge: Edge) -> None:
-        """``COUNT { }`` and the like in what steps must satisfy are computed before, for a row."""
+        """Compute the subqueries of a step predicate, such as ``COUNT { }``, once per row."""
         if has_pattern(edge.weight) or named_in_patterns(edge.test) & {*p.STEP_COLUMNS}:
             raise CypherSemanticError(
                 "A pattern or subquery about the steps of a path cannot stand inside the path:"
@@ -424,7 +425,7 @@ class PatternSolver:
         step = replace(step, many=edge.many, minimum=edge.minimum, maximum=edge.maximum)
         self._put(step, self.plan.rows)
         if edge.test is not None:
-            # A list that is bound already: what each step must satisfy is asked of its elements.
+            # The list is already bound, so the step predicate is tested on its elements.
             self._filter(s.Quantifier("all", p.EDGE, s.Variable(edge.variable), edge.test))
         self._differ(edge)
 
@@ -445,7 +446,7 @@ class PatternSolver:
                 self.plan = p.Filter(self.plan, test, rows=self.plan.rows)
 
     def _search(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
-        """Follow an edge of which some paths are wanted and not all."""
+        """Plan an edge that is a search for selected paths, such as the shortest."""
         step = p.ShortestPath(
             self.plan,
             edge.left,
@@ -529,7 +530,7 @@ class PatternSolver:
     def _next_start(self) -> AccessPath | None:
         starts = self._starts(self.names)
         if any(path.seek and path.rows <= _SINGLE_ROWS for path in starts):
-            # A scan of nothing may grow long while the statement writes, and a lookup does not.
+            # An empty scan may become long while the statement writes, and a lookup does not.
             starts = [path for path in starts if path.seek or path.rows >= 1]
         best = (ranked := sorted(starts, key=self._rows_of))[:_STARTS_MAX]
         few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
@@ -581,7 +582,7 @@ class PatternSolver:
         return best
 
     def _cost_from(self, start: AccessPath) -> float:
-        """The cost of the pattern, for each row so far, if it goes on there."""
+        """The cost of the rest of the pattern per input row, if it continues at ``start``."""
         found = {start.variable}
         cost = self._rows_of(start)
         kept = self._kept(start) * cost / start.rows if start.rows else 0.0
@@ -644,7 +645,7 @@ class PatternSolver:
                 nodes += kept * self.estimates.fan_out(edge, start.variable) / _SCANNED
             tests = self.graph.about(edge.variable)
             left = count * prod(self.estimates.share(test, {}) for test in tests)
-            # Where predicates leave few rows of one of the two, what follows may speak for that.
+            # If either start has selective predicates, include the cost of the later steps.
             if left * _ALIKE < count and left < kept:
                 onward = left * self._cost_of({*edge.parts})
                 nodes = max(nodes, self._cost_from(start) / _CLEARLY - onward)

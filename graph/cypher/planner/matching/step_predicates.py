@@ -160,7 +160,7 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
 def _inner_tests(
     test: s.Expression, paths: list[_Lists], column: str, end: str
 ) -> list[s.Expression]:
-    """What a quantifier over the nodes between a path's ends asks of a step's ``column``."""
+    """The tests on a step's ``column`` implied by a quantifier over a path's inner nodes."""
     match test:
         case s.Quantifier(
             "all",
@@ -187,7 +187,7 @@ def _prefix_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
 
 
 def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
-    """What a quantifier over all places in the lists asks of each two consecutive elements."""
+    """The tests on consecutive elements implied by a quantifier over all list positions."""
     match test:
         case s.Quantifier("all", name, s.FunctionCall("range", (s.Literal(int(low)), last))):
             size, high = _shifted(last)
@@ -215,7 +215,7 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
 
 
 def _shifted(value: s.Expression) -> tuple[s.Expression, int]:
-    """A value as another one and the integer that is added to it."""
+    """Split an expression into a base and a constant integer offset."""
     match value:
         case s.Binary("+" | "-" as sign, left, s.Literal(int(number))):
             return left, number if sign == "+" else -number
@@ -223,7 +223,7 @@ def _shifted(value: s.Expression) -> tuple[s.Expression, int]:
 
 
 def _source(listed: s.Expression) -> s.Expression:
-    """The list of which a list has a value for each element."""
+    """The source of a comprehension without a filter; any other expression unchanged."""
     if isinstance(listed, s.ListComprehension) and listed.predicate is None:
         return listed.source
     return listed

@@ -1,4 +1,4 @@
-"""The conditions above a listing or a search that tell it where it need not go.
+"""Copies conditions from later steps into a path listing or search, so that it can prune.
 
 The conditions stay where they are. The listing gets a copy, and ignores it if it raises an error.
 """
@@ -71,7 +71,7 @@ def with_bounds(step: p.ShortestPath, readers: Sequence[p.Plan]) -> p.ShortestPa
 
 
 def _is_plain(step: p.Plan) -> bool:
-    """Whether nobody can tell that a step has not seen a row which is dropped later."""
+    """Whether a row that is dropped later can skip this step without any visible effect."""
     return is_row_wise(step) and not is_random_step(step) and not asserts(own_parts(step))
 
 

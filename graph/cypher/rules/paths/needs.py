@@ -59,7 +59,7 @@ class PathNeeds:
 
 
 def needs_of(uses: PathUses) -> PathNeeds | None:
-    """What readers need that end with their consumer. None means the paths themselves."""
+    """The needs of readers that end with their consumer; None if they need the paths themselves."""
     consumer = uses.bare[-1]
     if uses.reads_path or not isinstance(consumer, (p.Aggregation, p.Distinct)):
         return None
@@ -227,7 +227,7 @@ def _is_number(value: s.Expression) -> bool:
 def _settled(
     folds: dict[str, p.PathFold], requests: _Requests, *, counts: bool
 ) -> dict[str, Wanted]:
-    """The one thing that is wanted of each column with a fold."""
+    """Reduce the requests for each fold column to a single ``Wanted``."""
     wanted = {}
     for name, fold in folds.items():
         asked = {each for each, _ in requests.setdefault(name, set())}

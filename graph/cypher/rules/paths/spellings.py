@@ -38,7 +38,7 @@ class PathList:
 
 
 class _Update(NamedTuple):
-    """What the body of a ``reduce`` does to its accumulator."""
+    """The operation that the body of a ``reduce`` applies to its accumulator."""
 
     operator: str
     operand: s.Expression

@@ -155,7 +155,7 @@ class PathUses:
         return item
 
     def _step_list(self, source: s.Expression) -> s.Expression | None:
-        """What UNWIND reads in place of a list along the path."""
+        """The expression that UNWIND reads in place of a list along the path, if there is one."""
         if isinstance(source, s.ListComprehension):
             inner = self._step_list(source.source)
             return inner and replace(source, source=inner)
