@@ -68,7 +68,7 @@ KEPT_CHARS_MAX = 16_384
 class Engine:
     """Prepares statements. Thread-safe."""
 
-    # Which statements run as generated functions; to be set before the first one.
+    # The policy for running statements as generated functions. Set it before the first statement.
     code_generation: Policy = ADAPTIVE
     # A user's procedure that may write can also be called where only reads are allowed. If there
     # is such a procedure, this is an engine in which it only reads. To be set before use, too.
@@ -86,15 +86,15 @@ class Engine:
         self._given = dict(procedures or {}), load
         self._procedures = LazyMapping(lambda: self._library[0])
         self._signatures = LazyMapping(lambda: self._library[1])
-        # One that is called like a later built-in function goes on working: in trees its name is in
-        # upper case, so that nothing that is known of the other is applied to it.
+        # A user function keeps working if a later release adds a built-in of the same name. Syntax
+        # trees have its name in upper case, so no assumption about the built-in applies.
         self._own_names = {n: n.upper() if n in arities() else n for n in self.user_functions}
         self._own = {self._own_names[name]: f for name, f in self.user_functions.items()}
         own = {n: (f.min_args, f.max_args) for n, f in self._own.items()}
         self._functions = LazyMapping(lambda: {**arities(), **own}, arities(libraries=False))
-        # Of Cypher, for statements that name none; empty: both. To be set before the first one.
+        # The Cypher version of statements that name none; empty accepts both. Set it before use.
         self.default_version = ""
-        # Whether those statements have Memgraph's meaning. To be set before the first one, too.
+        # Whether those statements have Memgraph's semantics. Set it before use.
         self.memgraph = False
         self._lock = threading.Lock()
         self._texts: OrderedDict[str, Prepared] = OrderedDict()
@@ -197,7 +197,7 @@ class Engine:
             procedures=self._signatures,
             literals=literals,
         )
-        shown_text = text if show is None else ""  # what SHOW becomes is not the client's own
+        shown_text = text if show is None else ""  # the client did not write SHOW's rewritten text
         shape = Shape(analysed, self._procedures, self._own, shown_text)
         if has_periodic_call(statement):
             shape.unfold = self._unfold
@@ -230,8 +230,8 @@ class Engine:
         """Prepare a SHOW command whose rows the caller knows.
 
         YIELD, WHERE and RETURN of the command are applied to ``rows``. ``shown`` are the columns to
-        give where YIELD does not say; none means all. Each row begins with the values of
-        ``earlier``: what commands before this one yielded.
+        return without a YIELD list; empty means all. Each row begins with the columns ``earlier``,
+        which preceding commands yielded.
 
         Raises:
             CypherError: YIELD names a column that is not among ``columns``.

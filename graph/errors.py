@@ -1,4 +1,4 @@
-"""What can go wrong in the engine, and whose fault it is.
+"""The engine's exception hierarchy.
 
 ::
 
@@ -47,9 +47,9 @@ __all__ = [
 
 
 class ErrorText(NamedTuple):
-    """A message that says, between its cause and its remedy, that nothing was done.
+    """An error message in three parts: the cause, the outcome (nothing was done) and the remedy.
 
-    That is true of one transaction. Whoever has committed others before it changes ``outcome``.
+    That holds for a single transaction. A caller that committed earlier ones changes ``outcome``.
     """
 
     cause: str
@@ -124,12 +124,12 @@ class ConstraintError(GraphError):
 class RequiredPropertyError(ConstraintError):
     """An entity lacks a property that a constraint requires, or has one of a wrong type.
 
-    It is the transaction's own doing: run again, it would fail again.
+    The transaction itself caused the violation, so a retry would fail again.
     """
 
 
 class ConnectedNodeError(ConstraintError):
-    """A transaction deletes a node and leaves relationships that it has."""
+    """A transaction deletes a node that still has relationships."""
 
 
 class SchemaError(GraphError):
@@ -151,7 +151,7 @@ class LimitError(GraphError):
 
 
 def too_large(message: str | ErrorText) -> LimitError:
-    """The error for a value beyond what any may hold: drivers need not try again."""
+    """The error for a value that exceeds a fixed size limit. Drivers need not retry."""
     return LimitError(message, code="Neo.ClientError.General.LimitReached")
 
 

@@ -26,7 +26,7 @@ _CHECKED_ROWS = 16
 
 
 class _Rows(list[Any]):
-    """A list whose loops look at the deadline now and then, because a row may be large."""
+    """A list that checks the deadline periodically during iteration, since rows may be large."""
 
     def __init__(self, rows: Iterable[Any], budget: Budget | None) -> None:
         super().__init__(rows)

@@ -1,7 +1,7 @@
 """Drives statements that commit as they go, such as ``CALL { } IN TRANSACTIONS``.
 
-``CALL { ... } IN TRANSACTIONS`` is several transactions, so the engine cannot run it by itself: it
-says what to run next, and is told what became of it::
+``CALL { ... } IN TRANSACTIONS`` is several transactions, so the engine cannot run it by itself. The
+caller asks for each step, runs it, and reports the outcome::
 
     run = BatchedStatement(prepared, parameters, now=now, random=random, limits=limits)
     while (step := run.next(committed_root)) is not None:
@@ -65,7 +65,7 @@ if TYPE_CHECKING:
 
 __all__ = ["BatchedStatement", "Step", "pieces_of"]
 
-# Rows of a batch where the statement does not say (as in Neo4j).
+# The default batch size in rows, as in Neo4j.
 _ROWS_DEFAULT = 1_000
 
 
@@ -107,7 +107,7 @@ def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
 class Step:
     """The next transaction of a batched statement. A ``final`` one gives its result.
 
-    A final step may only read; whoever runs it need not commit it then.
+    If the final step is read-only, the caller need not commit it.
     """
 
     prepared: Prepared
@@ -139,7 +139,7 @@ class _Rows:
 class BatchedStatement:
     """One run of a statement that commits as it goes. Used by one thread at a time.
 
-    ``batches`` counts what has been committed, ``steps`` what has been tried.
+    ``batches`` counts the committed batches, and ``steps`` the attempted transactions.
     """
 
     def __init__(
@@ -156,7 +156,7 @@ class BatchedStatement:
         self._parameters: Mapping[str, Any] = {**parameters, **prepared.literals}
         self._missing = prepared.shape.analysed.parameters - self._parameters.keys()
         self._inner_statement = partial(BatchedStatement, now=now, random=random, limits=limits)
-        self._inner: BatchedStatement | None = None  # of the periodic call that is being run
+        self._inner: BatchedStatement | None = None  # the statement of the running periodic call
         self._budget = Budget(limits)
         self._context = Context(
             Root.empty(), self._parameters, now, random, self._budget.check, self._budget
@@ -172,8 +172,8 @@ class BatchedStatement:
         self._held: list[Chunk] = []  # rows that the body has given
         self._source: _Rows | None = None
         self._body: PieceExecutable | None = None
-        self._argument = ONE_ROW  # rows of the batch at hand, or what the next piece begins with
-        self._stopped = False  # ON ERROR BREAK, and there was one
+        self._argument = ONE_ROW  # the input rows of the current batch or the next piece
+        self._stopped = False  # a batch has failed under ON ERROR BREAK
         self._size = 0
 
     @property
@@ -354,7 +354,7 @@ class BatchedStatement:
     def ended(self, error: GraphError) -> GraphError:
         """The error that ends a statement whose batches were committed one by one.
 
-        It says in Neo4j's words how many stay.
+        The message gives the number of committed transactions, in Neo4j's wording.
         """
         message = error.message
         if self.batches and (parts := error.parts) is not None:
@@ -372,14 +372,14 @@ class BatchedStatement:
         return result
 
     def notifications(self, root: Root) -> tuple[Notification, ...]:
-        """What the client should know of the statement, judged by the graph as it is now."""
+        """The statement's notifications, based on the current state of the graph."""
         seen = self._seen(lambda: root)
         return notifications_of(self._prepared, seen) if self._prepared.shape.remarks else ()
 
     # ----------------------------------------------------------------- rows for what follows
 
     def _keep_nulls(self, batches: InTransactions, status: dict[str, Any]) -> None:
-        """Pass on the input rows of a failed batch, with nulls for what it would have given."""
+        """Pass on the input rows of a failed batch, with nulls in the body's output columns."""
         assert self._body is not None
         columns = dict(self._argument.columns)
         for name, kind in self._body.nulls:
@@ -389,7 +389,7 @@ class BatchedStatement:
 
     def _keep(self, chunk: Chunk, batches: InTransactions, status: dict[str, Any]) -> None:
         if not self._pieces[self._at + 1].piece.clauses and self._at + 2 == len(self._pieces):
-            return  # nobody asks for them
+            return  # no later clause uses the rows
         if batches.status is not None:
             column = Vector.objects([status] * chunk.length)
             chunk = Chunk({**chunk.columns, batches.status: column}, chunk.length)
@@ -406,7 +406,7 @@ class BatchedStatement:
 def _status(
     started: bool, committed: bool, name: str | None, message: str | None
 ) -> dict[str, Any]:
-    """What REPORT STATUS shows."""
+    """Build the map that REPORT STATUS returns."""
     return {
         "started": started,
         "committed": committed,

@@ -1,4 +1,4 @@
-"""A table whose entries are loaded when they are first needed, so that programs start sooner."""
+"""A mapping that loads its entries on first use, to reduce start-up time."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ V = TypeVar("V")
 
 
 class LazyMapping(Mapping[str, V]):
-    """The mapping that ``load`` returns. Keys of its part ``at_hand`` are found without loading.
+    """The mapping that ``load`` returns. Keys in its subset ``at_hand`` need no loading.
 
-    Threads may share it. Then ``load`` may be called more than once.
+    Threads may share the mapping, in which case ``load`` may be called more than once.
     """
 
     def __init__(

@@ -46,7 +46,7 @@ LIST_LENGTH_MAX = 8 * 1024 * 1024
 NESTED_LEVELS_MAX = 32
 NESTED_MEMBERS_MAX = 256 * 1024
 
-# Of the change log, uncompressed: every server has it in memory, and writes it with each snapshot.
+# The uncompressed size of the change log. Each server holds it in memory and in each snapshot.
 CHANGE_LOG_BYTES_MAX = 512 * 1024 * 1024
 
 INDEXES_MAX = 4_096
@@ -54,7 +54,7 @@ INDEX_PROPERTIES_MAX = 16
 
 # Each write asks every trigger of its database whether it fires.
 TRIGGERS_MAX = 100
-# Of a trigger's name, statement and parameters. The engine keeps the plan of such a text.
+# The length of a trigger's name, statement and parameters. Plans of such texts are still cached.
 TRIGGER_CHARS_MAX = 16_000
 
 # One transaction: larger imports come in batches, so that a log entry can be sent and applied
@@ -63,7 +63,7 @@ WRITE_SET_OPERATIONS_MAX = 8 * 1024 * 1024
 WRITE_SET_BYTES_MAX = 1024 * 1024 * 1024
 OPERATION_ROWS_MAX = 16 * 1024 * 1024
 
-# What a reader of a snapshot image must be ready to hold at once: 4,096 values of one column.
+# The most that a snapshot reader must hold in memory at once: 4,096 values of one column.
 SNAPSHOT_SECTION_BYTES_MAX = 16 * 1024 * 1024 * 1024
 
 # Each step of a plan knows the columns of its rows, so planning may take time and memory that grow

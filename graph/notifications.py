@@ -1,9 +1,8 @@
-"""What a client should know about a query that was carried out: a costly plan, a name that nothing
-has, an old way of writing.
+"""Notifications about a successful query: a costly plan, an unknown name, deprecated syntax.
 
 A notification is no error: the answer is right. ``code``, ``title``, ``category`` and the rest are
-Neo4j's, because programs filter by them; see https://neo4j.com/docs/status-codes/current/. How they
-travel is Bolt's affair, and where they come from that of ``rayft.graph.cypher.analysis.remarks``.
+Neo4j's, because programs filter by them; see https://neo4j.com/docs/status-codes/current/. The Bolt
+layer sends notifications, and they originate in ``rayft.graph.cypher.analysis.remarks``.
 """
 
 from __future__ import annotations
@@ -97,7 +96,7 @@ NO_DIMENSIONS = Notification(
 )
 
 
-# It comes from the encoding of an answer, and not from a query.
+# This notification arises while a result is encoded, not while the query runs.
 UNKNOWN_TYPE = Notification(
     "Request.UnsupportedType",
     "The result has a value that this client does not know.",

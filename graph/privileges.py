@@ -39,7 +39,7 @@ LOCK_KEY = "\x01lock"
 
 
 class Action(Enum):
-    """What a privilege is about. The values are the words of GRANT."""
+    """The action that a privilege controls. The values are the keywords of GRANT."""
 
     TRAVERSE = "TRAVERSE"
     READ = "READ"
@@ -66,7 +66,7 @@ class Privilege(NamedTuple):
     """One grant or denial."""
 
     action: Action
-    of_nodes: bool  # or of relationships
+    of_nodes: bool  # False: the privilege is on relationships
     name: str | None = None  # the label or type; None: all
     key: str | None = None  # for READ and SET PROPERTY; None: all
     denied: bool = False
@@ -110,7 +110,7 @@ _Given = tuple[Privilege, PropertyCondition | None]
 
 @dataclass(frozen=True)
 class Rule:
-    """For which nodes, or relationships, one action is allowed."""
+    """Defines the nodes or relationships on which one action is allowed."""
 
     granted: frozenset[str] | None  # labels or types; None: all
     denied: frozenset[str]

@@ -53,7 +53,7 @@ class PropertyCondition(NamedTuple):
 
 
 def operand_of(value: Any) -> str:
-    """Encode a constant. Unlike the value, the text is hashable, and tells 1 from true."""
+    """Encode a constant. Unlike the value, the text is hashable, and distinguishes 1 from true."""
     from rayft.graph.storage.base.value_codec import encode_value
 
     return encode_value(value).hex()

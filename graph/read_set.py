@@ -1,21 +1,22 @@
 """The read set of a statement: the part of the graph on which its outcome can depend.
 
-It is found from the text, and so also covers entities that are not there yet (phantoms). If
-no write *disturbs* it while the statement runs, the statement would have done the same at its end
-as at its beginning. What the statement writes counts as read, so writes that do not disturb it
-change other cells than it does.
+The read set is derived from the statement's text, so it also covers entities that do not exist yet
+(phantoms). If no concurrent write *disturbs* the read set, the statement would have the same
+outcome at its end time as at its start. The statement's writes count as reads, so a write that does
+not disturb it changes different cells.
 
-A statement comes by entities through its patterns:
+A statement reaches entities through its patterns:
 
 * A pattern with a relationship sees the relationships of its types, and the nodes that have one.
 * Another pattern sees the nodes with its label, or all nodes if it has none.
 * A batch of ``CALL { } IN TRANSACTIONS`` also sees the nodes and relationships in its rows.
 
-Of those it reads the labels, and the properties that it names. The answer may be too large, never
-too small: a procedure, a user's function and any syntax that is not listed here read everything.
+The statement reads those entities' labels, and the properties that it names. The read set may be
+too large, but never too small: a procedure, a user's function and any syntax that is not listed
+here read everything.
 
-The procedures of ``gds`` are the exception. They work on a picture of an earlier moment, so no
-write disturbs them, or a statement that writes through them alone.
+The procedures of ``gds`` are the exception. They work on an earlier snapshot, so no write disturbs
+them, or a statement that writes through them alone.
 """
 
 from __future__ import annotations
@@ -109,7 +110,7 @@ _TRANSPARENT = frozenset(
 # The procedures that do not look at the graph.
 _WITHOUT_READS = (LOAD_CSV, "apoc.util.sleep")
 _SCALARS = frozenset({type(None), bool, int, float, str})
-# The entities in so many cells of a batch's rows are listed, which holds up other writes.
+# The maximum number of cells of a batch to search for entities. The search blocks other writes.
 _LISTED_CELLS_MAX = 200_000
 _NAMED_KEY = (s.Property, s.SetProperty, s.RemoveProperty)
 _ANY_KEY = (s.AddToMap, s.Index, s.SetProperties, s.SetDynamicProperty, s.RemoveDynamicProperty)
@@ -123,13 +124,13 @@ class ReadSet:
     """
 
     everything: bool = False
-    labels: Names = field(default_factory=set)  # it sees all nodes with one of these
-    types: Names = field(default_factory=set)  # and all these relationships, with their ends
+    labels: Names = field(default_factory=set)  # the statement sees all nodes with these labels
+    types: Names = field(default_factory=set)  # it sees these types' relationships and their ends
     keys: Names = field(default_factory=set)  # the properties that it reads or writes
-    given: bool = False  # it begins with rows, which may hold any entity that exists
-    nodes: set[int] = field(default_factory=set)  # or with rows that hold only these
-    relationships: set[int] = field(default_factory=set)  # and these, whose ends it sees, too
-    deletes: bool = False  # so it depends on all relationships of the nodes that it sees
+    given: bool = False  # it has input rows that may hold any existing entity
+    nodes: set[int] = field(default_factory=set)  # the nodes in its input rows, if known
+    relationships: set[int] = field(default_factory=set)  # the same; it also sees their ends
+    deletes: bool = False  # if so, it depends on all relationships of the nodes that it sees
     mentioned: Names = field(default_factory=set)  # the labels and types in all its patterns
 
     def resembles(self, other: ReadSet) -> bool:
@@ -146,7 +147,7 @@ class ReadSet:
     def is_disturbed_by(self, write_set: w.WriteSet, start: Root) -> bool:
         """Whether a write may change the outcome of the statement, which began on ``start``.
 
-        No write since ``start`` may have disturbed it.
+        Precondition: no earlier write since ``start`` has disturbed the read set.
         """
         if write_set.has_schema or (write_set.triggers and write_set.defines_triggers):
             return True
@@ -215,7 +216,7 @@ def _has_one_of(listed: set[int], ids: IntArray) -> bool:
 def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None) -> ReadSet:
     """The read set of a statement that writes, or of one batch of such a statement.
 
-    That of a batch is smaller if its ``parameters`` are known: APOC passes entities in those.
+    A batch's read set is smaller if ``parameters`` are given, since APOC passes entities in them.
     """
     shape, statement = prepared.shape, prepared.shape.statement
     if not isinstance(statement, s.Query) or shape.analysed.only_gds_writes:
@@ -226,7 +227,7 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
     if found.given and parameters is not None and set(map(type, parameters.values())) <= _SCALARS:
         found.given = not _note_rows(prepared.argument, found)
     trees = (statement, shape.piece.clauses) if isinstance(shape, PieceShape) else (statement,)
-    created: set[int] = set()  # the patterns of CREATE, which look for nothing
+    created: set[int] = set()  # the patterns of CREATE, which match nothing
     for node in all_nodes(trees):
         if isinstance(node, s.Create):
             created.update(map(id, node.patterns))
@@ -239,7 +240,7 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
 
 
 def _note_rows(rows: Chunk, found: ReadSet) -> bool:
-    """List the entities in a batch's rows, and return whether those are surely all."""
+    """Record the entities in a batch's rows, and return whether the record is complete."""
     if rows.length * len(rows.columns) > _LISTED_CELLS_MAX:
         return False
     for vector in rows.columns.values():
@@ -266,7 +267,7 @@ def _note_path(path: s.PathPattern, found: ReadSet) -> None:
         found.types.update(step.types or (_ANY,))
     if not path.shortest and any(step.hops is None or step.hops[0] != 0 for step in path.singles):
         return
-    # It may match a node without relationships, which then has the labels of all its nodes.
+    # The path may match a single node without relationships, which must fit all its node patterns.
     for node in path.nodes:
         choices = alternatives(node.test) if node.test else (node.labels,)
         if choices and all(choices):

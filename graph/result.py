@@ -15,7 +15,7 @@ __all__ = ["Batch", "Result", "VectorBatch", "statistics_map"]
 
 # Row count and, for each field, that many Python values (``rayft.graph.values``).
 Batch = tuple[int, list[list[Any]]]
-# The same, with columns of plain values as the engine has them.
+# A batch whose columns of plain values remain the engine's vectors.
 VectorBatch = tuple[int, Sequence[Vector | list[Any]]]
 
 _STATISTICS = (
@@ -53,7 +53,7 @@ class Result(Struct, eq=False):
 
     @property
     def notifications(self) -> tuple[Notification, ...]:
-        """What the client should know besides the rows; complete after the last of them."""
+        """The statement's notifications. They are complete once the last row has been read."""
         return (*self._notifications, *self.met) if self.met else self._notifications
 
     @notifications.setter
@@ -69,7 +69,7 @@ class Result(Struct, eq=False):
         self._batches, self.vectors, self.held = watch(self._batches), None, None
 
     def next_vectors(self, rows: int) -> VectorBatch:
-        """The rows that ``chunks`` would give next, or more of them, but about ``rows`` at most.
+        """Return the next rows of ``chunks``, possibly of several chunks, up to about ``rows``.
 
         Columns of booleans, numbers, strings and dates are vectors where the engine has such.
         Raises ``StopIteration`` at the end, and what ``chunks`` raises.
@@ -90,7 +90,7 @@ class Result(Struct, eq=False):
 
     @property
     def statistics(self) -> dict[str, Any]:
-        """Bolt's ``stats``: what was changed; empty if nothing was."""
+        """The update counters for Bolt's ``stats``; empty if nothing was changed."""
         return {} if self.counters is None else statistics_map(self.counters)
 
 

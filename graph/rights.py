@@ -13,12 +13,12 @@ from typing import TypeAlias
 
 __all__ = ["FUNCTION_SUFFIX", "Authorize", "Right"]
 
-# It ends the name of a function, where that could also be the name of a procedure.
+# The suffix that distinguishes a function's name from a procedure's.
 FUNCTION_SUFFIX = "()"
 
 
 class Right(Enum):
-    """What a role may allow. The values are the names that users write."""
+    """A right that a role can grant. The values are the names that users write."""
 
     READ = "read"
     WRITE = "write"  # nodes, relationships, their labels, types and properties
@@ -26,7 +26,7 @@ class Right(Enum):
     SCHEMA = "schema"  # indexes and constraints
     ADMINISTER = "administer"  # users, servers, backups, changes, other users' transactions
 
-    __hash__ = object.__hash__  # that of ``Enum`` is a call of Python code
+    __hash__ = object.__hash__  # ``Enum.__hash__`` is a slower call into Python code
 
 
 # Takes a right and the name of the procedure or function that requires it. Raises GraphError if

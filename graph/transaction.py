@@ -1,8 +1,8 @@
 """Transactions: statements run one after another over one root.
 
-A transaction changes its root as its writes run and gathers their write sets. It takes nothing
-back: after a statement has failed, the transaction is ``failed`` and its root must be dropped by
-the caller. A ``shared`` root is never changed.
+A transaction changes its root as its writes run and gathers their write sets. It has no rollback:
+after a statement has failed, the transaction is ``failed`` and its root must be dropped by the
+caller. A ``shared`` root is never changed.
 
 A small statement that runs often is run by a generated function (``cypher/codegen``), which writes
 to an ``Overlay``. Beside a shared root, and in an explicit transaction, these changes stay
@@ -65,9 +65,9 @@ ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"
 TRANSACTION_FAILED = "Neo.ClientError.Transaction.TransactionTerminated"
 SCHEMA_AFTER_WRITE = "Neo.ClientError.Transaction.ForbiddenDueToTransactionType"
 _DEFAULT_LIMITS = QueryLimits()
-# Open cursors after which finished ones are looked for and forgotten.
+# The number of tracked cursors at which finished ones are pruned.
 _CURSORS_CHECKED = 64
-# More pending changes are applied to the root: some reads of an overlay look at all of them.
+# The limit on pending steps before they are applied to the root. Some overlay reads scan them all.
 _PENDING_STEPS_MAX = 256
 
 
@@ -114,7 +114,7 @@ class Transaction:
         Args:
             engine: the engine whose statements run here; it holds no state of a transaction.
             root: the state to read and, unless ``read_only``, to change.
-            allocator: gives the ids of what is created; a transaction that only reads needs none.
+            allocator: gives the ids of new entities; a read-only transaction needs none.
             now: when the transaction begins.
             clock: the time of day, asked once for each statement; None: all begin at ``now``.
             limits: for each statement.
@@ -134,18 +134,18 @@ class Transaction:
             self.base = restricted(root, limits.restrictions, writes=not read_only)
         self._pending: WriteSet | None = None
         self._overlay: Overlay | None = None
-        # The statement for which ``run_small`` has just tried the generated function in vain.
+        # The statement whose generated function ``run_small`` has just tried without success.
         self._declined: Prepared | None = None
-        # Which statements run as generated functions; None: as the engine says.
+        # The policy for running statements as generated functions; None uses the engine's.
         self.code_generation: Policy | None = None
         self.read_only = read_only
         self.write_set = WriteSet([], [])
-        self._has_schema = False  # as ``write_set`` would say, after a look at all its steps
+        self._has_schema = False  # cached, because ``write_set`` would scan all its steps
         self.failed = False
         self._allocator = allocator
-        # Of the next statement. They may be replaced by limits with the same restrictions.
+        # The next statement's limits. A replacement must have the same restrictions.
         self.limits = limits
-        # For the memory of its writes, each with the number of steps up to its statement's end.
+        # Memory reserved for writes, each with the step count at the end of its statement.
         self._loans: tuple[tuple[int, Loan], ...] = ()
         self.began = now
         self._clock = clock
@@ -203,7 +203,7 @@ class Transaction:
         parameters: Mapping[str, Any] | None = None,
         part: tuple[int, int] = (0, 1),
     ) -> Result:
-        """Run one statement, or, if it only reads, a part of it: (number, of how many).
+        """Run one statement. For a read, ``part`` selects a partition as (index, count).
 
         Raises:
             GraphError: the statement failed and so did the transaction. A read may fail later,
@@ -223,7 +223,7 @@ class Transaction:
         self.failed = True  # until it has succeeded
         expected = prepared.shape.analysed.parameters
         if not expected <= merged.keys() and prepared.mode is not Mode.EXPLAIN:
-            # Also if no row needs the value yet: a program would fail as soon as there is one.
+            # Fail even if no row needs the value yet, since the first such row would fail anyway.
             raise missing_parameter(*(expected - merged.keys()))
         try:
             result = self._dispatch(prepared, merged, part)
@@ -312,7 +312,7 @@ class Transaction:
         columns = generated.run(policy, graph, parameters, self.limits, new_context)
         if columns is None:
             if writes:
-                self._overlay = None  # it may hold a part of this statement
+                self._overlay = None  # the overlay may hold partial writes of this statement
             return None
         steps_before = len(self.write_set.steps)
         if writes and (counters := self._keep_changes()) is None:
@@ -341,7 +341,7 @@ class Transaction:
         return self._overlay
 
     def _keep_changes(self) -> Counters | None:
-        """Take over what a statement wrote to the overlay; None if the root refuses it."""
+        """Add the overlay's changes to the transaction. Returns None if the root rejects them."""
         assert self._overlay is not None
         write_set, counters = self._overlay.take_changes()
         if write_set.empty:
@@ -349,7 +349,7 @@ class Transaction:
         memory = self.limits.memory
         if memory is not None and memory.refusing and growth_bytes(self.base, write_set):
             self._overlay = None
-            return None  # the operators will say why
+            return None  # the operators will report the error
         if self._pending is not None:
             self._pending.extend(write_set)
         elif (self._explicit or self._shared) and self.limits.restrictions is None:
@@ -361,7 +361,7 @@ class Transaction:
                 self.base.apply(write_set, partial=self._explicit)
             except CorruptionError:
                 raise
-            except GraphError:  # a refusal, which the operators will word
+            except GraphError:  # a rejected write; the operators will report the error
                 return None
         self.write_set.extend(write_set)
         return counters
@@ -380,7 +380,7 @@ class Transaction:
         part: tuple[int, int],
     ) -> Result:
         execution = self._execution(prepared, parameters)
-        execution.context.check_deleted = False  # only a statement that writes can meet them
+        execution.context.check_deleted = False  # only writes can meet deleted entities
         division, limits = executable.division, self.limits
         is_constant = self.read_only or (self._shared and self.write_set.empty)
         if part[1] > 1:
@@ -448,7 +448,7 @@ class Transaction:
     def _in_transactions(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Result:
         """Run all batches of a statement inside this transaction, so that they commit with it.
 
-        What one has done is taken back if it fails, so ON ERROR means what it says.
+        A failed batch is rolled back, so ON ERROR keeps its meaning.
         """
         run = BatchedStatement(
             prepared, parameters, now=self.began, random=self.random, limits=self.limits
@@ -587,7 +587,7 @@ _PLAIN = (Kind.BOOL, Kind.INT, Kind.FLOAT, Kind.STRING)
 
 
 def _pieces(chunks: Iterator[Chunk], rows: list[int]) -> Iterator[Chunk]:
-    """The chunks in pieces; ``rows`` has the size of the next one, and may change meanwhile."""
+    """Split chunks. ``rows[0]`` is the size of the next piece, and may change between pieces."""
     for chunk in chunks:
         if chunk.length <= rows[0]:
             if chunk.length:

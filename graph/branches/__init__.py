@@ -1,1 +1,1 @@
-"""What two states of one graph differ in, and how to merge them (``graph/DESIGN.md``)."""
+"""Diff and merge of two states of one graph (``graph/DESIGN.md``)."""

@@ -43,7 +43,7 @@ def changed_names(
     check: Check,
     wanted: Collection[str] | None = None,
 ) -> Iterator[tuple[str, IntArray]]:
-    """Yield labels or keys, each with ascending ids among which are all whose cells differ.
+    """Yield each label or key with a sorted superset of the ids whose cells differ.
 
     Each table comes with its catalog. The names come in the order of the new one.
     """
@@ -121,7 +121,7 @@ def _are_stored_alike(first: SparseChunk, second: SparseChunk) -> bool:
 def changed_cells(
     old: Chunked | None, new: Chunked | None, check: Check, packings: tuple[Packing, Packing]
 ) -> IntArray:
-    """Ascending ids, among which are all whose cells differ. None stands for an empty array."""
+    """Return a sorted superset of the ids whose cells differ. None means an empty array."""
     found = [np.empty(0, dtype=np.int64)]
     if old is new:
         return found[0]
@@ -166,7 +166,7 @@ def _first_difference(first: Heap, second: Heap) -> int | None:
 
 
 def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> bool:
-    """Whether two chunks are equal by what is kept with them, so that neither must be read."""
+    """Whether the digests or block names of two chunks prove them equal without reading them."""
     if first.digest is not None and first.digest == second.digest:
         return True
     one, other = first.stored, second.stored
@@ -187,7 +187,7 @@ def _changed_offsets(first: CellChunk, second: CellChunk, diverged: int | None) 
 
 
 def same_values(first: Vector, second: Vector) -> BoolArray:
-    """Where two columns would be stored alike: 1 differs from 1.0, and NaN equals NaN."""
+    """Return a mask of the rows with identical values: 1 differs from 1.0, and NaN equals NaN."""
     same: BoolArray
     if first.kind is second.kind is Kind.STRING:
         same = first.data == second.data

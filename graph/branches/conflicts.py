@@ -1,4 +1,4 @@
-"""What can stand in the way of a merge, and how it is described to a user."""
+"""Merge conflicts, and their descriptions for users."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from rayft.graph.values import Node, Relationship
 
 __all__ = ["COLUMNS", "Conflict", "Describer", "Reason", "Side", "Sides", "definition"]
 
-# Of SHOW BRANCH CONFLICTS.
+# The columns of SHOW BRANCH CONFLICTS.
 COLUMNS: Final = (
     "entity",
     "id",
@@ -29,12 +29,12 @@ COLUMNS: Final = (
     "branch",
     "otherId",
 )
-# What names an entity whose label has no index.
+# The property keys that identify an entity whose label has no index.
 _USUAL_KEYS: Final = ("id", "key", "name", "title")
 
 
 class Side(Enum):
-    """The side that is told to win the conflicts of a merge."""
+    """The side chosen to win the conflicts of a merge."""
 
     PARENT = "parent"
     BRANCH = "branch"
@@ -95,7 +95,7 @@ class Describer:
                 self._keys.setdefault(place, []).append(index.properties)
 
     def row(self, conflict: Conflict) -> dict[str, Any]:
-        """A conflict by the names of ``COLUMNS``."""
+        """Describe a conflict as a row with the keys ``COLUMNS``."""
         row: dict[str, Any] = dict.fromkeys(COLUMNS)
         row |= {"id": conflict.id, "name": conflict.name, "otherId": conflict.other}
         row |= {"reason": _SENTENCES[conflict.reason], "kind": conflict.reason.value}
@@ -130,7 +130,7 @@ class Describer:
     def _key(
         self, conflict: Conflict, labels: list[str], properties: Mapping[str, Any]
     ) -> dict[str, Any]:
-        """The properties that best tell an entity from others."""
+        """Choose the properties that best identify an entity."""
         candidates = [
             *([conflict.rule.properties] if conflict.rule and conflict.other is not None else ()),
             *(keys for label in labels for keys in self._keys.get((conflict.of_nodes, label), ())),

@@ -1,4 +1,4 @@
-"""Adds to a write set the steps that create entities as another root has them."""
+"""Adds steps to a write set that copy entities from another root."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Ends = tuple[IntArray, IntArray]
 
 
 def create_nodes(data: WriteSet, root: Root, ids: IntArray) -> None:
-    """Create nodes with their labels, by which privileges judge them, and without properties."""
+    """Create nodes without properties, but with their labels, which privilege checks need."""
     numbers, label_sets = root.label_sets(ids)
     for number, labels in enumerate(label_sets):
         data.create_nodes(ids[numbers == number], labels, {})

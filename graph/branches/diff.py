@@ -68,7 +68,7 @@ class Change(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Diff:
-    """What it takes to get from ``old`` to ``new``. Nobody may change either root any more."""
+    """The changes from ``old`` to ``new``. Neither root may be modified afterwards."""
 
     old: Root
     new: Root
@@ -93,7 +93,7 @@ class Diff:
                         yield change
 
     def _relationships(self, old: Root, new: Root) -> IntArray:
-        """The changed ones, and those of nodes that only one of the two views shows."""
+        """Return the changed relationships, and those of nodes visible in only one view."""
         found = [self.relationships.ids()]
         changed = (*self.nodes.labels.values(), *self.nodes.properties.values())
         for ids in changed if old is not self.old else ():
@@ -167,7 +167,7 @@ def _light_pages(ids: IntArray, of_nodes: bool, *roots: Root) -> Iterator[IntArr
 
 
 def alive(root: Root, ids: IntArray, of_nodes: bool) -> BoolArray:
-    """Which of the entities exist."""
+    """Return a mask of the entities that exist."""
     return root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
 
 
@@ -179,7 +179,7 @@ def values(root: Root, ids: IntArray, key: str, of_nodes: bool) -> Vector:
 def same_property(
     one: Root, other: Root, ids: IntArray, key: str, of_nodes: bool, check: Check
 ) -> BoolArray:
-    """Which of the entities have the same value of a property in two roots."""
+    """Return a mask of the entities whose property ``key`` is the same in both roots."""
     found = [np.empty(0, dtype=np.bool_)]
     for page in _light_pages(ids, of_nodes, one, other):
         check()
@@ -198,6 +198,6 @@ def entities(root: Root, ids: IntArray, of_nodes: bool) -> list[Entity | None]:
 
 
 def rules_of(root: Root) -> dict[str, Rule]:
-    """A root's constraints by name, and its indexes but for those that constraints own."""
+    """A root's constraints by name, and its indexes except those that constraints own."""
     indexes: dict[str, Rule] = {index.name: index for index in root.indexes()}
     return indexes | {rule.name: rule for rule in root.constraints()}

@@ -1,7 +1,7 @@
 """The three-way merge of a branch into its parent.
 
-What the branch has changed since ``base`` is applied to the parent, unless the parent has changed
-the same thing in another way:
+The branch's changes since ``base`` are applied to the parent, unless the parent has changed the
+same thing in another way:
 
 =================================================  =============================================
 both have set one property of an entity            a conflict, unless the values are the same
@@ -13,9 +13,9 @@ both have changed one index or constraint          a conflict, unless the defini
 Different properties or labels of one entity merge. The parent is only asked about the entities that
 the branch has changed, so its own changes cost nothing, however many they are.
 
-A ``Winner`` decides the conflicts. What the winner has changed and the other side has deleted
-survives: a relationship with its ends, and a node with its relationships to other survivors.
-``merged_constraints.py`` has the conflicts that only show in the merged data.
+A ``Winner`` decides the conflicts. An entity that the winner has changed and the other side has
+deleted survives: a relationship with its ends, and a node with its relationships to other
+survivors. ``merged_constraints.py`` has the conflicts that only show in the merged data.
 """
 
 from __future__ import annotations
@@ -51,12 +51,12 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["CONFLICTS_MAX", "Merge", "Winner", "drop_rule", "merge"]
 
-# More conflicts are only counted.
+# The maximum number of conflicts to list. Further ones are only counted.
 CONFLICTS_MAX = 10_000
 
 
 class Winner(NamedTuple):
-    """The side that wins conflicts, and the ids for relationships that must be created anew."""
+    """The side that wins conflicts, and the id allocator for relationships to be recreated."""
 
     side: Side
     ids: IdAllocator
@@ -64,7 +64,7 @@ class Winner(NamedTuple):
 
 @dataclass(slots=True)
 class Merge:
-    """A merge that has been worked out. Where it has a conflict, it leaves the parent as it is."""
+    """A planned merge. Conflicting changes leave the parent's data unchanged."""
 
     sides: Sides
     visible: VisibleChanges
@@ -74,14 +74,14 @@ class Merge:
     data: WriteSet = field(default_factory=lambda: WriteSet(allows_nested=True))
     # New indexes and constraints.
     defined: WriteSet = field(default_factory=lambda: WriteSet(allows_nested=True))
-    # Those of the merged graph, each with a side on which it holds.
+    # The constraints of the merged graph, each with a side on which it holds.
     constraints: list[tuple[ConstraintInfo, Root]] = field(default_factory=list)
     conflicts: list[Conflict] = field(default_factory=list)
     conflict_count: int = 0
 
     @property
     def write_sets(self) -> list[WriteSet]:
-        """What the parent must apply, all or none; nothing if the merge cannot be done."""
+        """The write sets that the parent must apply atomically; empty if the merge is blocked."""
         if self.conflict_count or self.visible.has_hidden:
             return []
         return [each for each in (self.dropped, self.data, self.defined) if not each.empty]
@@ -111,7 +111,7 @@ def merge(
     winner: Winner | None = None,
     restrictions: Restrictions | None = None,
 ) -> Merge:
-    """Work out how to give ``parent`` what ``branch`` has changed since ``base``.
+    """Plan how to apply to ``parent`` the changes that ``branch`` has made since ``base``.
 
     ``base`` is the state from which the branch began, or the branch as it was last merged. All ids
     must come from one allocator. No root is changed. Raises ``LimitError`` if the changes are more
@@ -157,7 +157,7 @@ class _Merger:
         return alive(self._base, ids, of_nodes) & ~alive(self._parent, ids, of_nodes)
 
     def _gone(self, of_nodes: bool, *parts: IntArray) -> IntArray:
-        """Those of the entities that the parent has deleted."""
+        """Return the given entities that the parent has deleted."""
         return _union(*(ids[self._deleted_in_parent(ids, of_nodes)] for ids in parts))
 
     def _incident(self, root: Root, nodes: IntArray) -> IntArray:
@@ -221,7 +221,7 @@ class _Merger:
         return left_out
 
     def _bring_back(self, nodes: IntArray, relationships: IntArray) -> None:
-        """Create what the parent has deleted, as the branch has it."""
+        """Recreate entities that the parent has deleted, from their state in the branch."""
         branch, data, winner = self._branch, self._data, self._planned.winner
         assert winner is not None, "the branch wins"
         nodes = self._gone(True, nodes, *branch.relationship_ends(relationships))
@@ -269,13 +269,13 @@ class _Merger:
             self._data.delete_nodes(ids)
 
     def _held(self, deleted: IntArray, of_nodes: bool) -> IntArray:
-        """Those of the entities that the parent has changed, and that the branch has deleted."""
+        """Return the entities deleted in the branch but changed in the parent, as conflicts."""
         changed = _union(*(self._changed_in_parent(ids, of_nodes) for ids in pages(deleted)))
         self._conflicts(Reason.DELETED_IN_BRANCH, changed, of_nodes)
         return changed
 
     def _changed_in_parent(self, ids: IntArray, of_nodes: bool) -> IntArray:
-        """Those of the entities whose properties or labels differ, or that have new neighbours.
+        """Return the entities with changed properties or labels, or with new relationships.
 
         A hidden property does not count: its user could delete the entity in the parent, too.
         """

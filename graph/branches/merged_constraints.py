@@ -37,12 +37,13 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["check_constraints"]
 
-# A key that is set back may be taken, too. What is left after so many rounds is a conflict.
+# The maximum number of rounds of resolving duplicates: a reverted key may itself be a duplicate.
+# Violations that remain are reported as conflicts.
 _ROUNDS_MAX: Final = 32
 
 
 def check_constraints(planned: Merge) -> None:
-    """Add to a merge's conflicts what breaks a constraint. Its winner resolves the duplicates."""
+    """Add constraint violations to a merge's conflicts. The winner, if any, resolves duplicates."""
     if not planned.constraints:
         return
     parent = planned.sides.parent
@@ -134,7 +135,7 @@ class _Resolution:
         self._planned, self._winner, self._merged = planned, winner, merged
         self._values: dict[tuple[bool, str], dict[int, Any]] = {}
         self._labels: dict[tuple[bool, str], list[int]] = {}  # True: to add
-        self._folded: dict[int, int] = {}  # each node that goes, and the one that stands for it
+        self._folded: dict[int, int] = {}  # maps each removed duplicate to its surviving node
         self._deleted: list[int] = []  # relationships
 
     def of(self, conflicts: list[Conflict]) -> WriteSet:

@@ -1,4 +1,4 @@
-"""The size of one root's contents, without what other roots have put into the parts they share.
+"""The size of one root's contents, excluding data that other roots added to shared parts.
 
 Heaps only grow, and all forks write to the same ones. So they also hold the values of branches, of
 the past and of refused writes.

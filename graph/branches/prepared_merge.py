@@ -52,7 +52,7 @@ class PreparedMerge:
             fork = WriteFork(self.merged, WriteSet())
             fork.catch_up(missed)
             self.merged = root = fork.in_place_of(parent)
-            if root is not None:  # a diff has neither projections nor what came and went
+            if root is not None:  # a diff omits projections, and entities created and then deleted
                 root.projections = parent.projections
                 root.skip_ids_of(parent)
         return True

@@ -1,4 +1,4 @@
-"""What related roots share: the memory that one has to itself, and indexes that one can borrow."""
+"""Sharing between related roots: a root's exclusive memory, and indexes that it can reuse."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def _held_segments(root: Root) -> set[Segment]:
 def _own_parts(
     old: dict[int, T] | PartMap[T], new: dict[int, T] | PartMap[T]
 ) -> tuple[int, list[tuple[T | None, T]]]:
-    """The bytes of a dictionary of parts, and each part that ``old`` lacks, after its older one."""
+    """Return the bytes of the mapping ``new``, and (old, new) pairs of its unshared parts."""
     if isinstance(new, Unopened):
         return new.size_bytes, []
     # Another thread may write to either.

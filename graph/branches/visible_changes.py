@@ -22,7 +22,7 @@ __all__ = ["VisibleChanges"]
 
 
 class VisibleChanges:
-    """Filters what a merge looks at. ``has_hidden`` says that something was left out."""
+    """Filters a merge's changes by visibility. ``has_hidden`` is set if any were omitted."""
 
     def __init__(self, sides: Sides, restrictions: Restrictions | None) -> None:
         self.views = Sides(*(restricted(root, restrictions, writes=False) for root in sides))
@@ -51,7 +51,7 @@ class VisibleChanges:
         return not self._sides or bool(self._mask(np.array(ids), tuple(keys), of_nodes).all())
 
     def admits_rules(self, *rules: Rule | None) -> bool:
-        """Whether the user is told of these indexes and constraints."""
+        """Whether these indexes and constraints are visible to the user."""
         shown = all(side.rules.lists(rule) for side in self._sides[:1] for rule in rules if rule)
         self.has_hidden |= not shown
         return shown

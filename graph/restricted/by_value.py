@@ -44,7 +44,7 @@ class ValueJudge:
         self._case_tests: list[tuple[Test, bool]] | None = None
 
     def mask(self, ids: IntArray) -> BoolArray:
-        """Which of the entities the rule allows."""
+        """Return a mask of the entities that the rule allows."""
         if self._verdicts is None and len(ids) >= _CACHED_ROWS_MIN:
             root = self._root
             bound = root.next_node_id if self._of_nodes else root.next_relationship_id
@@ -127,7 +127,8 @@ def _has_type(root: Root, name: str, relationship: int) -> bool:
 
 
 def _satisfy(values: Vector, condition: PropertyCondition) -> BoolArray:
-    """Which values satisfy a condition. Repeated strings and numbers are tested once."""
+    """Return a mask of the values that satisfy a condition. Repeated strings and numbers are tested
+    once."""
     holds = value_test(condition)
 
     def tested(items: list[object]) -> BoolArray:

@@ -1,8 +1,8 @@
 """Estimated counts of what a restricted user sees, for choosing between plans.
 
 The root's own counts would show in EXPLAIN, and in the order of a plan's steps. Exact counts of a
-view take a scan, which no small statement may cost. So they are taken from a sample of the view,
-and are exact where the sample is all that there is.
+view take a scan, which is too expensive for a small statement. So counts are estimated from a
+sample of the view, and are exact if the sample covers everything.
 """
 
 from __future__ import annotations
@@ -23,21 +23,22 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["counts_of"]
 
 _SAMPLE_ROWS = 1_024
-# If a sample of nodes is taken from several labels, at least so many are of each.
+# The minimum number of nodes to sample for each label when a sample spans several labels.
 _SOURCE_ROWS_MIN = 64
-# A sample of relationships is taken from so many places.
+# The number of positions in the table from which relationships are sampled.
 _PLACES = 8
 
 
 def counts_of(root: GraphReads) -> Root:
-    """Something with the counts of ``root`` that takes no long time: for a view, estimates.
+    """Return a cheap source of counts: ``root`` itself, or estimates for a restricted view.
 
-    It has ``node_count``, ``relationship_count``, ``label_count``, ``type_count``, ``index_size``
-    and ``index_distinct``. An estimate is 0 only if the exact count is.
+    The result has ``node_count``, ``relationship_count``, ``label_count``, ``type_count``,
+    ``index_size`` and ``index_distinct``. An estimate is 0 only if the exact count is.
     """
     if root.restrictions is None:
         return cast(Root, root)
-    view = root.base if isinstance(root, Overlay) else root  # one with changes has just refused
+    # An overlay with changes has already raised on the access to ``restrictions``.
+    view = root.base if isinstance(root, Overlay) else root
     return cast(Root, _Estimates(cast("RestrictedRoot", view)))
 
 
@@ -89,7 +90,7 @@ class _Estimates:
         return size, round(len(keys) * different / (len(keys) - once + once * len(keys) / size))
 
     def _sample(self, entity: str, name: str | None) -> tuple[IntArray, int]:
-        """Some visible entities with a label or type, and the estimated number of all such."""
+        """Return a sample of the visible entities of a label or type, and their estimated total."""
         kept = self._view._counts
         if ("sample", entity, name) not in kept:
             take: Callable[[Any], Any] = self._nodes if entity == NODE else self._relationships

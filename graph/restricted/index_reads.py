@@ -35,9 +35,10 @@ __all__ = ["RestrictedIndexReads"]
 Rule = IndexInfo | ConstraintInfo
 Pairs = tuple[IntArray, IntArray]
 
-# Generated code gives up after so many hidden entries in a row, since it cannot count their time.
+# The maximum number of consecutive hidden entries that generated code skips before it gives up,
+# since it cannot account for their time.
 _SKIPPED_MAX = 1_024
-# More ids are judged as an array.
+# The maximum number of ids to check one by one rather than as an array.
 _FEW_IDS = 32
 
 
@@ -70,7 +71,7 @@ class RestrictedIndexReads(RestrictedReads):
         return self._root.serving_index(info)
 
     def search_parts(self, index: Index) -> Parts:
-        """The parts with hidden entities, too. A vector search scores them through this view."""
+        """Return the parts, hidden entities included. A vector search scores through this view."""
         return self._root.search_parts(index)
 
     def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
@@ -102,7 +103,7 @@ class RestrictedIndexReads(RestrictedReads):
     # ----------------------------------------------------------------- equality
 
     def _entries(self, index: IndexInfo, ids: IntArray) -> BoolArray:
-        """Which of the entities may be found by their values in an index."""
+        """Return a mask of the entities whose entries in an index are visible."""
         return self._visible.values(ids, index.top_keys, index.entity == NODE)
 
     def _kept(self, index: IndexInfo, ids: IntArray) -> IntArray:

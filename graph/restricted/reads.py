@@ -1,7 +1,7 @@
 """The vectorized reads of a restricted view, like those in ``storage/reading/bulk.py``.
 
-Each asks the root, and takes out what is hidden. A hidden entity behaves like a deleted one, and a
-hidden property like one that is not there. Counts are exact, and so take a scan.
+Each method reads from the root and filters out hidden data. A hidden entity behaves like a deleted
+one, and a hidden property like one that is not there. Counts are exact, and so take a scan.
 """
 
 from __future__ import annotations
@@ -29,10 +29,11 @@ Edges = tuple[IntArray, IntArray, IntArray]
 Types = tuple[str, ...] | None
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
-# A scan looks at no fewer ids at a time, because most of them may be hidden.
+# The minimum number of ids that a scan reads at a time, since most may be hidden.
 _PAGE_ROWS_MIN = 256
 _PAGE_ROWS_MAX = 65_536
-# Up to so many names are each looked for by a scan that ends early. More are counted in one scan.
+# The maximum number of labels or types that each get their own scan, which stops at the first
+# match. More names are counted together in one scan.
 _SCANNED_NAMES_MAX = 16
 # Relationships, visible or not, that an expansion holds at a time, unless one node has more.
 _EXPAND_ROWS_MAX = 262_144
@@ -213,7 +214,7 @@ class RestrictedReads(CheckedWrites):
     def nodes_holding(
         self, label: str | None, key: str, value: int | str
     ) -> Iterator[IntArray] | None:
-        # The time that a search of the column takes would tell how common a hidden value is.
+        # A column search would leak through its timing how common a hidden value is.
         if self._visible.rules.key(key, True) is not None or self._sources(label) != [label]:
             return None
         found = self._root.nodes_holding(label, key, value)

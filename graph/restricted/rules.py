@@ -1,4 +1,4 @@
-"""What follows from a user's privileges to read, before any graph is looked at."""
+"""Read rules that are derived from a user's privileges alone, independently of any graph."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class ReadRules:
         return any(key in rule.condition_keys for rule in rules)
 
     def key(self, key: str, of_nodes: bool) -> Rule | None:
-        """The rule for reading a property; None if every visible entity may be asked for it."""
+        """The rule for reading a property; None if it is readable on every visible entity."""
         keys = self._keys
         return keys.get((of_nodes, key), keys[of_nodes, None])
 
@@ -51,10 +51,11 @@ class ReadRules:
         return not rule.allows((name,)) or not _has_denials_of(self.nodes, rule)
 
     def lists(self, rule: IndexInfo | ConstraintInfo) -> bool:
-        """Whether the user is told of an index or a constraint, and the planner may use it.
+        """Whether an index or constraint is listed for the user and available to the planner.
 
-        It is left out if it names a label, type or key of which the user can never see anything.
-        So is a composite index whose entries could be in another order without hidden values.
+        An index or constraint is omitted if it names a label, type or key of which the user can
+        never see anything. So is a composite index whose entries could be in another order without
+        hidden values.
         """
         of_nodes = rule.entity == NODE
         names = rule.labels if isinstance(rule, IndexInfo) else (rule.label,)

@@ -23,22 +23,22 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["visible_texts"]
 
-# The number and mean length of visible documents are exact up to twice so many in the index.
-# Beyond that they come from a sample of this size, or a larger one that has enough visible ones.
+# The sample size, in documents, for estimating the number and mean length of visible documents. The
+# sample grows until enough of it is visible. An index below twice this size is counted exactly.
 _SAMPLE_ROWS = 2_048
 _SAMPLE_VISIBLE_MIN = 128
-# An index that is built for one search has at most so many documents; each takes some 20 us.
+# The maximum number of documents in an index built for one search. Each takes about 20 us.
 _OWN_DOCUMENTS_MAX = 20_000
 _READ_ROWS = 4_096
 
 
 def visible_texts(whole: FulltextReader, view: GraphReads, visible: Visibility) -> FulltextReader:
-    """A reader that has only what ``view``, a ``RestrictedRoot``, shows of ``whole``."""
+    """Restrict the reader ``whole`` to the documents visible in ``view``, a ``RestrictedRoot``."""
     index, info = whole.index, whole.index.info
     keys = (EVERY, *view.key_names.names) if info.whole else ()
     if not any(visible.may_hide(key, info.entity == NODE, info.label) for key in keys):
         return _VisibleReader(whole, view, visible)
-    # An index on all properties has one text for each entity, with the hidden ones in it.
+    # An index on all properties has one text for each entity, including hidden properties.
     own, size = Filling(), 0
     for ids in members_of(view, index.info):
         if size + len(ids) > _OWN_DOCUMENTS_MAX:

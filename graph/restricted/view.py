@@ -6,8 +6,9 @@
           view.py          one entity at a time, for generated code; and ``RestrictedRoot``
 
 A view is not a ``Root``, and inherits nothing from it. It offers the methods that are written out
-in these files, and the attributes in ``SHARED``. Whatever else is asked of it is refused. So a new
-method of ``Root`` fails for restricted users until somebody has decided what they may see of it.
+in these files, and the attributes in ``SHARED``. Any other attribute access raises an error. So a
+new method of ``Root`` fails for restricted users until somebody has decided what they may see of
+it.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["SHARED", "RestrictedRoot", "restricted", "rules_by_names", "stored_root"]
 
-# What a view takes from its root unchanged. None of it says anything about an entity.
+# The attributes that a view passes through from its root. None reveals data about an entity.
 SHARED = (
     "database",
     "dangling",  # nodes that the transaction itself has deleted
@@ -53,21 +54,21 @@ SHARED = (
     "range_index",
     "rows_as_objects",  # it only sizes chunks
     "rows_that_fit",  # it only sizes chunks
-    "schema",  # to find an index by its name; what lists indexes asks ``indexes()``
-    "triggers",  # what lists them needs a privilege that goes with seeing everything
+    "schema",  # for lookups by name; listings of indexes use ``indexes()``
+    "triggers",  # listing them needs a privilege that implies seeing everything
     "type_id",
     "type_name",
     "type_names",
 )
-# More neighbours of one node are judged as an array.
+# The maximum number of a node's neighbours to check one by one rather than as an array.
 _FEW_NEIGHBOURS = 48
-# Generated code gives up after so many pages without a visible node.
+# The maximum number of pages without a visible node that generated code scans before it gives up.
 _EMPTY_PAGES_MAX = 16
 _PAGE_ROWS = 256
 
 
 class RestrictedRoot(RestrictedIndexReads):
-    """A root without what a user may not see, which takes only the writes that the user may make.
+    """A view of a root that hides data from a user, and accepts only that user's allowed writes.
 
     Creating one costs a microsecond, whatever the size of the graph.
     """
@@ -76,7 +77,7 @@ class RestrictedRoot(RestrictedIndexReads):
 
     @property
     def restrictions(self) -> Restrictions:
-        """Whoever keeps something that was read from a view keeps it under this key."""
+        """The user's restrictions. A cache of data read from a view must use them as its key."""
         return self._restrictions
 
     def __getattr__(self, name: str) -> Any:
@@ -90,7 +91,7 @@ class RestrictedRoot(RestrictedIndexReads):
             code="Neo.ClientError.Security.Forbidden",
         )
 
-    # Shortcuts that have all entities in them. Their callers then take the ordinary way.
+    # These fast paths cover all entities, so they are disabled. Callers use the general path.
 
     def counted_property(self, label: str | None, key: str) -> None:
         return None
@@ -207,7 +208,7 @@ def _if(test: Test, read: Callable[[int], Any], owner: int) -> Any:
 
 
 def restricted(root: Root, restrictions: Restrictions | None, *, writes: bool) -> Root:
-    """What stands for ``root`` in one transaction of a user; ``root`` itself if that will do.
+    """Wrap ``root`` in a view for one transaction, or return it unchanged if none is needed.
 
     ``writes`` says whether the transaction may change the graph. A view stays as it is.
     """
@@ -220,7 +221,7 @@ def restricted(root: Root, restrictions: Restrictions | None, *, writes: bool) -
 
 
 def stored_root(root: GraphReads) -> Root:
-    """The root behind a view, with everything in it. Nothing read from it may reach the user."""
+    """The unrestricted root behind a view. Nothing read from it may reach the user."""
     return root._root if isinstance(root, CheckedWrites) else cast(Root, root)
 
 

@@ -5,8 +5,8 @@ created it. The same holds for the values that privileges test. So the transacti
 neither uncover nor hide anything that was there. And it sees what it has written itself, whatever
 its privileges say, until it ends.
 
-Nothing is computed ahead: each question looks at the labels of the ids that it is about. An id that
-does not exist may be called visible, since the root says nothing about it anyway.
+Nothing is precomputed: each check reads the labels of its own ids. A nonexistent id may be reported
+as visible, since the root has no data for it anyway.
 """
 
 from __future__ import annotations
@@ -31,32 +31,32 @@ __all__ = ["Visibility"]
 
 Test = Callable[[int], bool]
 
-# With more labels in a rule, it is faster to read those of a single node than to test for each.
+# Above this number of labels in a rule, reading a node's labels is faster than testing for each.
 _TESTED_LABELS_MAX = 4
-# Up to so many ids are judged one by one, which is faster than NumPy's calls.
+# The maximum number of ids to check one by one, which is faster than calling NumPy.
 _FEW_IDS = 6
-# In a graph with more types, an expansion reads all relationships and leaves out the denied ones.
+# Above this number of types in a graph, an expansion reads all and filters out the denied ones.
 _LISTED_TYPES_MAX = 64
 
 
 class Visibility:
-    """What one transaction sees of ``root``. ``of_nodes`` chooses nodes or relationships."""
+    """Visibility checks for one transaction. ``of_nodes`` selects nodes or relationships."""
 
     __slots__ = ("_first_labels", "_judges", "_own", "_tests", "root", "rules")
 
     def __init__(self, root: Root, rules: ReadRules) -> None:
         self.root = root
         self.rules = rules
-        # A root in which no node has gained or lost a label; None while ``root`` is such a one.
+        # A root in which all nodes have their original labels; None while ``root`` still does.
         self._first_labels: Root | None = None
-        # What the transaction has written and might not see otherwise: by key the entities whose
-        # property it has set, and under None those that it has created.
+        # The transaction's own writes, which might otherwise be hidden. A key maps to the entities
+        # on which it set that property, and None to the entities that it created.
         self._own: dict[tuple[bool, str | None], Bitmap] = {}
         self._tests: dict[int, Test] = {}  # by the identity of a rule, until the root changes
         self._judges: dict[int, ValueJudge] = {}  # likewise
 
     def fork(self, root: Root) -> Visibility:
-        """The same for a fork of the root."""
+        """Copy this state for a fork of the root."""
         twin = Visibility(root, self.rules)
         if self._first_labels is not None:
             twin._first_labels = self._first_labels.fork()
@@ -83,7 +83,7 @@ class Visibility:
         return self._first_labels is None and not self._own and not self.rules.condition_keys
 
     def keep_labels(self) -> None:
-        """Go on judging by the present labels and values. Call it before those change."""
+        """Snapshot the current labels and values for later checks. Call this before they change."""
         if self._first_labels is None:
             self._first_labels = self.root.fork()
             self._first_labels.schema, self._first_labels.ranges = Schema(), {}
@@ -103,7 +103,7 @@ class Visibility:
         self._own.setdefault((of_nodes, key), Bitmap(Epoch())).add(pieces(distinct(ids)))
 
     def note_change(self) -> None:
-        """Forget what was looked up in the root, which has changed."""
+        """Invalidate cached lookups after the root has changed."""
         self._judges.clear()
         self._tests.clear()
 
@@ -143,14 +143,14 @@ class Visibility:
         return tuple([name for name in names if rule.may_allow(name)])
 
     def hides_among(self, types: tuple[str, ...] | None) -> bool:
-        """Whether a relationship that has one of what ``types`` gave may be hidden by its type."""
+        """Whether an expansion over the result of ``self.types`` may include hidden types."""
         unlisted = types is None and not self.rules.relationships.allows_all
         return unlisted or self.splits_types()
 
     # ----------------------------------------------------------------- many ids
 
     def allowed(self, rule: Rule, ids: IntArray, of_nodes: bool) -> BoolArray:
-        """Which of the entities a rule allows, without regard to the transaction's own writes."""
+        """Return a mask of the entities that a rule allows, ignoring the transaction's writes."""
         if rule.allows_all or rule.allows_none:
             return np.full(len(ids), rule.allows_all)
         if rule.condition_keys:
@@ -185,11 +185,11 @@ class Visibility:
         return mask if own is None or not len(ids) else mask | own.mask(ids)
 
     def nodes(self, ids: IntArray) -> BoolArray:
-        """Which of the nodes are visible."""
+        """Return a mask of the visible nodes."""
         return self._or_own(self.rules.nodes, ids, True, None)
 
     def relationships(self, ids: IntArray) -> BoolArray:
-        """Which of the relationships are visible."""
+        """Return a mask of the visible relationships."""
         mask = self._or_own(self.rules.relationships, ids, False, None)
         if self.hides_nodes():
             sources, targets = self.root.relationship_ends(ids)
@@ -197,18 +197,18 @@ class Visibility:
         return mask
 
     def entities(self, ids: IntArray, of_nodes: bool) -> BoolArray:
-        """Which of the nodes or relationships are visible."""
+        """Return a mask of the visible nodes or relationships."""
         return self.nodes(ids) if of_nodes else self.relationships(ids)
 
     def keys(self, ids: IntArray, key: str, of_nodes: bool) -> BoolArray:
-        """Of which of the entities a property may be read, given that they are visible."""
+        """Return a mask of the entities, assumed visible, whose property ``key`` is readable."""
         rule = self.rules.key(key, of_nodes)
         if rule is None:
             return np.ones(len(ids), dtype=np.bool_)
         return self._or_own(rule, ids, of_nodes, key)
 
     def values(self, ids: IntArray, keys: tuple[str, ...], of_nodes: bool) -> BoolArray:
-        """Which of the entities are visible, and show all these properties."""
+        """Return a mask of the visible entities on which all ``keys`` are readable."""
         mask = self.entities(ids, of_nodes)
         for key in keys:
             if self.rules.key(key, of_nodes) is not None:
@@ -218,7 +218,7 @@ class Visibility:
     # ----------------------------------------------------------------- single ids
 
     def node_test(self) -> Test:
-        """A function that tells whether a node is visible. It holds until the root changes."""
+        """Return a predicate for the visibility of a node, valid until the root changes."""
         return self._or_own_test(self._label_test(self.rules.nodes), True, None)
 
     def relationship_test(self) -> Test:

@@ -55,7 +55,7 @@ class _Change(NamedTuple):
     ids: IntArray
     names: tuple[str, ...] = ()  # the labels or the type that it creates, sets or removes
     keys: tuple[str, ...] = ()  # the properties that it sets or removes
-    values: Any = None  # a vector or the one value; of a creation, one such for each key
+    values: Any = None  # a vector or a single value; a creation has one for each key
     ends: IntArray = _NO_IDS  # of new relationships
 
 
@@ -111,7 +111,7 @@ class CheckedWrites:
         self._root = root
         self._restrictions = restrictions
         self._visible = Visibility(root, read_rules(restrictions))
-        self._counts: dict[Any, Any] = {}  # what has been counted, until the root changes
+        self._counts: dict[Any, Any] = {}  # cached counts, valid until the root changes
 
     def fork(self) -> Self:
         """The same user's view of a fork of the root, with the transaction's writes so far."""
@@ -148,7 +148,7 @@ class CheckedWrites:
         self._root.check(write_set)
 
     def _keep_labels(self, changes: list[_Change]) -> None:
-        """See to it that every entity in ``changes`` is judged by its first labels and values."""
+        """Ensure that the entities in ``changes`` are checked by original labels and values."""
         actions = {change.action for change in changes if change.of_nodes}
         if actions - {Action.CREATE, Action.SET_PROPERTY} or len(actions) > 1:
             self._visible.keep_labels()
@@ -170,7 +170,7 @@ class CheckedWrites:
         elif action in (Action.SET_LABEL, Action.REMOVE_LABEL):
             (label,) = change.names
             if not rule_for(action, of_nodes=True).allows(change.names):
-                # It takes no privilege to leave a node as it was.
+                # A write that leaves the node unchanged needs no privilege.
                 had = self._visible.judged.has_label(change.ids, label)
                 if (had != (action is Action.SET_LABEL)).any():
                     verb = "Setting" if action is Action.SET_LABEL else "Removing"
@@ -204,7 +204,7 @@ class CheckedWrites:
         if not rule.allows(names):
             raise forbidden(f"Creating {_entity(of_nodes, names)}", Action.CREATE.value)
         for label in names if of_nodes else ():
-            # Or one granted label would let a user hand out all others.
+            # Without this check, one granted label would let a user assign all others.
             setting = rule_for(Action.SET_LABEL, of_nodes=True)
             if label in setting.denied or not (rule.allows((label,)) or setting.allows((label,))):
                 raise forbidden(f"Setting the label `{label}`", Action.SET_LABEL.value)
@@ -231,7 +231,7 @@ class CheckedWrites:
     # ----------------------------------------------------------------- what is hidden
 
     def _check_visible(self, change: _Change) -> None:
-        """Refuse to change what is hidden, in the words for what does not exist."""
+        """Reject a change to a hidden entity, with the error for a nonexistent one."""
         root, creates = self._root, change.action is Action.CREATE
         ids, of_nodes = (change.ends, True) if creates else (change.ids, change.of_nodes)
         if not len(ids):
@@ -266,7 +266,7 @@ class CheckedWrites:
             raise forbidden(f"In a branch, setting the hidden property `{key}`", Action.READ.value)
 
     def _hidden_removals(self, changes: list[_Change]) -> int:
-        """Count the hidden values that ``changes`` remove, of which the summary must not tell."""
+        """Count the hidden values that ``changes`` remove, which the summary must not reveal."""
         count = 0
         earlier: dict[tuple[bool, str], list[IntArray]] = {}
         for change in changes:

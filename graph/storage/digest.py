@@ -1,4 +1,4 @@
-"""A digest of what a root holds, equal on servers that hold the same.
+"""A digest of a root's contents, which is equal on servers that have the same data.
 
 The digest covers the contents in a canonical form: names in catalog order, which nodes exist and
 have which label, every property with its type, every relationship, the counts by type, the schema
@@ -17,8 +17,8 @@ costs the hashing of those few. Chunks that roots share are hashed once for all 
 cells would be, since servers may differ in which names are dense. Likewise, a packed chunk
 (``cells/packing.py``) is hashed as the chunks that its ids would have without packs.
 
-*Scrubbing.* A kept digest would hide that memory went bad under a chunk that nobody writes to. So
-each ``quick_digest`` with another ``turn`` looks anew at another part of the chunks, and after
+*Scrubbing.* A cached digest would hide memory corruption in a chunk that is never written. So each
+``quick_digest`` with another ``turn`` rehashes a different part of the chunks, and after
 ``SCRUB_TURNS`` of them every chunk has been read again.
 """
 
@@ -59,7 +59,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["DIGEST_BYTES", "SCRUB_TURNS", "digest", "quick_digest"]
 
 DIGEST_BYTES = 16
-# Every chunk is hashed anew at least once in so many quick digests.
+# The length of a scrub cycle, in quick digests. Each cycle rehashes every chunk at least once.
 SCRUB_TURNS = 16
 
 # The values of a chunk that are larger than this are read in portions, and more than once.
@@ -141,7 +141,8 @@ def _of_schema(schema: Schema) -> bytes:
         if info.kind in WITH_OPTIONS:
             out += _framed(*info.more_labels)
             out += _framed(*[f"{name}={value}" for name, value in info.options])
-    # Uniqueness is told by its index: servers of older releases agree while there is nothing else.
+    # A uniqueness constraint is hashed through its index. So older releases compute the same digest
+    # as long as there are no other constraints.
     for rule in schema.required:
         out += _framed(rule.name, rule.kind, rule.entity, rule.label, rule.type, *rule.properties)
     return bytes(out)
@@ -174,7 +175,7 @@ def _entries(
 
 
 def _of_packed_chunk(piece: Chunked, arrays: Arrays, pack: Pack) -> bytes:
-    """The numbers and digests of the chunks of ids that a packed chunk stands for."""
+    """Hash a packed chunk as its unpacked chunks, and return their numbers and digests."""
     held = arrays[0].nonzero()[0]
     ids, fields = pack.ids.take(held), [array.take(held) for array in arrays]
     numbers, offsets = ids >> CHUNK_BITS, ids & CHUNK_MASK
@@ -197,7 +198,7 @@ def _of_relationship_stretches(starts: IntArray, columns: IntArray) -> Iterator[
 
 
 def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int], bool]) -> None:
-    """Feed to the hash, for each of so many names, its count and what ``_chunks`` would feed."""
+    """Hash the count of each name below ``names``, and its chunks as ``_chunks`` would."""
     is_labels, counts = isinstance(table, Labels), np.zeros(names, "<i8")
     parts = [np.empty((0, 4), "<i8")]
     sparse_names, totals = table.sparse.all_totals()

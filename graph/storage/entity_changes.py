@@ -97,6 +97,6 @@ ENTITY_CHANGES: frozenset[type] = frozenset(EntityChange.__args__)
 
 
 def is_same(old: Any, new: Any) -> bool:
-    """Whether a property certainly stays as it is. Applications often write keys back unchanged."""
+    """Whether a write certainly changes nothing. Applications often write keys back unchanged."""
     kind = type(new)
     return (kind is int or kind is str) and type(old) is kind and old == new

@@ -1,12 +1,12 @@
 """A few uncommitted changes beside a root that stays as it is.
 
-To write into a root copies every chunk that is touched, and to take a write back needs a fork. An
-overlay keeps its changes in dictionaries instead, and answers the reads of ``SingleReads`` as the
-root would after them. Each change is also appended to a write set, which is what counts in the end.
+Writing to a root copies every chunk that is touched, and rollback needs a fork. An overlay keeps
+its changes in dictionaries instead, and answers the reads of ``SingleReads`` as if they were
+applied. Each change is also appended to a write set, which is the authoritative record.
 
 An overlay deals with the common cases only. Where a root would refuse a change, or where a read
 cannot be answered cheaply, it raises ``NeedsRootError``. Its owner then drops it, and does the same
-work on a root. So the errors of the storage are worded in one place.
+work on a root. So the errors of the storage are raised in one place.
 """
 
 from __future__ import annotations
@@ -337,7 +337,7 @@ class Overlay:
         if key is not None:
             self._entered.setdefault(info.name, {}).setdefault(key, []).append(owner)
 
-    # writes; they raise what the methods of ``WriteSet`` raise
+    # writes; they raise the same errors as the methods of ``WriteSet``
 
     def create_node(
         self, labels: tuple[str, ...], properties: Mapping[str, Any], merged: bool = False

@@ -77,7 +77,7 @@ NODE, RELATIONSHIP = "node", "relationship"
 LABEL, LOOKUP, RANGE, TEXT, POINT = "label", "lookup", "range", "text", "point"
 VECTOR, FULLTEXT, TTL = "vector", "fulltext", "ttl"
 UNIQUE, EXISTS, KEY, TYPE = "unique", "exists", "key", "type"
-# Indexes that only procedures and SEARCH ask; the planner never chooses them.
+# Indexes that only procedures and SEARCH use; the planner never chooses them.
 SEARCHED = (VECTOR, FULLTEXT)
 WITH_OPTIONS = (*SEARCHED, TTL)
 # Indexes whose entries are sorted, and belong to each root.
@@ -192,7 +192,7 @@ class ConstraintInfo:
 
 
 def shown(rule: IndexInfo | ConstraintInfo | IndexSpec | ConstraintSpec) -> str:
-    """What an index or constraint is on, as people write it: ``:User(id, name)``."""
+    """Format the target of an index or constraint, such as ``:User(id, name)``."""
     more = () if isinstance(rule, (ConstraintInfo, ConstraintSpec)) else rule.more_labels
     return f":{'|'.join((rule.label, *more))}({', '.join(map(dotted, rule.properties))})"
 
@@ -200,7 +200,7 @@ def shown(rule: IndexInfo | ConstraintInfo | IndexSpec | ConstraintSpec) -> str:
 T = TypeVar("T")
 _Form = tuple[str, str, tuple[str, ...], tuple[str, ...]]
 
-# So many indexes or constraints are sooner tried than the labels of an entity are read.
+# Up to this number of indexes or constraints, trying each is faster than reading a node's labels.
 _FEW_RULES = 6
 
 
@@ -258,7 +258,7 @@ class Schema:
         self.constraints: MutableMapping[str, ConstraintInfo] = {}
         self.by_label: MutableMapping[str, tuple[Index, ...]] = {}
         self.by_type: MutableMapping[str, tuple[Index, ...]] = {}
-        # By entity and key; cut off after one more than ``_FEW_RULES``.
+        # Indexes by entity and key. Each tuple is truncated to ``_FEW_RULES + 1`` items.
         self._by_key: MutableMapping[tuple[str, str], tuple[Index, ...]] = {}
         # By entity and label or type. A constraint comes with its place in the order of creation.
         self._described: MutableMapping[tuple[str, str], tuple[IndexInfo, ...]] = {}
@@ -268,7 +268,7 @@ class Schema:
         self.guarded = Guarded({}, {}, {}, {})
         self.count, self.key, self.has_required = 0, 0, False
         self._last_place = self._required_count = 0
-        # Where a constraint covers an index, its own answers for both.
+        # If a constraint covers an index, the constraint's own index serves both.
         ranked = sorted((indexes or {}).values(), key=lambda index: index.unique)
         self._by_form: MutableMapping[_Form, Index] = {_form(one.info): one for one in ranked}
         for index in (indexes or {}).values():
@@ -328,7 +328,7 @@ class Schema:
         listed = self._by_key[entity, key]
         if len(listed) <= _FEW_RULES:
             _remove(self._by_key, (entity, key), index)
-        elif index in listed:  # one that was cut off takes its place
+        elif index in listed:  # refill the truncated tuple
             alike = (one for one in self.filled if one.info.entity == entity)
             with_key = [one for one in alike if key in one.info.top_keys]
             self._by_key[entity, key] = tuple(with_key[: _FEW_RULES + 1])
@@ -371,11 +371,11 @@ class Schema:
 
     @property
     def required(self) -> list[ConstraintInfo]:
-        """All constraints that look at one entity alone."""
+        """The constraints that are checked per entity: all except plain uniqueness."""
         return [rule for rule in self.constraints.values() if rule.kind != UNIQUE]
 
     def described(self, entity: str, label: str) -> Sequence[IndexInfo]:
-        """The indexes whose first label or type this is, in the order of creation."""
+        """The indexes whose first label or type is ``label``, in order of creation."""
         return self._described.get((entity, label), ())
 
     def rules_on(self, names: Iterable[tuple[str, str]]) -> list[ConstraintInfo]:
@@ -427,7 +427,7 @@ class Schema:
     def concerned(
         self, key: str, entity: str, names_of: Callable[[str, T], Iterable[str]], ids: T
     ) -> Sequence[Index]:
-        """At least those indexes in which the entries of ``ids`` depend on a property.
+        """Return a superset of the indexes whose entries for ``ids`` depend on a property.
 
         If many indexes have the key, ``names_of(entity, ids)`` is asked for the labels or types.
         """

@@ -98,7 +98,7 @@ _ZSTANDARD = 4
 _LEVEL = 1
 _CHUNKS_PER_SECTION = 16
 _FRAME_BYTES_MAX = 8 * 1024 * 1024
-# New frames are smaller, because a backup holds several copies of one.
+# The size of newly written frames. It is below the maximum, as a backup holds several copies.
 _FRAME_BYTES = 1024 * 1024
 
 
@@ -256,7 +256,7 @@ def _column_section(
 
 
 def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
-    """Yield what ``write_vector`` makes of some values, without holding many large ones."""
+    """Yield the encoding of ``write_vector`` in parts, so that few large values are in memory."""
 
     def encoded(some: IntArray) -> bytes:
         out = bytearray()
@@ -357,7 +357,7 @@ def read_snapshot(
 
 
 def described(description: bytes) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
-    """Read what ``describe`` wrote: a root with names and no contents, and what its schema has."""
+    """Decode the output of ``describe``: an empty root with names, its indexes and constraints."""
     loader = _Loader(_DESCRIPTION_VERSION)
     loader.load(_Tag.META, ByteReader(description, 0, len(description)))
     return loader.root, loader.indexes, loader.constraints

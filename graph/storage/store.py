@@ -79,9 +79,9 @@ class Root(SingleReads):
     def apply(self, write_set: WriteSet, *, partial: bool = False) -> Counters:
         """Apply a write set to this root. One that is refused has changed nothing.
 
-        ``partial`` says that the write set is a step of a transaction that goes on. What
-        constraints require of an entity by itself may then still be missing, and a deleted node may
-        still have relationships; ``check`` looks for both at the end.
+        ``partial`` says that the write set is a step of an unfinished transaction. Existence and
+        type constraints may then still be violated, and a deleted node may still have
+        relationships; ``check`` looks for both at the end.
 
         Raises ``ConflictError`` if an entity that the write set needs is gone,
         ``ConstraintError`` if a key is taken or a node to delete still has relationships,
@@ -109,8 +109,8 @@ class Root(SingleReads):
     def check(self, write_set: WriteSet) -> None:
         """Run the deferred checks of a transaction whose steps were applied as ``partial``.
 
-        Raises ``RequiredPropertyError`` for what is missing, ``ConnectedNodeError`` for a deleted
-        node that still has relationships; the steps are in the root then.
+        Raises ``RequiredPropertyError`` for a missing property, and ``ConnectedNodeError`` for a
+        deleted node that still has relationships. The steps remain applied in both cases.
         """
         check_connected(self)
         if self.schema.has_required:

@@ -41,12 +41,12 @@ __all__ = [
 
 # The square root of the longest backlog, so that a change copies as little as it can.
 _PAGE_FIRINGS: Final = 100
-# What a firing takes in memory besides its events.
+# The memory overhead of a firing in bytes, excluding its events.
 _FIRING_BYTES: Final = 128
 
 
 class Definition(Struct, frozen=True, array_like=True):
-    """What a user has said of a trigger."""
+    """A trigger as its user defined it."""
 
     statement: str
     entity: str = ""  # "node" or "relationship"; empty for both
@@ -54,8 +54,8 @@ class Definition(Struct, frozen=True, array_like=True):
     after_commit: bool = False
     as_invoker: bool = False  # it runs with the rights of the transaction's user, not the owner's
     owner: str = ""  # the identity of the user who has created it; empty for the cluster itself
-    apoc_phase: str = ""  # if it was installed through APOC, whose parameters it then gets
-    parameters: tuple[bytes, ...] = ()  # further ones: encoded names and values in turn
+    apoc_phase: str = ""  # set if installed through APOC; the trigger then gets APOC's parameters
+    parameters: tuple[bytes, ...] = ()  # extra parameters: encoded names and values, alternating
 
 
 class Firing(Struct, frozen=True, array_like=True):
@@ -101,9 +101,9 @@ class Trigger(Struct, frozen=True, array_like=True):
 
     name: str
     definition: Definition
-    paused: bool = False  # it does not fire, but its backlog is worked off
+    paused: bool = False  # the trigger does not fire, but its backlog is still processed
     backlog: Backlog = Backlog()
-    dequeued: int = 0  # so many firings have left the backlog
+    dequeued: int = 0  # the number of firings that have left the backlog
     failures: int = 0
     last_error: str = ""
 
@@ -151,7 +151,7 @@ _CHANGES = msgspec.msgpack.Decoder(TriggerChange)
 
 
 def decode_change(data: bytes) -> TriggerChange:
-    """Read what ``encode_change`` has written. Raises ``CorruptionError``."""
+    """Decode the output of ``encode_change``. Raises ``CorruptionError``."""
     try:
         change: TriggerChange = _CHANGES.decode(data)
     except msgspec.DecodeError as error:
@@ -209,7 +209,7 @@ class Triggers:
         return Triggers({name: replace(each, failures=0, last_error="") for name, each in found})
 
     def with_backlogs_of(self, earlier: Triggers) -> Triggers:
-        """Return the same triggers with the backlogs of those in ``earlier`` that are the same."""
+        """Return a copy in which unchanged triggers have their backlogs from ``earlier``."""
         by_name = dict(self.by_name)
         for name, then in earlier.by_name.items():
             now = by_name.get(name)

@@ -80,7 +80,7 @@ __all__ = [
 ]
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
-# A name of so many characters cannot have too many bytes.
+# A name of up to this number of characters cannot exceed ``NAME_BYTES_MAX`` in UTF-8.
 _SHORT_NAME = NAME_BYTES_MAX // 4
 
 
@@ -136,7 +136,7 @@ class CreateRelationships:
 
 @dataclass(slots=True)
 class SetNodeProperty:
-    """New values of one property; null removes it. Of a repeated id the last value counts."""
+    """New values of one property; null removes it. For a repeated id, the last value wins."""
 
     ids: IntArray
     key: str
@@ -148,7 +148,7 @@ class SetNodeProperty:
 
 @dataclass(slots=True)
 class SetRelationshipProperty:
-    """New values of one property; null removes it. Of a repeated id the last value counts."""
+    """New values of one property; null removes it. For a repeated id, the last value wins."""
 
     ids: IntArray
     key: str
@@ -240,7 +240,7 @@ class WriteSet:
     steps: list[Step] = field(default_factory=list)
     # The steps in which MERGE has created nodes or relationships. Not in the log.
     merged: list[Step] = field(default_factory=list, compare=False)
-    # For the change log: what was there before (``change_capture.py``), and other settings.
+    # For the change log: the before-images (``change_capture.py``), and new log settings.
     capture: bytes = b""
     log_settings: bytes = b""
     # Changes of the graph catalog, which are independent of the steps.
@@ -632,7 +632,8 @@ def _checked(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str
             given = vector.data.tolist()
             if kind is Kind.STRING:
                 texts = list(filter(None, given))
-                if max(map(len, texts), default=0) <= VALUE_BYTES_MAX // 4:  # of 4 bytes at most
+                # up to 4 bytes a character
+                if max(map(len, texts), default=0) <= VALUE_BYTES_MAX // 4:
                     for text in filterfalse(str.isascii, texts):
                         utf8_bytes(text)
                     continue

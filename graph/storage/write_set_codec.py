@@ -1,17 +1,17 @@
-"""Write sets as bytes: what the log holds and what servers send to one another.
+"""The binary encoding of write sets, for the log and for messages between servers.
 
 ::
 
     "RW" u8 version, u8 0, u32 operations, operation ..., u32 CRC-32 of all before it
 
-An operation is a tag byte and its fields; arrays and property columns stay columns. Ids that
-are a range are two numbers; integers take the fewest bytes that hold a column's minimum and
-maximum; booleans and validity are packed to bits. All numbers are little-endian. A later version
-may add operations and column forms under new tags; an unknown tag or version is refused, never
-guessed. So it was with indexes and constraints: what the first servers did not know of them (those
-on relationships, text indexes, constraints other than uniqueness) stands under tags of its own, and
-all that they did know is written as they wrote it. Indexes with options have a third tag.
-What is for the change log, the graph catalog or triggers follows the operations, under more tags.
+An operation is a tag byte and its fields; arrays and property columns stay columns. Ids that are a
+range are two numbers; integers take the fewest bytes that hold a column's minimum and maximum;
+booleans and validity are packed to bits. All numbers are little-endian. A later version may add
+operations and column forms under new tags; an unknown tag or version is refused, never guessed. For
+example, indexes and constraints that the first servers lacked (those on relationships, text
+indexes, constraints other than uniqueness) have their own tags, while the original kinds keep their
+encoding. Indexes with options have a third tag. Data for the change log, the graph catalog or
+triggers follows the operations, under more tags.
 
 The change of one entity has the bytes of an operation with one row, and is read back as a change.
 
@@ -112,12 +112,12 @@ _ONE_STRING = struct.Struct("<BBI")
 _RANGE, _NARROW, _WIDE = range(3)
 _HAS_NULLS = 1
 _MATRIX_KIND = 16
-# The same write set takes up to this many times the bytes without matrices.
+# The maximum factor by which a write set grows when it is encoded without matrices.
 _MATRIX_EXPANSION = 3
 _INT_DTYPES = (np.dtype("<i1"), np.dtype("<i2"), np.dtype("<i4"), np.dtype("<i8"))
 # Below this many rows, finding the narrowest integer costs more than it saves.
 _NARROW_ROWS_MIN = 16
-# How a column of one row begins: its kind, no nulls, and what else is fixed.
+# The header of a one-row column: its kind, the flag for no nulls, and other constant fields.
 _INTEGER_HEAD = bytes([Kind.INT, 0, len(_INT_DTYPES) - 1])
 _STRING_KIND, _FLOAT_KIND, _OBJECT_KIND = int(Kind.STRING), int(Kind.FLOAT), int(Kind.OBJECT)
 _ONE_ID = bytes([_RANGE]) + _U32.pack(1)
@@ -164,12 +164,11 @@ _TYPES = {
 
 
 def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
-    """The bytes of a write set. ``matrices`` says that their readers know version 2.
+    """Encode a write set. Set ``matrices`` only if all readers support version 2.
 
     A write set for the change log keeps version 1, because other clusters read its bytes.
 
-    Raises ``LimitError`` if they are too many for one log entry, or a part of it is larger than its
-    field.
+    Raises ``LimitError`` if the result exceeds one log entry, or a value overflows its field.
     """
     steps: list[Any] = write_set.steps
     annexes = [(_CAPTURE, write_set.capture)] if write_set.capture else []

@@ -12,12 +12,12 @@ from rayft.graph.values.vector import IntArray, ObjectArray
 
 __all__ = ["distinct_objects", "pieces", "spans", "stable_order"]
 
-# Fewer rows are sooner sorted key by key.
+# Below this number of rows, sorting key by key is faster than packing the keys.
 _PACKED_ROWS_MIN = 512
 
 
 def spans(starts: IntArray, counts: IntArray) -> IntArray:
-    """For each ``i``, ``counts[i]`` consecutive indices from ``starts[i]`` on; end to end."""
+    """Concatenate the index ranges that begin at ``starts`` and have the lengths ``counts``."""
     ends = counts.cumsum()
     index: IntArray = (starts - ends + counts).repeat(counts)
     index += np.arange(len(index))
@@ -72,7 +72,7 @@ def _digits(keys: Sequence[npt.NDArray[Any]], bits: int) -> Iterator[IntArray]:
     digit, used = np.zeros(len(keys[0]), np.int64), 0
     for key in keys[::-1]:
         if key.dtype.kind == "f":
-            key = (key + 0.0).view(np.int64)  # which makes 0.0 of -0.0
+            key = (key + 0.0).view(np.int64)  # the addition turns -0.0 into 0.0
             key ^= (key >> 63) & (2**63 - 1)  # negative floats descend by their bits
         low = int(key.min())
         width = (int(key.max()) - low).bit_length()

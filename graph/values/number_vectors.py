@@ -28,13 +28,13 @@ __all__ = [
     "vector_type",
 ]
 
-# In the order in which vectors are sorted; a place in it stands for the type in stored bytes.
+# The coordinate types in sort order. Stored bytes identify a type by its index here.
 COORDINATE_TYPES: Final = ("INTEGER8", "INTEGER16", "INTEGER32", "INTEGER", "FLOAT32", "FLOAT")
 _DTYPES: Final = tuple(np.dtype(code) for code in ("<i1", "<i2", "<i4", "<i8", "<f4", "<f8"))
 _DRIVER_TYPES: Final = ("i8", "i16", "i32", "i64", "f32", "f64")
 DIMENSIONS_MAX: Final = 4_096
 
-# What ``vector_distance`` and ``vector_norm`` can measure.
+# The metrics that ``vector_distance`` and ``vector_norm`` support.
 DISTANCES: Final = ("EUCLIDEAN", "EUCLIDEAN_SQUARED", "MANHATTAN", "COSINE", "DOT", "HAMMING")
 NORMS: Final = ("EUCLIDEAN", "MANHATTAN")
 
@@ -49,7 +49,7 @@ class NumberVector:
         """Make a vector of type ``COORDINATE_TYPES[kind]`` from little-endian ``data``.
 
         Raises:
-            ValueError: too many of them, or none; a part of one; or one that is not finite.
+            ValueError: ``data`` is empty, too long or truncated, or has a non-finite number.
         """
         size, rest = divmod(len(data), _DTYPES[kind].itemsize)
         if rest or not 0 < size <= DIMENSIONS_MAX:
@@ -106,7 +106,7 @@ class NumberVector:
         size = _DTYPES[kind].itemsize
         whole = data[: len(data) - len(data) % size]
         if len(whole) != len(data):
-            return NumberVector(kind, data)  # which says what is wrong
+            return NumberVector(kind, data)  # the constructor raises the error
         swapped = np.frombuffer(data, _DTYPES[kind].newbyteorder(">")).astype(_DTYPES[kind])
         return NumberVector(kind, swapped.tobytes())
 

@@ -1,4 +1,4 @@
-"""Which coordinates a point can have, and its fields by name."""
+"""The valid coordinates of points, and access to their fields by name."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""References: how nodes, relationships and paths stand inside lists, maps and mixed columns.
+"""References: the representation of entities and paths inside lists, maps and mixed columns.
 
 Inside the engine a node is an id. In a NODE or RELATIONSHIP vector the id stands bare; wherever
 Cypher values of several types meet (OBJECT vectors, list elements, map values) it is wrapped in
@@ -39,7 +39,7 @@ __all__ = [
 ]
 
 _CONTAINERS = frozenset((dict, list, tuple))
-# So many values are searched for entities between two looks at the deadline.
+# The number of values that are searched for entities between two deadline checks.
 _SEARCHED_AT_ONCE = 16_384
 # Nesting of lists and maps that values may have: readers of Bolt recurse, and so do we.
 NESTING_LEVELS_MAX = 200
@@ -64,13 +64,13 @@ class Work:
         self.due = ELEMENTS_MAX if check is None else _CHECK_ELEMENTS
 
     def next_value(self) -> None:
-        """Count another value from 0. The next call of ``check`` stays as near as it is."""
+        """Reset the count for the next value, without postponing the next call of ``check``."""
         if self.check is not None:
             self.due -= self.elements
         self.elements = 0
 
     def enter(self, count: int) -> None:
-        """Go into a list or map of ``count`` elements; the caller takes ``level`` back after it.
+        """Enter a list or map of ``count`` elements. The caller decrements ``level`` afterwards.
 
         Raises:
             LimitError: the value nests deeper or holds more elements than a value may.
@@ -263,7 +263,7 @@ def concat_values(vectors: Sequence[Vector]) -> Vector:
 
 
 class EntitySource(Protocol):
-    """What materialising needs of a root."""
+    """The methods of a root that are needed to materialise references."""
 
     def nodes(self, ids: IntArray, /) -> list[Node]: ...
     def relationships(self, ids: IntArray, /) -> list[Relationship]: ...
@@ -328,7 +328,7 @@ def _fetched(
 
 
 def has_references(values: Sequence[Any], check: Callable[[], None] | None = None) -> bool:
-    """Whether a stored entity stands anywhere in some values. What they share is read once."""
+    """Whether the values refer to a stored entity at any depth. Shared parts are visited once."""
     seen: set[int] = set()
     pending: list[Iterator[Any]] = [iter(values)]
     while pending:

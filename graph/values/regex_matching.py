@@ -26,7 +26,7 @@ SECONDS_MAX = 2.0
 UNTIMED_STEPS_MAX = 500_000
 # A text up to this length is first tried for this long without releasing the interpreter lock.
 LOCKED_CHARS_MAX, LOCKED_SECONDS_MAX = 10_000, 0.002
-# Of a pattern, an error message shows this many characters.
+# The maximum number of characters of a pattern that an error message shows.
 SHOWN_CHARS_MAX = 200
 
 
@@ -70,7 +70,7 @@ class JavaPattern:
     def replace(self, text: str, new: str, deadline_check: Callable[[], None]) -> Iterator[str]:
         """Yield the pieces of ``text`` in which each match is replaced by ``new``.
 
-        In ``new``, ``$1`` and ``${name}`` are groups. What follows a backslash means itself.
+        In ``new``, ``$1`` and ``${name}`` are groups. A backslash escapes the next character.
 
         Raises:
             LimitError: the matches cannot be found in time.
@@ -112,7 +112,7 @@ def _filled(new: str, place: Any) -> Iterator[str]:
             raise ValueError(
                 f"`{token[0]}` must be followed by what it is for: write \\{token[0]}."
             )
-        # $12 is the first group and a 2 if there are not so many groups.
+        # With fewer than 12 groups, $12 means group 1 followed by the digit 2.
         while digits and len(digits) > 1 and int(digits) > place.re.groups:
             digits, at = digits[:-1], at - 1
         try:

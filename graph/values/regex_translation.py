@@ -55,13 +55,13 @@ _PASSED_FLAGS, _OTHER_FLAGS = "ims", "duUx"
 
 @dataclass(frozen=True, slots=True)
 class Translation:
-    """A pattern for ``regex.compile``, with what bounds the work of matching it."""
+    """A pattern for ``regex.compile``, with figures that bound the cost of matching it."""
 
     text: str
     flags: int
     has_stray_brace: bool  # a "{" begins no repeat: Java refuses that, and here it is a character
     steps: float  # for one way through the pattern, times the number of its alternatives
-    repeats: int  # each of which may end anywhere in the text
+    repeats: int  # the number of quantifiers, each of which may end anywhere in the text
 
     def text_chars_within(self, steps_max: int) -> float:
         """The length of text up to which a match takes at most ``steps_max``; -1 for none."""
@@ -93,7 +93,9 @@ class _Translator:
         self.at = 0
         self.pieces: list[str] = []
         self.groups = [_Group(frozenset(), 0, 0)]
-        self.operand = 0, 0  # of a repeat that follows: its first piece, and the size before it
+        # For a following quantifier: the index of its operand's first piece, and the size before
+        # it.
+        self.operand = 0, 0
         self.previous = ""  # the kind of the last token: "atom", "group", "repeat" or ""
         self.atoms = self.size = self.repeats = 0
         self.ways = 1.0

@@ -12,7 +12,7 @@ comparability and equality as well as orderability and equivalence"):
   themselves. ``group_key``.
 
 Python's own ``==`` is none of these: it finds 1 equal to True. Dispatch is on the exact type first
-(fast), then on what the value is a kind of.
+(fast), then on the value's base classes.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ __all__ = [
     "type_name",
 ]
 
-# What ``compare`` says when a number meets NaN: neither less, nor greater, nor equal, nor null.
+# The result of ``compare`` for a number and NaN: neither less, greater, equal nor null.
 UNORDERED = 2
 
 # Ranks give the order of types from least to greatest.
@@ -173,7 +173,7 @@ def type_name(value: Any) -> str:
 
 
 def as_list(value: Any) -> Sequence[Any]:
-    """The value, or a list of it alone: so Neo4j reads what should be a list and is none."""
+    """Wrap a value that is not a list in a list, as Neo4j does where it expects one."""
     return value if isinstance(value, list) or type(value) is tuple else [value]
 
 

@@ -19,7 +19,7 @@ from rayft.graph.values.references import ELEMENTS_MAX, NESTING_LEVELS_MAX
 __all__ = ["check_size", "own_bytes"]
 
 _CONTAINERS, _LISTS = frozenset((list, tuple, dict)), frozenset((list, tuple))
-# Of each list or map, about so many members are looked at, so many levels deep.
+# The approximate number of members to sample in each list or map, and the maximum sampling depth.
 _SAMPLED_MEMBERS, _SAMPLED_LEVELS = 3, 4
 
 
@@ -51,7 +51,7 @@ def own_bytes(value: Any, levels: int = _SAMPLED_LEVELS) -> int:
         return size
     members = zip(sample, _references(sample), strict=True)
     owned = [own_bytes(member, levels - 1) for member, count in members if count <= _UNSHARED]
-    # The largest one stands only for itself: it may be the one long text among short ones.
+    # The largest member is not extrapolated: it may be the only long text among short ones.
     largest = max(owned, default=0)
     return size + largest + (sum(owned) - largest) * (len(value) - 1) // (len(sample) - 1 or 1)
 
@@ -59,8 +59,8 @@ def own_bytes(value: Any, levels: int = _SAMPLED_LEVELS) -> int:
 def check_size(value: Any, *, texts: bool = False, flattened: int | None = None) -> int:
     """Count the elements of a value at all levels. A shared part is walked only once.
 
-    With ``texts``, eight characters of a string in a list or map count as one element more.
-    With ``flattened``, only lists are entered, and only so many levels below the value.
+    With ``texts``, eight characters of a string in a list or map count as one element more. With
+    ``flattened``, only lists are entered, and only down to that number of levels below the value.
 
     Raises:
         LimitError: the value nests deeper or holds more elements than a value may.
@@ -83,6 +83,6 @@ def _elements(value: Any, known: dict[Any, int], level: int, texts: bool, left: 
                 count += size or _elements(member, known, level + 1, texts, below)
     if count > ELEMENTS_MAX:
         raise too_large(f"A value holds more than {ELEMENTS_MAX} elements.")
-    if count > 64:  # a smaller part is sooner walked again
+    if count > 64:  # walking a smaller part again is cheaper than caching its size
         known[id(value), left] = count
     return count

@@ -26,9 +26,9 @@ __all__ = [
     "distinct_codes",
 ]
 
-# Fewer rows are sooner handled as strings than as codes.
+# Below this number of rows, plain strings are faster than dictionary encoding.
 CODED_ROWS_MIN = 512
-# Distinct codes are found in a table if that has at most so many places for each row.
+# Distinct codes are found with a lookup table if it needs at most this number of slots per row.
 _PLACES_PER_ROW = 8
 
 
@@ -131,7 +131,7 @@ class TextVector(Vector):
 
 
 def coded_texts(texts: list[str]) -> Vector:
-    """Strings as a vector, which has codes if they are many and the first ones repeat."""
+    """Build a string vector, dictionary-encoded if it is long and its first strings repeat."""
     if len(texts) < CODED_ROWS_MIN or 2 * len(set(texts[:CODED_ROWS_MIN])) > CODED_ROWS_MIN:
         return Vector.objects(texts, Kind.STRING)
     places: defaultdict[str, int] = defaultdict(itertools.count().__next__)
@@ -140,7 +140,7 @@ def coded_texts(texts: list[str]) -> Vector:
 
 
 def distinct_codes(codes: IntArray) -> tuple[IntArray, IntArray]:
-    """The distinct ones of some codes in ascending order, and the place of each among them."""
+    """Return the distinct codes in ascending order, and the index of each input among them."""
     low, high = int(codes.min()), int(codes.max())
     if high - low > _PLACES_PER_ROW * len(codes):
         return np.unique(codes, return_inverse=True)

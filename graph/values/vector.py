@@ -47,7 +47,7 @@ ObjectArray = npt.NDArray[Any]
 
 
 class Kind(IntEnum):
-    """What a vector's elements are. OBJECT holds any Cypher value."""
+    """The element type of a vector. OBJECT holds any Cypher value."""
 
     BOOL = 0
     INT = 1
@@ -69,8 +69,8 @@ _DTYPES: dict[Kind, Any] = {
 }
 
 
-# Not frozen, though nobody may change one: a frozen one takes three times as long to make, and a
-# point read makes ten.
+# Immutable by convention only: a frozen dataclass takes three times as long to construct, and a
+# point read constructs ten vectors.
 @dataclass(slots=True, eq=False)
 class Vector:
     """One column: ``data`` of the kind's dtype and, for typed kinds, an optional mask."""
@@ -123,7 +123,7 @@ class Vector:
         return Vector(self.kind, data)
 
     def adopted(self, other: Vector) -> Vector | None:
-        """The values of an OBJECT vector in the form of this one; None if they do not fit it."""
+        """Convert an OBJECT vector to this vector's representation; None if that is impossible."""
         return None
 
     def to_list(self) -> list[Any]:

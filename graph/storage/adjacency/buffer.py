@@ -4,8 +4,8 @@ Such a batch has a few entries for each of thousands of groups, and to change a 
 as a hundred entries. So the batches are only cut by group and kept. A group takes in its pieces
 when somebody asks for it, and all groups do when the buffer is full.
 
-What a group is after a batch is the same for all forks that have this batch. So the batch keeps it,
-and a reader, a checkpoint and the next write do that work once between them.
+A group's state after a batch is the same in all forks that have the batch. So the batch caches that
+state, and readers, checkpoints and the next write compute it only once.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from rayft.graph.storage.adjacency.groups import Group
 
 __all__ = ["BufferedGroups"]
 
-# A reader of one group looks into each batch, and a full buffer holds up one write.
+# Limits of the buffer: reading a group visits each batch, and flushing the buffer delays a write.
 _BATCHES_MAX = 64
 _BYTES_MAX = 24 * 2**20
 _NO_GROUP = Group(None)
@@ -25,7 +25,7 @@ _NO_GROUP = Group(None)
 
 class _Batch(NamedTuple):
     pieces: dict[int, bytes]  # by group: entries as ``Group.append`` takes them
-    groups: dict[int, Group]  # those that were asked for while this was the last batch
+    groups: dict[int, Group]  # cache of the groups requested while this was the last batch
 
 
 @final
@@ -90,7 +90,7 @@ class BufferedGroups(MutableMapping[int, Group]):
         group = group.copy(None)
         group.append(b"".join(pieces), None)
         if maker is not None:
-            maker.groups.pop(number, None)  # or the runs of all its versions would stay
+            maker.groups.pop(number, None)  # otherwise every version's runs would stay in memory
         return self._batches[-1].groups.setdefault(number, group)
 
     def __setitem__(self, number: int, group: Group) -> None:

@@ -24,7 +24,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["FlatCopy", "FlatLists", "GroupsCopy", "flat_copy"]
 
-# A copy covers at most so many groups for each one that exists, and some more.
+# The approximate maximum ratio of the groups that a flat copy covers to the groups that exist.
 _SPARSENESS_MAX = 8
 
 
@@ -72,7 +72,7 @@ class FlatLists:
         self.longest = int(counts.max())  # how many entries a node has at most
 
     def of(self, ids: IntArray) -> tuple[IntArray, IntArray]:
-        """Where the entries of each node start, and how many they are."""
+        """Return the start position and the number of entries of each node."""
         places = self._positions(ids)
         starts = self._starts.take(places, mode="clip").astype(np.int64, copy=False)
         return starts, self._stops.take(places, mode="clip") - starts

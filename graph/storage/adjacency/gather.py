@@ -36,7 +36,7 @@ __all__ = ["Stretches"]
 
 
 class Stretches:
-    """Where the entries of some types of the nodes ``ids`` (not empty) lie.
+    """Locates the ranges of entries that the nodes ``ids`` (not empty) have of given types.
 
     ``inexact`` marks the rows whose stretches may also have dead entries or those of other types.
     Raises ``CorruptionError`` for a damaged block.

@@ -40,7 +40,7 @@ Entry = tuple[int, int, int]
 
 _LATEST_MAX = 24
 _TAIL_MAX = 1_024
-# A run is merged with the newer entries if it is at most so many times as large as they are.
+# A run is merged with the newer entries if the ratio of its size to theirs is at most this.
 _MERGE_RATIO = 3
 _DEAD_SPARE = 256
 # A shorter list is joined from its runs again for each read.
@@ -184,7 +184,7 @@ class Group:
         self._set_runs(tuple(runs), size - len(entries[0]))
 
     def _set_runs(self, runs: tuple[AdjacencyRun, ...], removed: int) -> None:
-        """Take runs that have all of the group's entries, except ``removed`` dead ones."""
+        """Replace the runs. The new ones have all entries except ``removed`` dead ones."""
         self.runs, self.latest, self.latest_count = runs, {}, 0
         self._newest = self._joined = None
         self.size -= removed

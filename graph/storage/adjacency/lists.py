@@ -51,22 +51,24 @@ __all__ = ["LISTED_MAX", "Adjacency", "Incident", "merged_rows"]
 
 Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids, neighbour ids
 
-# Up to so many new entries of one group are added one by one, which keeps the older ones shared.
-# That is too slow for a batch of ``_BULK_ENTRIES`` that is spread over the groups of a large graph.
+# Up to ``_FEW_ENTRIES`` new entries of one group are added one by one, which keeps the older ones
+# shared. That is too slow for a batch of ``_BULK_ENTRIES`` that is spread over the groups of a
+# large graph.
 _FEW_ENTRIES = 6
 _BULK_ENTRIES = 512
-# Such a batch is buffered if it touches so many groups, with fewer than so many entries for each.
+# Such a batch is buffered if it touches at least the first number of groups, and averages fewer
+# than the second number of entries per group.
 _BUFFERED_GROUPS_MIN, _BUFFERED_ENTRIES_MAX = 64, 256
-# A node with more entries in a run gives views of them: the reader may want only the first few.
+# Above this number of a node's entries in a run, reads return views: the caller may stop early.
 LISTED_MAX = 256
-# The unit of a debt is the time that one run costs an expansion. In that time, so many nodes are
-# read one by one, so many are read from runs, and so many entries are copied.
+# Debt is measured in units of the time that an expansion spends on one run. These constants give
+# the equivalent work: nodes read one by one, nodes read from runs, and entries copied.
 _NODES_PER_RUN = 6
 _ROWS_PER_RUN = 64
 _ENTRIES_PER_RUN = 1_024
-# So many nodes are sooner read one by one, wherever they lie.
+# Up to this number of nodes, reading one by one is faster, whichever groups they are in.
 _FEW_NODES = 16
-# Each write looks at all flat copies of its adjacency.
+# The maximum number of flat copies per adjacency. Each write visits them all.
 _COPIES_MAX = 16
 _DEBTS_MAX = 1_024
 _NOT_INCIDENT: Incident = ((), ())
@@ -84,9 +86,9 @@ class Adjacency:
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
         self.packing = NO_PACKS
-        # Or what stands for the dictionary: also that of ``stored/parts.py``.
+        # This may also be a lazily loaded mapping from ``stored/parts.py``.
         self.groups: dict[int, Group] | PartMap[Group] | BufferedGroups = {}
-        # Each with whether it is exact, so that its marks do not concern this adjacency.
+        # Each flat copy has a flag: if it is exact, its stale marks do not apply to this adjacency.
         self._copies: dict[Selection, tuple[GroupsCopy, bool]] = {}
         self._debts: dict[Selection, int] = {}  # shared with all forks
 
@@ -186,7 +188,7 @@ class Adjacency:
 
     def relocate(self, relocation: Relocation, table: RelationshipTable) -> None:
         """Move the lists of nodes to their new slots, without the dead entries."""
-        self._copies = {}  # they would keep the old packs, and so the files of those
+        self._copies = {}  # flat copies would keep the old packs and their files alive
         if not (numbers := relocation.within(sorted(self.groups))):
             return
         parts = [self.groups.pop(number).entries(None, table) for number in numbers]
@@ -424,7 +426,7 @@ class Adjacency:
         stretches = Stretches(self.groups, slots, types)
         degrees, inexact = stretches.counts(), stretches.inexact
         if inexact.any():
-            # Each node once: a hub that many rows end at is not to be walked for each of them.
+            # Deduplicate the nodes, so that a hub in many rows is expanded only once.
             nodes, places = np.unique(ids[inexact], return_inverse=True)
             rows = self.expand(table, types, count, nodes)[0]
             degrees[inexact] = np.bincount(rows, minlength=len(nodes))[places]
@@ -454,7 +456,7 @@ class Adjacency:
         return size_bytes + sum([8_192 * len(one.runs) + 12 * one.size for one in groups.values()])
 
     def unbuffered(self) -> tuple[dict[int, Group] | PartMap[Group], int]:
-        """The groups without what is buffered for them, and the bytes of that."""
+        """Return the groups without their buffered entries, and the buffer's size in bytes."""
         groups = self.groups
         return (
             (groups.base, groups.size_bytes) if isinstance(groups, BufferedGroups) else (groups, 0)

@@ -1,10 +1,11 @@
 """Adjacency matrices: how many relationships of some types lead from each node to each other one.
 
 A statement that counts the matches of a pattern multiplies such matrices. A matrix has rows and
-columns only for the nodes that have such a relationship, so it costs what its types hold.
+columns only for the nodes that have such a relationship, so its size depends only on the
+relationships of its types.
 
-It is made from the relationship table in one pass and one sort, or from the matrix of the other
-direction. A root that writes a few relationships of its types lists them, and its next reader
+A matrix is built from the relationship table in one pass and one sort, or from the matrix of the
+other direction. A root that writes a few relationships of its types lists them, and its next reader
 patches a copy. More writes drop it.
 """
 
@@ -36,9 +37,9 @@ __all__ = [
     "transposed",
 ]
 
-# While a matrix is made, so much is held for each of its relationships, and about so much stays.
+# Bytes per relationship that a matrix needs while it is built, and approximately afterwards.
 BUILDING_BYTES, _KEPT_BYTES = 48, 24
-# Each write copies the list of the changes since a matrix was made, so no more are listed.
+# The maximum number of changes recorded since a matrix was built. Each write copies that list.
 CHANGES_MAX = 512
 # The source and the target of a relationship, and 1 if it was created or -1 if it was deleted.
 Change = tuple[int, int, int]
@@ -59,7 +60,7 @@ class AdjacencyMatrix(NamedTuple):
     columns: Array
     counts: npt.NDArray[np.float64]
     is_simple: bool  # whether all counts are 1
-    # By side (0: sources) and label: for which state of the labels it is known whether all have it.
+    # Caches whether all nodes of a side (0: sources) have a label, with the epoch of the labels.
     labelled: dict[tuple[int, str], tuple[object, bool]]
 
     @property
@@ -109,11 +110,11 @@ class MatrixCopy:
 
     @staticmethod
     def fits(count: int) -> bool:
-        """Whether there is room to make and to keep a matrix of so many relationships."""
+        """Whether there is memory to build and cache a matrix of ``count`` relationships."""
         return COPIES.has_room(_KEPT_BYTES * count, (BUILDING_BYTES - _KEPT_BYTES) * count)
 
     def made(self, make: Callable[[], AdjacencyMatrix]) -> AdjacencyMatrix:
-        """Make the matrix and keep it. Other threads wait for it, and do not make their own."""
+        """Build and cache the matrix. Other threads wait instead of building their own."""
         with self._making:
             if (matrix := self.matrix) is None:
                 matrix = make()

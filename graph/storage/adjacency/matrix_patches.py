@@ -12,7 +12,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["patched"]
 
-# Up to so many columns are sooner searched for one by one than all are marked in a table.
+# Up to this number of columns, searching for each is faster than building a lookup table.
 _SEARCHED_MAX = 8
 
 
@@ -66,14 +66,14 @@ def patched(
 
 
 def _unmet(wanted: Array, columns: Array) -> Array:
-    """Those of some columns that have no entry."""
+    """Return the ``wanted`` columns that do not occur in ``columns``."""
     if len(wanted) <= _SEARCHED_MAX:
         return wanted[[column not in columns for column in wanted]]
     return wanted[np.isin(wanted, columns, invert=True, kind="table").nonzero()]
 
 
 def _with_nodes(nodes: IntArray, more: IntArray) -> tuple[IntArray, IntArray]:
-    """Ascending nodes with some more, and the places before which the new ones were put."""
+    """Insert ``more`` into the sorted ``nodes``. Also return the insertion positions."""
     more = distinct(more)
     new = more[~among(more, nodes)]
     gaps = nodes.searchsorted(new)

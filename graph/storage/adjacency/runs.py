@@ -60,13 +60,15 @@ ENTRY_BYTES = 24
 TYPE_BITS = 16
 TYPE_MASK = (1 << TYPE_BITS) - 1
 ANY_TYPE = -1
-# A run has a bit for the types with each remainder. So many bits are one digit of a Python integer.
+# The number of bits in a run's type filter. A type sets the bit of its number modulo this value, so
+# the filter fits in one digit of a Python integer.
 TYPE_CLASSES = 30
-# Up to so many types are searched for one by one. More are picked from all of a node's entries.
+# The maximum number of types to search for one by one. With more, a node's entries are filtered.
 SEARCHED_TYPES_MAX = 16
 # Larger merges are done for one range of keys after the other.
 _SORTED_AT_ONCE = 1 << 16
-# A longer run belongs to a hub, whose first reader should not pay for a pass over it.
+# The maximum size of a run that gets a type filter. A longer run belongs to a hub, whose first
+# reader should not pay for a scan.
 _CLASSIFIED_MAX = 1 << 17
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
@@ -88,14 +90,14 @@ def taken(entries: Entries, rows: Array | slice) -> Entries:
 
 
 def of_types(keys: Array, types: tuple[int, ...]) -> BoolArray:
-    """Which of the keys have one of the types."""
+    """Return a mask of the keys that have one of the types."""
     numbers = keys & TYPE_MASK
     found: BoolArray = numbers == types[0] if len(types) == 1 else np.isin(numbers, types)
     return found
 
 
 def ordered(entries: Entries, *, merges: bool = True) -> Entries:
-    """Sort entries by key and relationship. ``merges`` says that they are a few ordered parts."""
+    """Sort entries by key and relationship. Set ``merges`` if they form a few sorted runs."""
     keys, relationships, _ = entries
     if len(keys) < 2:
         return entries
@@ -183,7 +185,7 @@ class RunArrays(NamedTuple):
 
     @staticmethod
     def of(entries: Entries) -> RunArrays:
-        """Lay out entries that are ordered, of which there is at least one."""
+        """Build the arrays from sorted, non-empty entries."""
         keys, relationships, neighbours = map(narrowed, entries)
         first = keys.item(0) & TYPE_MASK
         only_type = first if of_types(keys, (first,)).all() else ANY_TYPE
@@ -231,7 +233,7 @@ class AdjacencyRun:
 
     @staticmethod
     def of(entries: Entries) -> AdjacencyRun:
-        """A run of entries that are ordered, of which there is at least one."""
+        """Build a run from sorted, non-empty entries."""
         run = AdjacencyRun(len(entries[0]))
         run._arrays = RunArrays.of(entries)
         return run

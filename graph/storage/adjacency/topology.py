@@ -29,15 +29,15 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Topology"]
 
-# Each write looks at all matrices of its topology.
+# The maximum number of matrices per topology. Each write visits them all.
 _MATRICES_MAX = 32
-# In the time that an expansion finds one relationship, a new matrix takes in so many, so many
-# cells of the relationship table are passed over, and a patch copies so many.
+# The work that takes as long as expanding one relationship: relationships added to a new matrix,
+# cells of the relationship table scanned, and relationships copied by a patch.
 _ENTERED, _PASSED, _PATCHED = 8, 256, 32
 
 
 class Topology:
-    """What is derived from the relationship ``table``, which each method is given.
+    """Adjacency and counts, derived from the relationship ``table`` that each method takes.
 
     ``counts`` and ``loops`` are by the number of a type, and lack types that never had any.
     """
@@ -59,7 +59,7 @@ class Topology:
         self.counts: MutableMapping[int, int] = {}
         self.loops: MutableMapping[int, int] = {}
         self.loop_count = 0
-        # Readers replace this dictionary, and nobody changes it, so forks share it.
+        # Readers replace this dictionary instead of mutating it, so forks can share it.
         self._matrices: dict[tuple[str, Selection], MatrixCopy] = {}
 
     def copy(self, epoch: Epoch) -> Topology:
@@ -96,7 +96,7 @@ class Topology:
         return tallies
 
     def set_tallies(self, tallies: IntArray) -> None:
-        """Set the counts of an opened topology to what ``tallies`` gave."""
+        """Restore the counts of an opened topology from the result of ``tallies()``."""
         self.counts, self.loops = (
             dict(zip(row.nonzero()[0].tolist(), row[row != 0].tolist(), strict=True))
             for row in tallies
@@ -293,7 +293,7 @@ class Topology:
     def matrix(
         self, table: RelationshipTable, direction: str, types: Selection, share: float | None
     ) -> AdjacencyMatrix | None:
-        """The matrix of some types; None if it does not pay yet, or there is no room for it.
+        """Return the matrix of some types; None if it is not yet worth building, or does not fit.
 
         ``share`` is the part of its entries that the reader would otherwise find by expansions.
         With None it would scan the table, which takes about as long as making the matrix.

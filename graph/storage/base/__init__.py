@@ -1,1 +1,1 @@
-"""What all parts of the storage build on: sets of ids, dictionaries, blocks and plain values."""
+"""The foundations of the storage: sets of ids, dictionaries, blocks and plain values."""

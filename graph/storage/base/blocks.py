@@ -129,7 +129,7 @@ class Block:
         self.parsed: Any = None
 
     def locate(self, source: Source) -> bool:
-        """Look for the block if it has no place yet or has moved. Returns whether it has one."""
+        """Find the block's location if it is unknown or has moved. Returns whether it is known."""
         extent = self.extent
         if extent is None or extent.moved:
             found = source.find(self.name)
@@ -144,7 +144,7 @@ class Block:
         return self.extent.read()
 
     def keep(self, sink: Sink) -> bool:
-        """See that ``sink`` has the block. Returns False if it has not and there are no bytes."""
+        """Ensure that ``sink`` has the block. Returns False if it is missing and unavailable."""
         if sink.keep(self.name):
             return True
         if self.extent is None:
@@ -164,7 +164,7 @@ def put_readable(store: Store, data: bytes) -> Block:
 
 
 class Shared(WeakValueDictionary[Hashable, Any]):
-    """The parts of opened roots, by their contents, for as long as a root has them."""
+    """A weak cache of the parts of opened roots, keyed by their contents."""
 
     def part(self, key: Hashable, make: Callable[[], T]) -> T:
         """The object that an opened root has under ``key``, or else a new one."""

@@ -19,7 +19,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 __all__ = ["among", "common", "disjoint", "distinct", "last_places", "numbered", "spans", "without"]
 
 Integers = TypeVar("Integers", bound=np.signedinteger[Any])
-# So many cells of a table by id are filled and searched in the time that one id is sorted.
+# The number of lookup table cells that can be filled and scanned in the time of sorting one id.
 _CELLS_PER_ID = 16
 
 
@@ -66,7 +66,7 @@ def among(ids: IntArray, others: IntArray) -> BoolArray:
 def last_places(ids: IntArray, wanted: IntArray) -> IntArray:
     """The last position in ``ids`` of each of ``wanted``, or -1. Both may be in any order.
 
-    Of equal ones among ``wanted``, one gets the place.
+    If ``wanted`` has duplicates, only one of them gets the position.
     """
     found = np.full(len(wanted), -1, dtype=np.int64)
     if len(wanted) == 1:

@@ -15,7 +15,7 @@ __all__ = ["COPIED_MAX", "Layered", "forked"]
 K = TypeVar("K")
 V = TypeVar("V")
 
-# So many keys are copied in about a microsecond.
+# The maximum number of keys that a fork copies. Copying them takes about a microsecond.
 COPIED_MAX = 128
 
 

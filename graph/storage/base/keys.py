@@ -1,4 +1,4 @@
-"""What may be a property value, and when two property values are the same key.
+"""Validation of property values, and hashable keys that compare them for equality.
 
 ``key_of`` turns a value into a hashable Python object such that two values have equal keys
 exactly if Cypher's ``=`` says they are equal: 1 and 1.0 are one key, true and 1 are not, NaN has
@@ -54,7 +54,7 @@ _FALSE: Key = ("boolean", False)
 
 
 def key_of(value: Any) -> Key | None:
-    """The key of a property value; None for null and for what equals nothing (NaN)."""
+    """The key of a property value; None for null and for NaN, which equals nothing."""
     kind = type(value)
     if kind is str or kind is int:
         return value  # type: ignore[no-any-return]
@@ -217,7 +217,7 @@ def _property_list(values: Sequence[Any]) -> Sequence[Any]:
 
 
 def _member_types(values: Sequence[Any], classes: set[type]) -> set[str]:
-    """The types of a list's members, whose classes are given; none if they can only have one."""
+    """Return the types of a list's members; empty if ``classes`` implies a single type."""
     if len(classes) <= 1 and classes.isdisjoint(_ZONED_OR_LOCAL):
         return set()
     return set(map(type_of, values))

@@ -2,9 +2,8 @@
 
 A Python dictionary of millions of keys takes half a second and more to grow, and no other thread of
 the process runs meanwhile: a server falls silent because one more string was new. ``Layers`` is a
-run of dictionaries of bounded size. A key stands in one of them; new keys go to the newest; a
-lookup asks the newest first. What is done to many keys at once is done in slices, between which
-other threads run.
+sequence of dictionaries of bounded size. Each key is in one of them; inserts go to the newest, and
+lookups try the newest first. Bulk operations work in batches, between which other threads run.
 """
 
 from __future__ import annotations

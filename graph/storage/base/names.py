@@ -69,7 +69,7 @@ class Names:
         return len(self.names)
 
     def with_names(self, new: Iterable[str]) -> Names:
-        """Return a copy with those of ``new`` appended that it does not have yet.
+        """Return a copy that also has the names in ``new``, appending those that are missing.
 
         Raises ``LimitError`` when the catalog would be larger than ``CATALOG_NAMES_MAX``.
         """

@@ -1,4 +1,4 @@
-"""Nested property values: what they take in memory, and the paths into them that indexes have.
+"""Nested property values: their size in memory, and the paths by which indexes refer into them.
 
 A property value is *nested* if Neo4j could not store it: a map, or a list with maps, lists, nulls
 or members of several types. It is stored as plain dictionaries and lists, which nobody changes
@@ -36,7 +36,7 @@ __all__ = [
 _SEPARATOR = "\0."
 _CONTAINERS = frozenset([dict, list, tuple])
 _PLAIN = frozenset([str, int, float, bool, bytes, type(None)])
-# What a date, a point or the like takes with its parts.
+# The estimated size of a date, a point or a similar object, including its fields.
 _STRUCTURE_BYTES = 400
 
 
@@ -60,7 +60,7 @@ def top_keys_of(names: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def dotted(name: str) -> str:
-    """A path or a property key as people write it."""
+    """Format a path or a property key in dotted notation."""
     return name.replace(_SEPARATOR, ".")
 
 

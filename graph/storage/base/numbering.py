@@ -14,7 +14,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Numbering"]
 
-# An array over the range of the ids may have this many cells for each id, and the spare ones.
+# A direct lookup array may have ``_CELLS_PER_ID`` cells per id, plus ``_SPARE_CELLS``.
 _CELLS_PER_ID, _SPARE_CELLS = 8, 16_384
 # A hash table has between this many buckets for each id and twice as many.
 _BUCKETS_PER_ID = 4

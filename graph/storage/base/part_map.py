@@ -15,7 +15,7 @@ __all__ = ["PartMap", "forked_parts"]
 
 T = TypeVar("T")
 
-# A smaller dictionary stays a plain one, which is faster to read.
+# Up to this number of parts, a plain dictionary is used, which is faster to read.
 _COPIED_MAX = 512
 _PAGE_BITS = 5
 _NO_PAGE: dict[int, Any] = {}
@@ -35,7 +35,7 @@ def forked_parts(parts: dict[int, T] | PartMap[T]) -> dict[int, T] | PartMap[T]:
 
 
 class PartMap(MutableMapping[int, T]):
-    """Stands for a dictionary of parts. Any thread may replace a part by an equal one."""
+    """A paged, copy-on-write mapping of parts. Any thread may replace a part by an equal one."""
 
     __slots__ = ("_count", "_own", "_pages")
 

@@ -23,9 +23,9 @@ Item = TypeVar("Item")
 Key = Callable[[Any], Any] | None
 Check = Callable[[], None]
 
-# Sorting so many lists of a few numbers takes about 30 ms.
+# The number of items to sort in one call. For short lists of numbers, that takes about 30 ms.
 _RUN_ITEMS = 8_192
-# The cuts are chosen among so many keys of each run.
+# The number of keys sampled from each run to choose the partition boundaries of the merge.
 _SAMPLES = 32
 
 

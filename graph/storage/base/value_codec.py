@@ -109,7 +109,7 @@ _POINT_CLASSES: dict[int, tuple[type[Point], int]] = {
     4326: (WGS84Point, 2),
     4979: (WGS84Point, 3),
 }
-# To make a date takes microseconds, and most that are written are of today.
+# Constructing a date takes microseconds, and most written dates are today's, so they are cached.
 _date_of = lru_cache(maxsize=1024)(Date.from_ordinal)
 
 

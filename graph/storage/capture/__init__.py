@@ -1,1 +1,1 @@
-"""What was there before a committed write set, and the events that are made of both."""
+"""Before-images of committed write sets, and the change events derived from both."""

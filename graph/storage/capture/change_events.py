@@ -1,8 +1,7 @@
 """Turns a transaction of the change log into an event for each node and relationship.
 
-The graph that was captured before the transaction is made anew, small as it is, and the transaction
-is applied to it. An event compares the two states of an entity. So what an event says cannot differ
-from what the servers have applied.
+The small graph of before-images is rebuilt, and the transaction is applied to it. An event compares
+the two states of an entity, so it always matches the change that the servers applied.
 """
 
 from __future__ import annotations

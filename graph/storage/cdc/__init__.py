@@ -1,1 +1,1 @@
-"""The change log: committed transactions, what was there before them, and events made of both."""
+"""The change log: committed transactions, their before-images, and the resulting events."""

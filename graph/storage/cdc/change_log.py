@@ -1,9 +1,9 @@
-"""The change log: committed transactions with what was there before, kept for those who follow.
+"""The change log: committed transactions with their before-images, for change data capture.
 
 It is a part of the root, like the graph itself. So it is the same on all servers, a snapshot holds
 it, and a reader sees exactly the changes that led to the graph that it reads. Transactions are
-numbered without gaps. One is kept as the bytes of its write set, which say what it did; ``capture``
-in them says what was there before (``change_capture.py``).
+numbered without gaps. Each is stored as its encoded write set, whose ``capture`` holds the
+before-images (``change_capture.py``).
 
 A log is never changed in place: ``appended`` gives another one that shares nearly all of it. The
 newest transactions are kept as they are, the older ones compressed in segments. When there are too
@@ -46,7 +46,7 @@ __all__ = [
 
 OFF, DIFF, FULL = MODES = ("OFF", "DIFF", "FULL")
 
-# So many transactions or bytes make a segment.
+# The newest transactions become a segment when they reach this count or this size in bytes.
 _SEGMENT_COUNT = 64
 _SEGMENT_BYTES = 1024 * 1024
 _TIMELINES_MAX = 32
@@ -239,7 +239,7 @@ class ChangeLog:
         return self.timelines[place][0] - 1 <= number < ends
 
 
-# In a snapshot: first where the log stands, then its segments, then its newest transactions.
+# In a snapshot: first the log's position, then its segments, then its newest transactions.
 
 _SEGMENT = struct.Struct("<QIQ")
 

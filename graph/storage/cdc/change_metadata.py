@@ -1,4 +1,4 @@
-"""What the change log keeps of a transaction besides its changes: who wrote, when, and from where.
+"""The metadata of a transaction in the change log: who wrote it, when, and from where.
 
 The log holds it as a list of property values. Format 3 has six of them, with the maps and lists of
 the client's metadata as text. Format 4 adds the addresses, and keeps maps and lists as they are.
@@ -15,7 +15,7 @@ from neo4j.time import DateTime
 
 __all__ = ["ChangeMetadata"]
 
-# A property cannot hold a map, so a value is written as one of these marks and what follows it.
+# A property cannot hold a map, so a value is encoded as one of these tags and a payload.
 _MAP: Final = "map"  # then the number of entries, and each key with its value
 _LIST: Final = "list"  # then the number of elements, and the elements
 _PLAIN: Final = "value"  # then the value

@@ -48,7 +48,7 @@ class Bitmap(Chunked):
         return twin
 
     def mask(self, ids: IntArray) -> BoolArray:
-        """Which of ``ids`` are members."""
+        """Return a mask of the ``ids`` that are in the bitmap."""
         if len(ids) == 1:
             return np.array([ids.item(0) in self], dtype=np.bool_)
         if self.count == 0:
@@ -117,7 +117,7 @@ class Bitmap(Chunked):
         return scan_chunks(self, start, limit)
 
     def spread(self, limit: int) -> IntArray:
-        """A sample of the members from all over the set: all, or over half of ``limit``."""
+        """Sample members from across the set. Returns all, or more than half of ``limit``."""
         order = self.order()
         chosen = order[:: -(-len(order) // _SPREAD_CHUNKS)] if order else []
         found: list[IntArray | range] = []

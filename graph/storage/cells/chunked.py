@@ -88,11 +88,11 @@ _DENSE_PART = 0.8
 _EDITS_MAX = 48
 # A patch becomes the edits of its chunk, and must leave room for more.
 PATCH_CELLS_MAX = 32
-# More ids are never handled one by one, during which no deadline is checked.
+# The maximum number of ids to handle one by one. No deadline is checked during that loop.
 _SCATTERED_MAX = 2_048
-# So many ids are read one by one in the time that a gather takes for one chunk.
+# The number of single reads that take as long as one gather from a chunk.
 _READS_PER_PIECE = 8
-# A page table copies the chunks that lie in the heap. One costs as much as so many gathers from it.
+# The cost of copying a chunk, in gathers from it. A page table copies the chunks in heap memory.
 _PIECES_PER_COPY = 16
 
 Arrays = tuple[npt.NDArray[Any], ...]
@@ -170,9 +170,9 @@ def sorted_by_chunk(ids: IntArray) -> tuple[IntArray | None, list[int], list[int
 
 
 def is_scattered(ids: IntArray, rows_max: int) -> bool:
-    """Whether ``ids`` are few, and the chunks that they touch have at most so many of them each.
+    """Whether ``ids`` are few, and average at most ``rows_max`` per chunk that they touch.
 
-    Such ids are sooner handled one by one than chunk by chunk.
+    Such ids are faster to handle one by one than chunk by chunk.
     """
     count = len(ids)
     return count <= _SCATTERED_MAX and count <= rows_max * len(set((ids >> CHUNK_BITS).tolist()))
@@ -213,15 +213,15 @@ def zeros_with_holes(length: int, dtype: Any, filled_part: float) -> npt.NDArray
 def worth_reading(unread: int, total: int) -> bool:
     """Whether a page table should read the ``unread`` ones of ``total`` stored chunks or groups.
 
-    It does if most have been read, and so leaves alone a large graph of which a part is used.
+    It should once at least half have been read. This avoids loading a large, partly used graph.
     """
     return 2 * unread <= total
 
 
 _FIRST_ROW = slice(0, 1)
-# Fewer ids are sooner gathered than looked at.
+# Below this number of ids, gathering is faster than checking whether they lie close together.
 _NEAR_MIN = 64
-# So many cells are copied in the time that one is found through a page table; more of a bitmap.
+# The number of cells that can be copied in the time of one page table lookup (column, bitmap).
 _SPAN_PER_ID, _BITMAP_SPAN_PER_ID = 8, 32
 _ALL_FIELDS = slice(None)
 
@@ -297,7 +297,7 @@ class CellChunk:
             _enter(edits, plain.views)
             edits.clear()
         with _loading:
-            if not self.is_read:  # or else another thread was faster
+            if not self.is_read:  # otherwise another thread has loaded the chunk first
                 self._arrays, self.views, self.extent = plain._arrays, plain.views, plain.extent
                 self.edits = edits or _NO_EDITS
                 self.is_read = True
@@ -328,7 +328,7 @@ class CellChunk:
         return first
 
     def common_cell(self) -> int:
-        """The first cell of all ids if they have the same, or else 0. It spares scans a pass."""
+        """The first-field value that all ids share, or 0 if they differ. It saves scans a pass."""
         if self.common is None:
             cells = self.first_array
             is_common = cells.tobytes() == cells[:1].tobytes() * CHUNK_IDS
@@ -459,7 +459,7 @@ class _Flat:
         self.arrays = arrays
         self.pages = pages
         self.index = index
-        self.chunks = chunks  # that it was made of
+        self.chunks = chunks  # the chunks from which the flat form was built
         self.dirty = dirty  # by the rows of ``index``
         self.dirty_any = dirty_any
 
@@ -495,7 +495,7 @@ class Chunked:
         self.epoch = epoch
         self.layout = layout
         self.packing = NO_PACKS
-        # Or what stands for the dictionary: also that of ``stored/parts.py``.
+        # This may also be a lazily loaded mapping from ``stored/parts.py``.
         self.chunks: dict[int, CellChunk] | PartMap[CellChunk] = {}
         self._flat: _Flat | None = None
         self._debt = 0
@@ -553,7 +553,7 @@ class Chunked:
         return chunk.arrays
 
     def put_cells(self, owner: int, cells: Cells) -> int:
-        """Write the cells of one id, and return the first of those that it had.
+        """Write the cells of one id, and return the previous value of its first cell.
 
         A chunk whose first cells all become zero is dropped.
         """
@@ -724,7 +724,7 @@ class Chunked:
                 or len(offsets) > _NEAR_MIN
                 or not edits.keys().isdisjoint(offsets.tolist())
             ):
-                arrays = chunk.arrays  # which copies them
+                arrays = chunk.arrays  # this access copies the arrays
             for target, source in zip(out, arrays, strict=True):
                 target[rows] = source[offsets]
         return out
@@ -762,7 +762,7 @@ class Chunked:
         dirty = np.zeros(index.count + 2, np.bool_)
         for number in unread:
             if worth_reading(len(unread), len(order)):
-                with suppress(CorruptionError):  # whoever needs the chunk's cells gets the error
+                with suppress(CorruptionError):  # a later read of the chunk raises the error
                     chunks[number].load()
             if not chunks[number].is_read:
                 dirty[index.row(number)] = True

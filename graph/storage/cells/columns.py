@@ -51,11 +51,11 @@ __all__ = [
 _LAYOUT: Layout = ((np.uint8, 0), (np.int64, 0))
 _float_at = Struct("d").unpack_from
 _TAGS, _CELLS = slice(0, 1), slice(1, 2)
-# Fewer values are sooner read with their tags.
+# Below this number of rows, reading the tags together with the cells is faster.
 _UNTAGGED_ROWS_MIN = 1_024
-# If more than one cell in so many is 0, all tags are read.
+# All tags are read if the fraction of cells that are 0 exceeds 1 / _ZEROS_PER_PASS.
 _ZEROS_PER_PASS = 8
-# Whose cells are equal if and only if the values are.
+# The types whose cells are equal if and only if the values are.
 _CODED_TAGS = (BOOLEAN, INTEGER, STRING)
 
 
@@ -176,7 +176,7 @@ class Column(Chunked, TaggedCells):
     def holders(self, value: int | str) -> Iterator[IntArray] | None:
         """Yield the ids whose value equals ``value``, ascending, in an array per chunk.
 
-        Returns ``None`` if comparing cells cannot tell, since a float may equal an integer.
+        Returns ``None`` if comparing cells is not enough, since a float may equal an integer.
         """
         cell = self.heap.codes.get(value) if type(value) is str else value
         if self.heap.retired:
@@ -220,7 +220,7 @@ class Column(Chunked, TaggedCells):
     def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
         """Set the values of distinct ids (null removes), and return how many had one.
 
-        ``fresh`` promises that none of them has one.
+        ``fresh`` guarantees that none of the ids has a value yet.
         """
         tags, cells = encode_vector(vector, self.heap)
         counts = np.bincount(tags, minlength=TAGS) if isinstance(tags, np.ndarray) else None

@@ -28,7 +28,7 @@ Entries = npt.NDArray[np.uint64]
 
 BLOCK_ENTRIES = 65_536
 _NUMBER_MASK = 2**32 - 1
-# Up to so many strings are sooner looked up one by one.
+# Up to this number of strings, single lookups are faster than a batch.
 _FEW_STRINGS = 16
 
 
@@ -96,7 +96,7 @@ class HashRun:
         return found
 
     def next_entries(self, least: Entries) -> Entries:
-        """For each of some ascending entries the first one that is not less, or else a zero."""
+        """Return the first entry at or above each of the ascending ``least``, or 0 if none."""
         found = np.zeros(len(least), dtype=np.uint64)
         ends = least.searchsorted(np.array(self.lasts, np.uint64) << np.uint64(32), "right")
         start = 0
@@ -166,7 +166,7 @@ class StoredCodes:
         return found
 
     def _find_many(self, texts: Sequence[str]) -> list[tuple[int, int | None]]:
-        """The rows of those strings whose hash a run has, each with its number if it has one."""
+        """Return (row, number) for each string whose hash is in a run; None marks a false match."""
         least = _hashes(texts)
         order = np.argsort(least)
         least = least[order]

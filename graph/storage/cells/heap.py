@@ -36,7 +36,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Heap", "HeapBlocks", "ObjectArray", "value_bytes"]
 
-# What a value takes in a heap besides its contents: its object, and its place in the dictionary.
+# The overhead of a value in a heap, in bytes: its object and its dictionary entry.
 _ENTRY_BYTES = 150
 # A batch of rows with smaller values than this takes at most 64 MiB.
 _LARGE_BYTES = 8 * 1024
@@ -44,7 +44,7 @@ _LARGE_BYTES = 8 * 1024
 _PACKED_AT_ONCE = 65_536
 # The interpreter lock is given up between slices of this many objects when a heap grows.
 _COPY_SLICE = 65_536
-# To enter so many strings in a heap's dictionary takes about 50 ms.
+# The number of strings that take about 50 ms to insert into a heap's dictionary.
 _ENTERED_ANEW_MAX = 100_000
 
 ObjectArray = npt.NDArray[Any]
@@ -70,7 +70,7 @@ class HeapBlocks(NamedTuple):
 class Heap:
     """A column's strings and objects by number. It only grows, and number 0 is null.
 
-    ``written`` has the blocks that it was last written to, and ``adopted`` those that it reads.
+    ``written`` has the blocks that the heap was last written to; ``adopted``, those that it reads.
     """
 
     __slots__ = (
@@ -98,13 +98,13 @@ class Heap:
         self._first, self._objects = 0, np.full(64, None, dtype=object)
         self.values: ObjectArray | StoredValues = self._objects
         self.count = 1
-        self._entered = 0  # how often strings were added: raised when ``codes`` has them
+        self._entered = 0  # a version counter, incremented after strings are added to ``codes``
         self.packs = False  # whether some values are packed lists
         self.has_large = False  # whether some of the values that are read from blocks are large
         self.size_bytes = 0  # an estimate
-        self.retired = False  # it has forgotten ``codes``, so equal strings may have two numbers
+        self.retired = False  # ``codes`` was dropped, so equal strings may have two numbers
         self.written = self.adopted = HeapBlocks()
-        # What ``temporal_cells.py`` keeps for the values that are objects.
+        # The cache of ``temporal_cells.py`` for the values that are held as objects.
         self.records: tuple[int, npt.NDArray[Any], npt.NDArray[Any]] | None = None
 
     def retire(self) -> None:
@@ -112,7 +112,7 @@ class Heap:
         codes: Layers[str | None, int] = Layers()
         codes.add(None, 0)
         with self._lock:
-            if self.adopted.pages:  # it has no dictionary to speak of
+            if self.adopted.pages:  # a stored heap's dictionary is negligible
                 return
             self.retired = True
             self.codes = codes
@@ -136,7 +136,7 @@ class Heap:
     def adopt(self, blocks: HeapBlocks) -> None:
         """Read the first values from ``blocks``, which have places, and free their objects.
 
-        The later values are entered anew, which holds up writes. So where a large write has come
+        The later values are inserted again, which blocks writes. So where a large write has come
         since the blocks were written, this is left to the next checkpoint.
         """
         with self._lock:
@@ -167,7 +167,7 @@ class Heap:
         code = self.codes.get(text)
         if code is None:
             with self._lock:
-                if self._entered != entered:  # somebody else may have added it meanwhile
+                if self._entered != entered:  # another thread may have added it meanwhile
                     code = self.codes.get(text)
                 if code is None:
                     code = self._append(text)
@@ -184,7 +184,7 @@ class Heap:
         found = self.codes.get_many(texts)
         if None in found:
             with self._lock:
-                if self._entered != entered:  # somebody else may have added them meanwhile
+                if self._entered != entered:  # another thread may have added them meanwhile
                     found = self.codes.get_many(texts)
                 missing = list(dict.fromkeys(compress(texts, map(is_, found, repeat(None)))))
                 codes = self._enter(missing)

@@ -33,11 +33,11 @@ TEXT_TESTS: dict[str, Callable[[str, str], bool]] = {
 }
 _FIRST_LETTERS: dict[Callable[[str], str], int] = {str.lower: ord("A"), str.upper: ord("a")}
 _LETTERS, _CASE_BIT, _ASCII_MAX = 26, 32, 127
-# So many strings are searched as bytes in the time that one takes to be decoded and tested.
+# The number of strings that can be searched as bytes in the time of decoding and testing one.
 _SEARCHED_PER_DECODED = 32
 # Each byte of the wanted text may take a pass over a page.
 _TEXT_CHARS_MAX = 64
-# Once fewer than one place in so many may still match, only those places are looked at.
+# Once at most 1 / _PLACES_PER_CANDIDATE of the positions can still match, only those are checked.
 _PLACES_PER_CANDIDATE = 256
 _UNKNOWN, _FALSE, _TRUE = range(3)
 
@@ -66,7 +66,8 @@ class HeapTexts(Dictionary):
         return np.fromiter(converted, object, len(texts)).take(places)
 
     def codes_of(self, texts: list[str]) -> IntArray | None:
-        """The codes of those of ``texts`` that the heap has; None if that does not find all."""
+        """Return the codes of the ``texts`` in the heap; None if a string may have several
+        codes."""
         found = self.heap.codes.get_many(texts) if self.is_distinct else []
         if not self.is_distinct:  # another thread may have retired the heap meanwhile
             return None
@@ -76,8 +77,8 @@ class HeapTexts(Dictionary):
 class TextSearch:
     """The outcomes of one of the ``TEXT_TESTS`` for the strings of a heap, during one statement.
 
-    A page is searched as a whole once so many of its strings have been asked for that this costs
-    less than to decode them. So a few rows never pay for a page, and no string is tested twice.
+    A page is searched as a whole once that is cheaper than decoding the strings requested from it
+    so far. So a few rows never pay for a page, and no string is tested twice.
     """
 
     __slots__ = ("_asked", "_ends", "_operator", "_outcomes", "_pages", "_text", "dictionary")
@@ -112,7 +113,8 @@ class TextSearch:
         if (pages := self.dictionary.heap.adopted.pages) is not self._pages:
             self._pages, self._asked = pages, np.zeros(len(pages), dtype=np.int64)
             self._ends = np.array([page.first + page.count for page in pages], dtype=np.int64)
-        if pages and self._ends[-1] > len(self._outcomes):  # a checkpoint has come just now
+        # A checkpoint may have added pages in the meantime.
+        if pages and self._ends[-1] > len(self._outcomes):
             return
         ascending = codes if (codes[1:] >= codes[:-1]).all() else np.sort(codes)
         counts = np.diff(ascending.searchsorted(self._ends), prepend=0)

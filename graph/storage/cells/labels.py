@@ -68,7 +68,7 @@ class Labels(CellTable[Bitmap]):
         return tuple([texts[label] for label in dense if node in bitmaps[label]])
 
     def sets(self, ids: IntArray, texts: Sequence[str]) -> tuple[IntArray, list[tuple[str, ...]]]:
-        """Which set of labels each node has, and those sets."""
+        """Return the index of each node's label set, and the list of those sets."""
         slots = self.packing.slots(ids)
         (dense, _), *others = self._dense_groups(slots)
         if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(slots), None):

@@ -129,7 +129,7 @@ class Packing:
     def __init__(self, packs: Iterable[Pack] = ()) -> None:
         self._ordered = sorted(packs, key=lambda pack: pack.first)
         self.packs = {pack.first: pack for pack in self._ordered}
-        # Of the packs that were stored when this packing was made.
+        # The block names of the packs that were stored when this packing was made.
         self.block_names = {pack.first: pack.block.name for pack in self._ordered if pack.block}
         # The start and stop of each range. A packed id has an odd number of bounds at or below it.
         self._bounds = [

@@ -30,9 +30,9 @@ Layers = tuple[Mapping[int, tuple[int, ...]], Sequence[Array]]  # edits by offse
 # For each field an array, and the position in it of each chunk's cells, by the chunk's number.
 _Window = list[tuple[Array, dict[int, int]]]
 
-# The filter for edited ids has so many places for each edit, or more.
+# The minimum number of slots per edit in the filter of edited ids.
 _FILTER_PLACES = 32
-# More chunks that lie in the heap are copied into one window, if there is room.
+# Above this number, in-memory chunks are copied into one window if memory allows.
 _LOOSE_CHUNKS_MAX = 4
 # A hole takes only a few bytes in a page table.
 PAGES_SPARSENESS_MAX = 256

@@ -32,11 +32,11 @@ __all__ = ["PackedColumn", "Properties", "SparseColumn"]
 
 # A page of a scan ends with the entity that makes its large values exceed this.
 _PAGE_BYTES = 8 * 1024 * 1024
-# A packed list takes up to so many times its bytes as a list of Python's floats.
+# The maximum factor by which a packed list grows when it becomes a list of Python floats.
 _UNPACKED_TIMES = 8
 # An average can mislead, so it cuts no chunk below this.
 _OBJECT_ROWS_MIN = 256
-# Up to so many columns are sooner all looked at than those of some chunks are found.
+# Up to this number of columns, visiting all is faster than looking up those of given chunks.
 _FEW_COLUMNS = 256
 
 _NO_VALUES = Column(Epoch())  # no root has its epoch, so it is never written to
@@ -94,7 +94,7 @@ class Properties(CellTable[Column]):
         return (ids, end) if count >= len(ids) else (ids[:count], ids.item(count))
 
     def rows_as_objects(self, ids: IntArray, keys: Iterable[int] | None) -> int:
-        """For how many of the first ``ids`` the values of ``keys``, or all, may become objects.
+        """Return how many leading ``ids`` can have ``keys`` (None: all) decoded at once.
 
         This bounds values of a few KiB, such as embeddings, by the average of their column.
         """
@@ -113,7 +113,7 @@ class Properties(CellTable[Column]):
         return max(int(np.sum(sizes, axis=0).cumsum().searchsorted(_PAGE_BYTES)), _OBJECT_ROWS_MIN)
 
     def _columns_of(self, ids: IntArray) -> Iterable[Column]:
-        """At least those columns in which ``ids`` have values."""
+        """Return a superset of the columns in which ``ids`` have values."""
         if len(self.arrays) <= _FEW_COLUMNS:
             return self.arrays.values()
         groups = self._dense_groups(self.packing.slots(ids))

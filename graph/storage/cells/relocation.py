@@ -36,7 +36,7 @@ class Relocation(NamedTuple):
     numbers: range
 
     def within(self, order: list[int]) -> list[int]:
-        """Those of some ascending chunk numbers that lie in the range."""
+        """Return the chunk numbers of the sorted list ``order`` that lie in the range."""
         return order[bisect_left(order, self.numbers.start) : bisect_left(order, self.numbers.stop)]
 
     def new_slots(self, numbers: Sequence[int], offsets: Sequence[IntArray]) -> IntArray:

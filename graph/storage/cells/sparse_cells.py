@@ -2,9 +2,9 @@
 
 A name takes no object here: only a counter, and 13 bytes for each cell. All names share one heap.
 
-To read one name for many entities means to look into each of their chunks. So the cells of the
-names that were last read in this way are kept as lists, ordered by id. A write marks its chunk in
-the name's list, and the next reader fetches that chunk again.
+Reading one name for many entities visits each of their chunks. So the cells of recently read names
+are cached as lists, ordered by id. A write marks its chunk in the name's list, and the next reader
+fetches that chunk again.
 """
 
 from __future__ import annotations
@@ -32,15 +32,15 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["PAGE_NAMES", "CellList", "SparseCells"]
 
-# The counters of so many names are copied by the first write to one of them in an epoch.
+# Counters are kept in pages of ``PAGE_NAMES`` names. The first write in an epoch copies the page.
 _PAGE_BITS = 8
 PAGE_NAMES = 1 << _PAGE_BITS
-# Lists are kept for so many names, and while so many chunks of each are out of date.
+# The maximum number of names with a cached list of cells, and of stale chunks in each list.
 _LISTS_MAX = 64
 _STALE_CHUNKS_MAX = 32
-# Up to so many ids are sooner read one by one.
+# Up to this number of ids, reading one by one is faster.
 _FEW_IDS = 32
-# A list is made for a read that touches one of so many chunks.
+# A read builds a name's list if it touches at least 1 / _LISTED_CHUNKS_PART of the chunks.
 _LISTED_CHUNKS_PART = 4
 
 
@@ -72,7 +72,7 @@ class SparseCells(TaggedCells):
     def __init__(self, epoch: Epoch) -> None:
         super().__init__()
         self.epoch = epoch
-        # Or what stands for the dictionary: also that of ``stored/parts.py``.
+        # This may also be a lazily loaded mapping from ``stored/parts.py``.
         self.chunks: dict[int, SparseChunk] | PartMap[SparseChunk] = {}
         self.totals: dict[int, array[int]] = {}
         self._own_pages: set[int] = set()
@@ -207,7 +207,7 @@ class SparseCells(TaggedCells):
         return old[0] != NULL, folds
 
     def takes_singly(self, number: int, count: int) -> bool:
-        """Whether so many cells of a chunk are sooner written by ``put`` than by ``merge``."""
+        """Whether ``put`` is faster than ``merge`` for writing ``count`` cells of a chunk."""
         chunk = self.chunks.get(number)
         return count < (_FEW_IDS if chunk is None else chunk.edits_max // 2)
 

@@ -32,8 +32,8 @@ _NAME_BITS = 16
 _NAME_MASK = (1 << _NAME_BITS) - 1
 assert CATALOG_NAMES_MAX <= _NAME_MASK
 
-# A chunk keeps so many edits, and one more for each so many cells. A fold copies all cells, so its
-# cost for each edit is then bounded.
+# A chunk keeps up to ``_EDITS_MIN`` edits, plus one per ``_CELLS_PER_EDIT`` cells. Folding the
+# edits in copies all cells, so this bounds the amortized cost of an edit.
 _EDITS_MIN = 64
 _CELLS_PER_EDIT = 128
 
@@ -50,13 +50,13 @@ class CellArrays(NamedTuple):
 
     @staticmethod
     def of(name: int | IntArray, offsets: IntArray, tags: TagArray, cells: IntArray) -> CellArrays:
-        """Distinct cells of one name or of one name each, which may come in any order."""
+        """Sort distinct cells into arrays. ``name`` is one name for all, or one for each cell."""
         places = (offsets << _NAME_BITS | name).astype(np.uint32)
         return CellArrays(places, tags, cells).take(places.argsort())
 
     @staticmethod
     def parse(data: bytes | memoryview) -> CellArrays | None:
-        """Views of what ``encode`` has returned; None if the bytes are malformed."""
+        """Parse the output of ``encode`` without copying it. Returns None if it is malformed."""
         size, rest = divmod(len(data), CELL_BYTES)
         places = np.frombuffer(data[8 * size : 12 * size], np.uint32)
         tags = np.frombuffer(data[12 * size :], np.uint8)
@@ -193,7 +193,7 @@ class SparseChunk:
 
     def __init__(self, epoch: Epoch | None, rows: Rows) -> None:
         self.epoch, self.rows, self.size = epoch, rows, rows.size
-        # By offset and name. Copies share the inner dictionaries, so those are replaced.
+        # Edits by offset and name. Copies share the inner dictionaries, so writes replace them.
         self._edits: dict[int, dict[int, Cell]] = {}
         self.edit_count = 0
         self.counts: Any = None

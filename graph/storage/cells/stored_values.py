@@ -8,10 +8,10 @@ A string is its UTF-8 and a zero byte, a packed list its numbers, and any other 
 of ``value_codec.py``. A page of strings without zeros can thus be decoded by one ``split``. So
 can one in which an erasure has left nulls, since a null is a single zero byte.
 
-Queries work on Python objects, and to make one takes ten times as long as to fetch it. So decoded
-values are kept, up to a number of bytes for the whole process (``DECODED``). When that is reached,
-further values are decoded for each read. Once those amount to twice the limit, all caches start
-afresh, which lets them follow the load at a bounded cost.
+Queries work on Python objects, and decoding one takes ten times as long as fetching it. So decoded
+values are cached, up to a number of bytes for the whole process (``DECODED``). When that is
+reached, further values are decoded for each read. Once those amount to twice the limit, all caches
+start afresh, which lets them follow the load at a bounded cost.
 
 One statement may offer the caches only its ``CacheShare``, so a single scan does not fill them.
 """
@@ -55,22 +55,22 @@ PAGE_VALUES_MAX = 4_096
 _PAGE_BYTES = 1024 * 1024
 _STRING, _ENCODED, _FLOATS_32, _FLOATS_64 = range(4)
 _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
-# So many strings are decoded together in the time that one takes alone.
+# The number of strings that can be decoded in a batch in the time of decoding one separately.
 _STRINGS_PER_SINGLE = 8
-# Up to so many values are sooner fetched one by one.
+# Up to this number of values, fetching one by one is faster.
 _FEW_VALUES = 64
-# A heap's cache gets up to so many places in its arrays for each value that has been decoded.
+# The maximum number of array slots that a heap's cache allocates per decoded value.
 _PLACES_PER_DECODED = 64
 # Places are given to 2 ** this many consecutive numbers at a time, which are a *stretch*.
 _STRETCH_BITS = 8
 _NO_PLACE = 2**62
-# What a value takes in a dictionary, a string besides its characters, and a date or the like.
+# Sizes in bytes: a dictionary entry, a string without its characters, and an object like a date.
 _ITEM_BYTES = 90
 _STRING_BYTES = 60
 _STRUCTURE_BYTES = 400
 # Single values ask for room in portions of this size.
 _PORTION_BYTES = 4_096
-# A statement may add one part in so many of its memory limit to the caches.
+# A statement may add 1 / _STATEMENT_PARTS of its memory limit to the caches.
 _STATEMENT_PARTS = 8
 
 
@@ -180,7 +180,7 @@ class Page:
         return not is_asked and np.array_equal(is_other, self.nulls())
 
     def nulls(self) -> BoolArray:
-        """Which of the values are null."""
+        """Return a mask of the null values."""
         offsets, kinds, data = map(np.asarray, self._views or self._read())
         found: BoolArray = (kinds == _ENCODED) & (np.diff(offsets) == 1) & (data[offsets[:-1]] == 0)
         return found
@@ -259,7 +259,7 @@ def _object_bytes(value: Any) -> int:
 
 
 class CacheShare:
-    """What a statement with a memory limit may still add to the caches. It runs within ``with``."""
+    """A context manager for the bytes that a memory-limited statement may still add to caches."""
 
     __slots__ = ("_token", "left_bytes")
 
@@ -277,12 +277,12 @@ _share: ContextVar[CacheShare | None] = ContextVar("cache_share", default=None)
 
 
 class Decoded:
-    """The limit on the decoded values of all heaps. Whoever owns the process may set it."""
+    """The limit on the decoded-value caches of all heaps. The host program may set it."""
 
     def __init__(self) -> None:
         self.bytes_max = 128 * 1024 * 1024
         self._caches: WeakSet[StoredValues] = WeakSet()
-        self._held = 0  # at least what the caches hold: some of them may have ended
+        self._held = 0  # an upper bound of the cached bytes: some caches may have been freed
         self._refused = 0  # bytes that were decoded and not kept since the caches were cleared
         self._counted = 0  # ``_refused`` when ``_held`` was last made exact
         self._lock = threading.Lock()
@@ -345,13 +345,13 @@ class _Taken(NamedTuple):
         return places
 
     def with_room(self, length: int) -> _Taken:
-        """The same with arrays of ``length`` places."""
+        """Return a copy whose arrays have ``length`` slots."""
         objects, known = np.empty(length, dtype=object), np.zeros(length, dtype=np.bool_)
         objects[: len(self.known)], known[: len(self.known)] = self.objects, self.known
         return _Taken(self.shifts, objects, known, self.used)
 
     def with_stretches(self, stretches: IntArray) -> _Taken:
-        """The same with places for more stretches, which ascend. The arrays must have room."""
+        """Return a copy with slots for more, ascending stretches. The arrays must have room."""
         shifts = np.full(max(len(self.shifts), stretches.item(-1) + 2), _NO_PLACE)
         shifts[: len(self.shifts)] = self.shifts
         shifts[stretches] = self.used + ((np.arange(len(stretches)) - stretches) << _STRETCH_BITS)
@@ -370,7 +370,8 @@ class StoredValues(dict[int, Any]):
 
     Like an array of objects, it can be indexed by one number, and has ``take`` for many. It is
     itself the dictionary of the values that were read singly, so such a read needs no call.
-    ``_taken`` has the others. A number never gets another value, so nothing kept becomes wrong.
+    ``_taken`` has the others. A number never gets another value, so the cache needs no
+    invalidation.
     """
 
     __slots__ = ("__weakref__", "_decoded", "_keeps", "_parts", "_room", "_taken", "cached_bytes")
@@ -381,7 +382,7 @@ class StoredValues(dict[int, Any]):
         self.forget()
 
     def set_pages(self, pages: Sequence[Page], newest: ObjectArray) -> None:
-        """Say which values are in pages, and give the objects of all later ones."""
+        """Set the pages of the older values, and the objects of all later values."""
         firsts = [page.first for page in pages]
         self._parts = pages, firsts, pages[-1].first + pages[-1].count, newest
 
@@ -456,7 +457,7 @@ class StoredValues(dict[int, Any]):
         taken.known[places] = True
 
     def peek(self, numbers: IntArray) -> ObjectArray:
-        """The same as ``take``, but nothing is kept."""
+        """Read values as ``take`` does, without caching them."""
         wanted, places = _distinct(numbers)
         found = self._ascending(wanted)
         return found if places is None else found[places]

@@ -1,4 +1,4 @@
-"""A table of cells by entity and name: what properties and labels have in common.
+"""A table of cells by entity and name: the common base of properties and labels.
 
 In each chunk of 4,096 ids a name is *dense* or *sparse*. A dense name has a chunk in an array
 of its own, a column or a bitmap. The cells of all other names lie together, ordered by entity
@@ -43,17 +43,18 @@ from rayft.graph.values.vector import IntArray, Vector
 __all__ = ["DENSE_CELLS_MIN", "MANY_NAMES", "CellTable", "by_name", "by_row", "texts_of"]
 
 DENSE_CELLS_MIN = CHUNK_IDS // 8
-# While a table has fewer dense chunks than this, so many names of a chunk are dense at once. That
-# takes up to 2.4 MB, and a small graph of the usual kind has nothing but arrays.
+# While a table has fewer dense chunks than ``_FREE_CHUNKS``, the first ``_FREE_NAMES`` names of a
+# chunk start dense. That takes up to 2.4 MB, and a small graph of the usual kind has nothing but
+# arrays.
 _FREE_CHUNKS = 64
 _FREE_NAMES = 32
-# That ends when the catalog has more names of the sort than this.
+# Names no longer start dense in this way once the catalog has more keys, or labels, than this.
 MANY_NAMES = 256
-# So many names of a chunk may be dense because they are frequent in the graph as a whole.
+# The maximum number of names in a chunk that start dense for being frequent in the whole graph.
 _EXPECTED_NAMES = 16
 # An array with fewer cells for each of its chunks is thin.
 _THIN_CELLS = DENSE_CELLS_MIN // 4
-# Up to so many cells of a name that has no array are written without NumPy.
+# The maximum number of cells to write without NumPy, for a name that has no array.
 _FEW_CELLS = 32
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
@@ -73,7 +74,7 @@ class CellTable(Generic[Dense]):
         self.arrays: MutableMapping[int, Dense] = {}
         self.sparse = _NO_CELLS
         self.packing = NO_PACKS
-        self.has_many_names = False  # in its catalog: then most of them are rare
+        self.has_many_names = False  # whether the catalog is large, so most names are rare
         self._dense: _DenseNames | None = None  # it is made at its first use
         self._owns_dense = False
 
@@ -158,15 +159,15 @@ class CellTable(Generic[Dense]):
         return dense + CELL_BYTES * self.sparse.count
 
     def chunk_bytes(self, number: int) -> int:
-        """The same for the cells of one chunk."""
+        """The size in bytes of one chunk's dense arrays and sparse cells."""
         dense, chunk = self.dense_in(number), self.sparse.chunks.get(number)
         size = len(dense) * self.arrays[dense[0]].chunk_bytes if dense else 0
         return size + (0 if chunk is None else CELL_BYTES * chunk.size)
 
     def idle_bytes(self, name: int | None, ids: IntArray) -> int:
-        """Estimate what the arrays take for other ids, which a write to ``ids`` brings to the heap.
+        """Estimate the bytes that a write to ``ids`` allocates for other ids in their chunks.
 
-        Those are new chunks, and copies of stored ones. The name is None if it is new.
+        The write allocates new chunks and copies stored ones. ``name`` is None for a new name.
         """
         ids = self.packing.slots(ids)
         if len(ids) <= _FEW_CELLS or ids.item(-1) - ids.item(0) == len(ids) - 1:
@@ -369,7 +370,7 @@ class CellTable(Generic[Dense]):
     # dense or sparse
 
     def _suits_array(self, name: int, number: int, count: int) -> bool:
-        """Whether a name should be dense in a chunk in which it is about to get so many cells."""
+        """Whether a name should be dense in a chunk where it is about to get ``count`` cells."""
         dense = self._dense or self._index_arrays()
         others = len(dense.by_chunk.get(number, ()))
         is_free = dense.count < _FREE_CHUNKS and others < _FREE_NAMES and not self.has_many_names

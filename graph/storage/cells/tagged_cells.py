@@ -71,7 +71,7 @@ _GARBAGE_SPARE = 4_096
 _GARBAGE_BYTES_MIN = 256 * 1024
 # A stored heap with fewer live bytes is rebuilt even if memory is short.
 _SMALL_HEAP_BYTES = 1024 * 1024
-# So many of a heap's values are read to estimate the size of more.
+# The maximum number of heap values to sample when estimating their total size.
 _SAMPLE_VALUES = 1_024
 TagArray = npt.NDArray[np.uint8]
 
@@ -82,8 +82,7 @@ class TaggedCells:
     def __init__(self) -> None:
         self.heap = Heap()
         self.counts = [0] * TAGS  # cells by tag; that of NULL is not kept
-        # Since the heap was last searched for garbage: the cells that have lost one of its values,
-        # and the size that it had.
+        # The number of heap references dropped since the last garbage scan, and the heap size then.
         self._lost = self._searched_bytes = 0
 
     def _share_heap(self, other: TaggedCells) -> None:
@@ -100,7 +99,7 @@ class TaggedCells:
 
     @property
     def suspicion(self) -> tuple[int, int]:
-        """What ``may_have_garbage`` goes by, so that it can be stored with the column."""
+        """The counters that ``may_have_garbage`` uses, to be stored with the column."""
         return self._lost, self._searched_bytes
 
     @suspicion.setter
@@ -203,7 +202,7 @@ class TaggedCells:
             self._sweep()
 
     def _sweep(self) -> None:
-        """Rebuild the heap if most of it is garbage, even though nobody compacts this root."""
+        """Rebuild the heap if most of it is garbage, even if this root is never compacted."""
         live = self.counts[STRING] + self.counts[OBJECT]
         if self.heap.count > 2 * live + _GARBAGE_SPARE and self._has_room_to_rebuild():
             self._rebuild_heap(self.used_tags(), retire=False)
@@ -234,7 +233,7 @@ class TaggedCells:
         garbage = sum(map(value_bytes, sample)) * len(unused) // max(len(sample), 1)
         if heap.retired or garbage > part * size:
             self._rebuild_heap(used, retire=True)
-        else:  # the garbage that was found stays under suspicion, by half
+        else:  # half of the garbage found counts toward the next scan
             self._lost, self._searched_bytes = 0, size - garbage // 2
 
     def used_heap_bytes(self) -> int:
@@ -250,7 +249,7 @@ class TaggedCells:
             sample = heap.peek(numbers[:: len(numbers) // _SAMPLE_VALUES + 1]).tolist()
             return sum(map(value_bytes, sample)) * len(numbers) // max(len(sample), 1)
 
-        # A sample of the fewer values misses less.
+        # Sampling the smaller of the two sets gives the smaller error.
         return sampled(used) if len(used) <= len(unused) else max(size - sampled(unused), 0)
 
     def used_tags(self) -> TagArray:

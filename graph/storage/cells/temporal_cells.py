@@ -50,7 +50,7 @@ __all__ = ["add_temporals", "decoded_cells", "encoded_cells", "known_records", "
 
 Bytes = npt.NDArray[np.uint8]
 
-# Fewer values are handled sooner as objects, and so are values with fewer in each page.
+# Below these numbers of values, in total or per page, handling them as objects is faster.
 _VALUES_MIN = 32
 _VALUES_PER_PAGE_MIN = 8
 # Enough for a date-time with the longest name of a zone.
@@ -235,7 +235,7 @@ def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
         records[rows, : part.shape[1]] = part
     if order is None:
         return records
-    places = np.empty_like(order)  # NumPy gathers rows far sooner than it scatters them
+    places = np.empty_like(order)  # NumPy gathers rows far faster than it scatters them
     places[order] = np.arange(len(order))
     return records.take(places, axis=0)
 

@@ -28,7 +28,7 @@ VALUES_MAX = 4_096
 # How often a chunk is grouped in the ordinary way before it is numbered.
 USES = 3
 
-# For so many labels a chunk keeps counts.
+# The maximum number of labels for which a chunk caches value counts.
 LABELS_MAX = 8
 
 Codes = npt.NDArray[np.uint16]
@@ -44,7 +44,7 @@ class ValueCodes:
         self.tag = tag
         self.heap = heap  # cells of strings are positions in it
         self.cells: IntArray = np.zeros(1, dtype=np.int64)  # by number; only replaced, not changed
-        self.full = False  # it has too many values: nobody asks again
+        self.full = False  # set once there are too many values; encoding is not tried again
         self._numbers: dict[int, int] = {}
         self._lock = threading.Lock()
 
@@ -92,8 +92,9 @@ def member_counts(chunk: Any, members: Any, values: ValueCodes) -> Counts | None
     if codes is None:
         return None
     if members.codes is None:
-        members.codes = object()  # stands for its contents, as long as nobody writes
-    known = chunk.codes  # a root with other numbers may share the chunk, and have replaced them
+        members.codes = object()  # a token for the chunk's contents, until the next write
+    # A root with another dictionary may share the chunk, and may have replaced its codes.
+    known = chunk.codes
     kept: dict[Any, Counts] = known[2] if type(known) is tuple and known[0] is values else {}
     found = kept.get(members.codes)
     if found is None:

@@ -1,7 +1,7 @@
 """How texts become terms: the analyzers of full-text indexes, by the names that Neo4j has for them.
 
 The standard ones cut texts into words as Unicode's rules do (UAX #29): Han characters and Hiragana
-one by one, letters and digits together, with what may stand inside of them (``can't``, ``3.14``,
+one by one, letters and digits together, including inner punctuation (``can't``, ``3.14``,
 ``example.com``). Analyzers of languages reduce words to their stems with Snowball's algorithms.
 English ones leave out the commonest words (``standard-no-stop-words`` keeps them).
 

@@ -37,7 +37,7 @@ __all__ = [
 Floats = npt.NDArray[np.float32]
 Codes = npt.NDArray[np.uint64]
 
-# A code has two bits for each number within these limits, and never less than one.
+# A code has two bits per dimension, clamped to these limits, but at least one per dimension.
 _BITS_MIN: Final = 256
 _DOUBLED_BITS_MAX: Final = 768
 # One round would leave a pattern in vectors that are mostly zeros.

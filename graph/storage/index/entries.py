@@ -1,10 +1,10 @@
-"""What all indexes have in common.
+"""The base class of all indexes.
 
 An ``Index`` makes keys, and roots share it. Each root has its own entries, for range indexes
 (``ranges.py``) and for search indexes (``search_entries.py``).
 
 *Filling.* An index over many texts or vectors is filled by a thread (``index_upkeep.py``), since
-that takes seconds and writes must go on. Whoever searches it waits until it has all (``wait``).
+that takes seconds and writes must go on. A search waits until the index is complete (``wait``).
 """
 
 from __future__ import annotations
@@ -20,9 +20,10 @@ from rayft.graph.values.vector import Vector
 
 __all__ = ["Index"]
 
-# Between two looks at whether a search that waits for an index has run out of time.
+# The interval between deadline checks while a search waits for an index.
 _WAIT_SECONDS = 0.1
-# Threads that wait for indexes at one time. A server has few for reads, and needs some for others.
+# The maximum number of threads that wait for indexes. A server has few read threads, and other
+# reads need some of them.
 _WAITING_MAX = 2
 _waiting = threading.BoundedSemaphore(_WAITING_MAX)
 
@@ -51,13 +52,13 @@ class Index:
         self.info = info
         self.single = len(info.properties) == 1
         self.unique = info.constraint is not None
-        self.size = 0  # of a search index: the entities that it has been filled with
-        self.filled = threading.Event()  # with what the graph held when the index was made
+        self.size = 0  # the number of entities that a search index has been filled with
+        self.filled = threading.Event()  # set once the initial population is complete
         self.filled.set()
-        self.expected = 0  # entries that it will have then, at most
+        self.expected = 0  # an upper bound of the number of entries at that point
         self.failure: BaseException | None = None  # why it could not be filled
-        self.lacks_memory = False  # filling pauses for that reason
-        self.is_stored = False  # blocks have what it was filled with
+        self.lacks_memory = False  # whether filling is paused for lack of memory
+        self.is_stored = False  # whether the initial contents have been written to blocks
 
     # keys
 

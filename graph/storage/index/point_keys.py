@@ -3,9 +3,9 @@
 Terms have one width, and are sorted by coordinate system and first coordinate. So a box is a range
 of them, and a few comparisons of whole columns.
 
-A distance is looked up as the box around it; on the globe that box is reckoned with a
-margin, may cross the 180th meridian, and has every longitude near a pole. What is found is
-therefore a superset, and who asks tests each point again.
+A distance is looked up as the box around it; on the globe that box is reckoned with a margin, may
+cross the 180th meridian, and has every longitude near a pole. The result is therefore a superset,
+and the caller rechecks each point.
 """
 
 from __future__ import annotations

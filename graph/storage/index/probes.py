@@ -2,7 +2,7 @@
 
 They are sorted first. Each run, and each segment of a stored run, then gets only the slice that
 lies between its first and last entry, and the searches follow each other through the processor's
-cache. So a lookup costs what it asks for, however large the index is.
+cache. So the cost of a lookup depends on its keys, not on the size of the index.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Probes", "probes_of", "probes_of_numbers"]
 
-# So many entries are converted to integers in the time that a search by bytes takes longer.
+# The maximum number of entries per probe to convert to integers. Beyond that, searching the bytes
+# is faster.
 _ENTRIES_A_PROBE_MAX = 128
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
@@ -53,7 +54,7 @@ class Probes(NamedTuple):
     def found_in(self, run: IndexRun, live: Liveness | None) -> Iterator[tuple[IntArray, IntArray]]:
         """Yield the live ids that have each key, as arrays of the keys' places and of ids."""
         lasts = run.segment_lasts()
-        # A key may go on in the next segment, or lie in the gap before it.
+        # A key may continue in the next segment, or lie in the gap before it.
         stops = _counts(self.keys, lasts)
         starts = [bisect_right(self.ends, run.first), *_counts(self.ends, lasts[:-1])]
         for number, (start, stop) in enumerate(zip(starts, stops, strict=True)):
@@ -155,7 +156,7 @@ def probes_of(keys: Sequence[bytes | None]) -> Iterator[Probes]:
 
 
 def probes_of_numbers(numbers: npt.NDArray[np.float64]) -> Probes:
-    """The probes for what ``plain_numbers`` has given."""
+    """Build the probes for the result of ``plain_numbers``."""
     rows = np.arange(len(numbers))
     if (numbers[1:] < numbers[:-1]).any():
         rows = numbers.argsort()

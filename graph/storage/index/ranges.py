@@ -122,13 +122,13 @@ class RangeShape:
     """The form of a range in an index. Its values are passed apart, in the fields' order.
 
     Attributes:
-        equal: so many values are those of the first properties.
+        equal: the number of leading properties that must equal a value.
         low, high: whether there is a value that bounds the next property, as ``>`` or ``<`` does.
         prefix: in place of bounds, there is a string that the next property starts with.
         guard: there is the value of a predicate; if it is false or null, the range is empty.
         branches: the range is narrowed to the span of these, from the first key to the last.
         missing: if it is not 0 and the range is the whole index, members without the first property
-            are included where ORDER BY puts null, sorted by so many properties.
+            are included where ORDER BY puts null, sorted by this number of properties.
     """
 
     equal: int = 0

@@ -56,7 +56,7 @@ _NARROW_BITS = 6
 _PAGE_BITS = 12
 # Looking up one mark costs as much as copying this many.
 _MARK_COST = 2_048
-# So many neighbours are compared at a time when equal keys are looked for.
+# The batch size, in entries, for comparing adjacent entries to find duplicate keys.
 _COMPARED_ENTRIES = 65_536
 
 
@@ -86,7 +86,7 @@ def by_width_class(
 ) -> Iterator[tuple[int, IntArray, ByteArray]]:
     """Group ``items`` by width class, and yield each class with its row numbers and items.
 
-    ``more``: the bytes that each item lacks to be an entry. The arrays have room for them.
+    ``more`` is the number of extra bytes to reserve in each item, to complete it as an entry.
     """
     longest = max(map(len, items)) + more
     if longest <= 1 << _NARROW_BITS:
@@ -101,7 +101,7 @@ def by_width_class(
 
 
 class Liveness:
-    """Which entries of a run have not been removed. Immutable.
+    """An immutable map of the entries of a run that have not been removed.
 
     ``pages`` have one byte for each entry; ``occupied`` has one for each page, which is 0 if all
     its entries are dead.
@@ -256,7 +256,7 @@ class IndexRun:
         return True
 
     def extended(self, other: IndexRun) -> IndexRun | None:
-        """This run followed by ``other``, if that can share what this one has stored."""
+        """Append ``other`` to this run if the result can reuse its blocks; else return None."""
         return None
 
     # single entries
@@ -287,7 +287,7 @@ class IndexRun:
     def ids_with(self, key: bytes, live: Liveness | None) -> list[int]:
         """The ids of the entries that begin with ``key``."""
         width, start = self.width, bisect_left(self._fences, key) << _BLOCK_BITS
-        # One entry more than the block shows whether its last key goes on.
+        # Read one entry beyond the block, to see whether its last key continues.
         block = self._bytes[start * width : (start + _BLOCK_ENTRIES + 1) * width].tobytes()
         offset = block.find(key)
         if offset > 0 and offset % width:

@@ -4,8 +4,8 @@ They are a log-structured merge tree of *parts*. A part is a segment (``segments
 the documents that are still *live*. Each entity with a key is live in exactly one part, so a search
 verifies nothing, and its scores depend on the root's contents alone.
 
-*Refreshing.* A write only notes which entities it has changed. A search, a checkpoint, or the write
-after many of those reads their keys from the root, makes a segment of them, and marks
+*Refreshing.* A write only records which entities it has changed. A search, a checkpoint, or a write
+that finds many pending changes reads their keys from the root, makes a segment of them, and marks
 their older documents as dead. The same step replaces a damaged segment.
 
 *Filling.* A thread makes the segments of a new index on a large graph (``Filling``). Roots that are
@@ -49,20 +49,22 @@ __all__ = [
     "joined_ids",
 ]
 
-# So many changed entities, or bytes of their keys, may wait for a refresh of some milliseconds.
+# The number of changed entities, or of bytes in their keys, at which a write refreshes the index.
+# Such a refresh takes a few milliseconds.
 _PENDING_MAX = 256
 _PENDING_BYTES_MAX: Final = 32 * 1024
 # Segments are not merged beyond this size, which limits the time and memory of a merge.
 _SEGMENT_BYTES_MAX = 4 * 2**20
 # A segment below this size is merged with any later one.
 _SEGMENT_BYTES_MIN = 4_096
-# So many of the newest segments wait for that, since any merge costs more than a small search.
+# The maximum number of new segments that stay unmerged until they reach ``_SEGMENT_BYTES_MIN``. Any
+# merge costs more than a small search.
 _UNMERGED_MAX: Final = 6
 # A merge up to this size takes a millisecond or two.
 _BRIEF_MERGE_BYTES_MAX: Final = 64 * 1024
-# A segment is merged with the later ones unless it is so many times as large as they are.
+# A segment is merged with the later ones unless the ratio of its size to theirs exceeds this.
 _MERGE_RATIO: Final = 4
-# Keys are read in batches, and wait for a segment until they have about so many bytes.
+# Keys are read in batches and buffered. At about this size in bytes, they become a segment.
 _WAITING_BYTES_MAX: Final = 3 * 2**20
 _DOCUMENT_BYTES: Final = 24
 _NO_IDS: Final[IntArray] = np.empty(0, np.int64)
@@ -187,7 +189,7 @@ class StoredReads(Protocol):
 
 
 class Contents(StoredReads, Protocol):
-    """What a refresh reads from a root."""
+    """The methods of a root that a refresh uses."""
 
     def member_keys(self, index: Index, ids: IntArray) -> list[Key | None]: ...
 
@@ -344,7 +346,7 @@ def _refreshed(
 
 
 def _balanced(parts: Iterable[Part], before_long_step: Callable[[], None] = lambda: None) -> Parts:
-    """Merge neighbours of a like size, and rewrite the segments that are mostly dead.
+    """Merge adjacent segments of similar size, and rewrite the segments that are mostly dead.
 
     Scattered deletions make all segments due at once, so the older ones may be left to later calls.
     """

@@ -48,7 +48,7 @@ __all__ = [
 
 FREQUENCY_BITS: Final = 8
 FREQUENCY_MAX: Final = (1 << FREQUENCY_BITS) - 1
-# It stands before and behind each term of a page. UTF-8 never has this byte.
+# The byte before and after each term of a page. It never occurs in UTF-8.
 SEPARATOR: Final = b"\xff"
 # A page is verified as a whole at its first use. The postings of one term are never divided.
 _PAGE_BYTES = 128 * 1024
@@ -63,7 +63,7 @@ Lengths = npt.NDArray[np.int32]
 
 
 class DamagedSegmentError(CorruptionError):
-    """A segment cannot be read. Whoever asks a root for its segments again gets a new one."""
+    """A segment cannot be read. The next request for the root's segments rebuilds it."""
 
 
 class Page:
@@ -284,7 +284,7 @@ def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) ->
 
 
 def _ranked(terms: list[bytes]) -> tuple[list[bytes], IntArray]:
-    """Distinct terms in ascending order, and the place of each given one among those."""
+    """Sort distinct terms, and also return the rank of each input term."""
     order = sorted(range(len(terms)), key=terms.__getitem__)
     ranks = np.empty(len(terms), np.int64)
     ranks[order] = np.arange(len(terms))
@@ -320,7 +320,7 @@ def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> Dic
 
 
 def _fence(before: bytes, term: bytes) -> bytes:
-    """The shortest beginning of ``term`` that is greater than ``before``."""
+    """The shortest prefix of ``term`` that is greater than ``before``."""
     return term[: bisect_right(range(len(term)), before, key=lambda length: term[:length])]
 
 

@@ -46,12 +46,12 @@ _NEGATIVE = _TAGS[semantics.NUMBER][0]
 _POSITIVE = _NEGATIVE + 1
 _STRING = _TAGS[semantics.STRING]
 _NAN_KEY = _TAGS[semantics.NAN]
-# Ends what has no fixed length. It is less than any tag and any byte of a string.
+# The terminator of variable-length values. It sorts below any tag and any byte of a string.
 _STOP = b"\x01"
 # UTF-8 has the order of code points and no byte above 0xF4, so its bytes can make room for _STOP.
 _SHIFTED = bytes([min(byte + 2, 0xFE) for byte in range(256)])
 
-# A number is the nearest float, and then what an integer differs from that: at most 512.
+# A number is encoded as the nearest float, then an integer's difference from it (at most 512).
 _NUMBER = np.dtype([("tag", "u1"), ("float", ">u8"), ("rest", ">u2")])
 _pack_float = struct.Struct(">BdH").pack
 _INVERTED = bytes(range(255, -1, -1))
@@ -71,7 +71,7 @@ _TEMPORAL_BYTES = {
     semantics.DURATION: (16, 9, 9),
 }
 _NEVER_STORED = (semantics.NULL, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
-# Fewer values are sooner encoded one by one.
+# Below this number of rows, encoding values one by one is faster.
 _VECTOR_ROWS_MIN = 32
 
 
@@ -180,7 +180,7 @@ def plain_numbers(vector: Vector) -> npt.NDArray[np.float64] | None:
     vector = _tightened(vector)
     if vector.kind not in (Kind.INT, Kind.FLOAT) or vector.null_mask().any():
         return None
-    nearest = vector.data + 0.0  # which also makes -0.0 positive
+    nearest = vector.data + 0.0  # the addition also turns -0.0 into 0.0
     return nearest if nearest.min() >= 0 and nearest.max() < _EXACT_MAX else None  # and no NaN
 
 

@@ -39,12 +39,12 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["NO_ENTRIES", "SortedEntries"]
 
-# Each write of one entry copies the list of recent ones.
+# The maximum number of recent entries. Each single-entry write copies their list.
 _RECENT_MAX = 256
-# Keys of so many bytes become a run at once, because the recent ones always stay in memory.
+# A batch of keys above this size in bytes becomes a run, since recent entries stay in memory.
 _RECENT_BYTES_MAX = 2**20
 _SIZE_RATIO = 8
-# Up to so many entries are sooner handled one by one than as arrays.
+# Up to this number of entries, handling them one by one is faster than using arrays.
 _FEW_ENTRIES = 32
 # Entries from which the number of distinct keys is estimated.
 _SAMPLE_ENTRIES = 64
@@ -76,7 +76,7 @@ class SortedEntries:
         self.stored: tuple[bytes, ...] = ()
         self._recent_runs: list[Part] | None = None  # the recent entries, for many probes
 
-    # writes: what is added is not here yet, and what is removed is here
+    # writes: an added entry must be absent, and a removed entry must be present
 
     def with_one(self, key: bytes, owner: int) -> SortedEntries:
         parts, recent = self.parts, self.recent.copy()

@@ -1,7 +1,7 @@
 """Text indexes, in which a whole string is one term of a segment (``segments.py``).
 
-The terms are sorted, which finds a prefix. Those of a page stand one after the other with a
-separator between them, so one search of its bytes finds what they contain or end with.
+The terms are sorted, which supports prefix search. A page concatenates its terms with separators,
+so one search of its bytes finds substrings or suffixes.
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ _MERGE_RATIO: Final = 3
 # Margins (``bit_codes.py``): with the default options, and one that practically never fails.
 _DEFAULT_MARGIN: Final = 2.5
 _CERTAIN_MARGIN: Final = 7.0
-# What each doubling of the HNSW options adds to the margin, and what no quantization adds.
+# The margin added for each doubling of the HNSW options, and when quantization is disabled.
 _MARGIN_PER_DOUBLING: Final = 0.25
 _UNQUANTIZED_MARGIN: Final = 1.0
 

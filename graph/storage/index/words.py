@@ -5,11 +5,12 @@ So a search sees what its transaction sees, and a write is searchable at once.
 That is why this is not Tantivy: there a write is visible after a commit of the index, which takes
 tens of milliseconds, and then to everybody.
 
-*Scores* are BM25 as Lucene reckons it. Phrases are looked for in the texts themselves, so no
+*Scores* are BM25 as Lucene computes it. Phrases are matched against the texts themselves, so no
 positions are kept.
 
 *All properties.* An index on ``*`` has one such "property": the texts of all, each behind the name
-of its property. What is asked of one property is looked for in all, and then in its own texts.
+of its property. A query on one property searches all of them first, and then rechecks that
+property's texts.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ Scores = npt.NDArray[np.float64]
 _K1: Final = 1.2
 _B: Final = 0.75
 _BEHIND_NAME: Final = "\0"
-# A pattern remembers its verdict on so many terms, which come again in each segment.
+# The maximum number of terms whose match result a pattern caches. Terms recur in each segment.
 _VERDICTS_MAX: Final = 65_536
 _EMPTY: Final[IntArray] = np.empty(0, np.int64)
 
@@ -132,7 +133,7 @@ class Field:
         return joined.take(np.argsort(joined.ids, kind="stable"))
 
     def terms(self) -> Iterator[list[str]]:
-        """Yield at least all terms, a page at a time. Those of several segments come repeatedly."""
+        """Yield a superset of the live terms, by page. A term repeats for each of its segments."""
         for part in self._parts:
             for page, start, stop in part.segment.between(self._place):
                 yield _decoded(page.terms(start, stop))
@@ -140,7 +141,7 @@ class Field:
     def holders(
         self, low: str, high: str, accepts: Callable[[str], object], check: Callable[[], None]
     ) -> IntArray:
-        """The ascending ids with an accepted term, from ``low`` to those that begin as ``high``."""
+        """Return the sorted ids with an accepted term from ``low`` through the prefix ``high``."""
         bounds = encoded(low), encoded(high) + SEPARATOR
         accepts, found = lru_cache(_VERDICTS_MAX)(accepts), []
         for part in self._parts:
@@ -181,7 +182,7 @@ class FulltextIndex(SearchIndex):
     __slots__ = ("analyze",)
 
     partial = True
-    # Raise the first number when an analyzer comes to make other terms.
+    # Increment the first number whenever an analyzer's output changes.
     terms_version = f"1 {Stemmer.version()} {unicodedata.unidata_version}".encode()
 
     def __init__(self, info: IndexInfo) -> None:
@@ -239,7 +240,7 @@ class FulltextReader:
         return joined_ids(part.ids() for part in self.parts)
 
     def only(self, field: str, ids: IntArray) -> FulltextReader:
-        """Of an index on all properties, a temporary one of what some entities have in one."""
+        """Build a temporary index on one property of ``ids``, from an index on all properties."""
         index = FulltextIndex(replace(self.index.info, properties=(field,)))
         begin, filling = field + _BEHIND_NAME, Filling()
         keys: dict[int, Key | None] = {}

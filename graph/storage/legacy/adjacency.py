@@ -200,7 +200,7 @@ def write_sides(
 
 
 def list_sides(sides: Sides, sink: Sink, top: Listing) -> Steps[None]:
-    """List what ``write_sides`` has written in ``top``."""
+    """Add the output of ``write_sides`` to the listing ``top``."""
     for place in sorted(sides):
         top.numbers(place)
         yield from write_parts(sides[place], lambda part: part, sink, top)

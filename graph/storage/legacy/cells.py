@@ -32,7 +32,7 @@ def _first_places(root: RootState) -> Sequence[tuple[int, CellTable[Any]]]:
 
 
 def write_arrays(root: RootState, side_count: int, sink: Sink, top: Listing) -> Steps[None]:
-    """Write the arrays of a root. The number of its adjacencies stands among their counts."""
+    """Write the arrays of a root. The number of its adjacencies is stored with their counts."""
     makers: dict[int, Callable[[], Chunked]] = {}
     if root.alive.chunks:
         makers[0] = lambda: root.alive

@@ -34,7 +34,7 @@ _LENGTH = struct.Struct("<I")
 
 
 class Action(IntEnum):
-    """What a change does to a projection."""
+    """The kind of change to a projection."""
 
     CREATE = 1
     ALTER = 2
@@ -43,7 +43,7 @@ class Action(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class CatalogChange:
-    """A change of one projection. ``identity`` tells it from earlier ones of the same name."""
+    """A change of one projection. ``identity`` distinguishes projections that reuse a name."""
 
     action: Action
     owner: str

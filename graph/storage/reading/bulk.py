@@ -25,9 +25,9 @@ __all__ = ["Reads"]
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 # Cells of a column that are compared in the time that one node of a label takes to be looked at.
 _HOLDERS_PER_MEMBER = 16
-# With the object that holds the value.
+# The maximum average size of values that count as short, including their object overhead.
 _SHORT_BYTES = 512
-# The degrees of so many nodes tell how many relationships a larger set has.
+# The number of nodes whose degrees are sampled to estimate the relationships of a larger set.
 _SAMPLED_NODES = 128
 DIRECTIONS = ("out", "in", "both")
 
@@ -128,14 +128,14 @@ class Reads(RootState):
         return all(h.size_bytes <= _SHORT_BYTES * h.count and not h.has_large for h in heaps)
 
     def rows_that_fit(self, ids: IntArray, *, of_nodes: bool) -> int:
-        """For how many of the first ``ids`` all values may be decoded at once."""
+        """Return how many leading ``ids`` can have all their values decoded at once."""
         table = self.node_columns if of_nodes else self.relationship_columns
         return len(table.trimmed(ids, None)[0])
 
     def rows_as_objects(
         self, ids: IntArray, keys: tuple[str, ...] | None, *, of_nodes: bool
     ) -> int:
-        """For how many of the first ``ids`` the values of ``keys``, or all, may become objects."""
+        """Return how many leading ``ids`` can have ``keys`` (None: all) decoded at once."""
         table = self.node_columns if of_nodes else self.relationship_columns
         numbers = None if keys is None else (self.key_names.ids.get(key, -1) for key in keys)
         rows = table.rows_as_objects(ids, numbers)
@@ -372,8 +372,8 @@ class Reads(RootState):
     def ends_have_label(self, matrix: AdjacencyMatrix, side: int, label: str, asked: int) -> bool:
         """Whether all sources (``side`` 0) or targets of a matrix are known to have a label.
 
-        That is found out if the reader would otherwise test most of them: ``asked`` nodes. It is
-        kept with the matrix until any label changes.
+        The check runs only if ``asked``, the number of nodes that the caller would otherwise test,
+        is at least half of them. The matrix caches the result until any label changes.
         """
         ends, state = matrix.targets if side else matrix.sources, self.labels_members.epoch
         known = matrix.labelled.get((side, label))
@@ -405,7 +405,7 @@ class Reads(RootState):
         return self.topology.degree_max(self.table, direction, self._selection(types))
 
     def _selection(self, types: tuple[str, ...] | None) -> Selection:
-        """The catalog numbers of those of the types that have one."""
+        """Convert type names to catalog numbers, skipping unknown names."""
         ids = self.type_names.ids
         if types is None:
             return (0,) if len(ids) == 1 else None  # so that one flat copy serves both

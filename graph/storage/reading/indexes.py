@@ -45,7 +45,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 __all__ = ["IndexReads"]
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
-# From here on, the keys of probes are sooner made column by column.
+# From this number of probes on, building their keys column by column is faster.
 _VECTOR_ROWS_MIN = 64
 
 
@@ -66,7 +66,7 @@ class IndexReads(Reads):
         return list(self.schema.constraints.values())
 
     def indexes_on(self, entity: str, label: str) -> Sequence[IndexInfo]:
-        """The indexes whose first label or type this is, in order of creation."""
+        """The indexes whose first label or type is ``label``, in order of creation."""
         return self.schema.described(entity, label)
 
     def constraints_on(self, entity: str, label: str) -> list[ConstraintInfo]:
@@ -169,8 +169,8 @@ class IndexReads(Reads):
     ) -> Iterator[int]:
         """The members in a range, in the order of the index and one at a time.
 
-        ``values`` are any Cypher values, as many as ``shape`` says. What is written to this root
-        later does not change the entries that are read.
+        ``values`` are any Cypher values, as many as ``shape`` says. Later writes to this root do
+        not change the entries that are read.
         """
         low, high = shape.bounds(values)
         found = self.range_entries(index).walk(low, high, shape.descending)
@@ -332,7 +332,7 @@ class IndexReads(Reads):
     def stored_matrix(
         self, rule: IndexInfo | ConstraintInfo, key: str, ids: IntArray
     ) -> Array | None:
-        """The same values as a matrix, if they are stored as the rows of one; else None."""
+        """Return a property's values as a matrix if they are stored as one; else None."""
         number = self.key_names.ids.get(key)
         return None if number is None else self._columns_of(rule)[number].matrix(ids)
 

@@ -24,7 +24,7 @@ Expander = Callable[[int], Incident]
 Connector = Callable[[int, int], tuple[list[int], int]]
 OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
-# Up to this many relationships of a node are looked through without a look at the other end.
+# Up to this degree, a node's relationships are scanned without checking the other node's degree.
 _FEW_RELATIONSHIPS = 32
 _FIRST_PAGE_ROWS = 64
 _PAGE_ROWS_MAX = 16_384
@@ -115,8 +115,8 @@ class SingleReads(IndexReads):
     def connector(self, direction: str, types: tuple[str, ...] | None) -> Connector:
         """A function from two nodes to the relationships from the first to the second.
 
-        It also returns how many relationships it has looked at, which are never those of a hub
-        if the other node has fewer.
+        The function also returns the number of relationships that it examined. It never scans a hub
+        if the other node has fewer relationships.
         """
         return _Connector(self.topology, self.table, direction, self._selection(types)).between
 
@@ -150,7 +150,7 @@ class SingleReads(IndexReads):
         return self.topology.degree(self.table, direction, self._selection(types), node)
 
     def each_node(self, label: str | None) -> Iterator[int]:
-        """All nodes, or those with a label, ascending; they are read as they are asked for."""
+        """Lazily yield the ids of all nodes, or of those with a label, in ascending order."""
         start: int | None = 0
         page = _FIRST_PAGE_ROWS
         while start is not None:

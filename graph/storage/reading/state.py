@@ -72,17 +72,17 @@ class RootState:
         self.topology = Topology(self.epoch)
         self.schema = Schema()
         self.ranges: MutableMapping[str, SortedEntries] = {}  # of range indexes, by name
-        # Likewise of text, point and full-text indexes. A write replaces the dictionary.
+        # The entries of search indexes, by name. A write replaces the dictionary.
         self.searches: Mapping[str, SearchEntries] = {}
         self.next_node_id = 0
         self.next_relationship_id = 0
         # The UUID in element ids. Whoever owns the root sets it, before others see the root.
         self.database = ""
-        # Whoever applies a committed write set enters it here.
+        # The change log. The caller that applies a committed write set appends it here.
         self.changes = _NO_CHANGES
         self.projections = _NO_PROJECTIONS
         self.triggers = NO_TRIGGERS
-        # Nodes that a transaction half-way has deleted before their relationships.
+        # Nodes that an unfinished transaction has deleted before their relationships.
         self.dangling: tuple[int, ...] = ()
 
     def fork(self) -> Self:
@@ -118,7 +118,7 @@ class RootState:
         parent.epoch = Epoch()
 
     def go_back_to(self, fork: RootState) -> None:
-        """Take the graph of an earlier fork of this root, but keep what the root's owner sets."""
+        """Roll back to an earlier fork, but keep the fields that the root's owner sets."""
         kept = self.database, self.changes, self.projections, self.triggers
         self._become_fork_of(fork)
         self.database, self.changes, self.projections, self.triggers = kept

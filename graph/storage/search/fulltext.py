@@ -37,23 +37,23 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["find_texts"]
 
 _NONE: Final = Documents(np.empty(0, np.int64), np.empty(0, np.float64))
-# Terms that a fuzzy one may stand for, the nearest first.
+# The maximum number of terms to which a fuzzy term expands. The closest are kept.
 _EXPANSIONS_MAX: Final = 50
-# Words of a plain text; each costs a search, as a clause of a query does.
+# The maximum number of words in a plain-text query. Each costs a search, like a clause.
 _WORDS_MAX: Final = 1_024
 # Hits that are yielded at a time; most callers want a few.
 _BATCH_ROWS: Final = 32
 _BATCH_ROWS_MAX: Final = 4_096
-# Texts that are read at a time to look for a phrase.
+# The batch size, in documents, for phrase matching.
 _PHRASE_ROWS: Final = 256
-# A term that so many documents have, in all or for each segment, is worth being avoided.
+# The document frequency, in total or per segment, from which skipping a term's postings pays off.
 _COMMON: Final = 16_384
 _COMMON_PER_SEGMENT: Final = 512
 # A search within these limits takes a millisecond or two. A lookup is of one term in one segment.
 _BRIEF_CHARS_MAX: Final = 1_024
 _BRIEF_LOOKUPS_MAX: Final = 128
 _BRIEF_POSTINGS_MAX: Final = 65_536
-# The best scores are estimated from the maxima of so many stretches for each that is wanted.
+# The number of blocks of scores per requested hit. Their maxima give the top-k threshold.
 _STRETCHES: Final = 4
 # Scores are rounded to 32 bits before they are compared.
 _MARGIN: Final = 1 + 1e-6
@@ -77,9 +77,9 @@ def find_texts(
 
     Args:
         check: called between pieces of work; raises when time is up.
-        analyzer: what cuts the query into terms, if not that of the index.
-        wanted: after so many the caller will stop, as far as it knows.
-        is_plain: the query is a person's text, of which any word counts, and has no syntax.
+        analyzer: the analyzer for the query; None uses the index's.
+        wanted: the number of hits after which the caller expects to stop.
+        is_plain: the query is plain text without syntax, and any of its words may match.
         owners: the only entities to find, ascending and distinct. Their scores stay the same.
         before_long_step: called before work that may take more than a few milliseconds.
 
@@ -213,11 +213,11 @@ class _Search:
         return _only(found, np.concatenate(kept)) if kept else found
 
     def best(self, query: q.Query, wanted: int | None) -> tuple[Documents, bool]:
-        """Find at least the ``wanted`` best hits, and say if they are all hits.
+        """Find at least the ``wanted`` best hits, and return whether the result is complete.
 
-        Only a disjunction with a common term leaves any out.
-        The rarest terms come first. When ``wanted`` documents score more already than all other
-        terms could give, documents with these alone need no look (MaxScore, Turtle and Flood 1995).
+        Only a disjunction with a common term omits hits. Terms are processed rarest first. Once
+        ``wanted`` documents score more than the remaining terms could give, documents that have
+        only those terms are skipped (MaxScore, Turtle and Flood 1995).
         """
         common = min(_COMMON, _COMMON_PER_SEGMENT * len(self._reader.parts))
         if wanted is None or all(of.documents < common for of in self._reader.fields.values()):

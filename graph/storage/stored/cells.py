@@ -130,7 +130,7 @@ def open_cells(root: RootState, top: Directory) -> None:
 
 def open_entities(root: RootState, top: Directory, *, of_nodes: bool) -> None:
     """Open the bitmap of the nodes that exist, or the relationship table."""
-    # What is kept with a chunk depends on the names of labels and types, or on the heap.
+    # The data cached with a chunk depends on the names of labels and types, or on the heap.
     if of_nodes:
         open_chunks(root.alive, top, root.alive.packing, ("label", None))
     else:

@@ -45,7 +45,7 @@ from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_
 
 __all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
 
-# An array of one chunk is small enough for the heap. Its patch may fill half of it.
+# The maximum patch size, in cells, of a one-chunk array, which is small enough to stay in memory.
 _LONE_CELLS_MAX = CHUNK_IDS // 2
 
 
@@ -119,7 +119,7 @@ def open_chunks(
 ) -> None:
     """Give an empty array the chunks that ``top`` lists next.
 
-    ``kind`` and ``heap`` say what the cells mean. Roots share a chunk, and what is kept with it,
+    ``kind`` and ``heap`` identify the meaning of the cells. Roots share a chunk and its cached data
     only if it has the same meaning, number and contents in them.
     """
     piece.is_stored = True
@@ -138,7 +138,7 @@ def adopt_chunks(piece: Chunked, source: Source) -> None:
             chunk.origin.base.locate(source)
         stored, extent = chunk.stored, chunk.extent
         if stored is None and chunk.edits and extent is not None and extent.moved:
-            # It was edited meanwhile, and would keep the old file open by the arrays it borrows.
+            # The chunk was edited meanwhile, and its borrowed arrays would keep the old file open.
             if SPARE_MEMORY.has_room(CHUNK_IDS * patch_dtype(piece.layout).itemsize):
                 exchanged[number] = chunk.with_arrays(chunk.arrays)
             continue

@@ -1,4 +1,4 @@
-"""What describes a stored root: its next ids, schema, names, and counts by type.
+"""The metadata of a stored root: its next ids, schema, names, and counts by type.
 
 These are lists that grow at their ends and change in few places. So each is cut into pages, which
 are blocks of their own, and only the rest stands in the top directory. A checkpoint or a branch
@@ -47,7 +47,7 @@ def _of_names(names: Names) -> bytes:
 
 
 def open_description(top: Directory) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
-    """A root with names and counts but no contents, and what its schema has."""
+    """Return a root with names and counts but no contents, and its indexes and constraints."""
     numbers = top.numbers(4)
     root, indexes, constraints = described(_read_pages(top))
     root.next_node_id, root.next_relationship_id, root.alive.count, root.table.count = numbers

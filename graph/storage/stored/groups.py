@@ -5,8 +5,8 @@ Each run of a group is a block::
     i32 the type of all entries or -1, u8 bytes of a relationship, u8 bytes of a neighbour, u16 0
     keys, relationships, neighbours, and for a long run its 4,097 offsets; each padded to 8 bytes
 
-The group's patch (``parts.py``) has its latest entries and what it knows of deleted ones. So a few
-new or deleted relationships add no block::
+The group's patch (``parts.py``) has its latest entries and its deletion marks. So a few new or
+deleted relationships add no block::
 
     the latest keys, relationships and neighbours as i64, the nodes that may have dead entries,
     i64 number of dead entries, u16 number of latest entries
@@ -60,7 +60,7 @@ __all__ = [
     "write_groups",
 ]
 
-# A run is written again with the later ones if it is at most so many times as large as they are.
+# A run is merged with the later ones if the ratio of its size to theirs is at most this.
 _MERGE_RATIO = 16
 # The offsets of a shorter run are computed when it is read.
 _WITH_OFFSETS_MIN = 1_025
@@ -111,7 +111,7 @@ def _write_run(arrays: RunArrays, sink: Sink) -> Block:
 
 
 def _run_in(block: Block, size: int) -> AdjacencyRun:
-    """The run in a block that has a place. It is one object for all groups that have it."""
+    """Return the run in a located block. All groups with that block share one object."""
     run: AdjacencyRun | None = block.parsed and block.parsed()
     if run is None or run.extent is not block.extent or run.size != size:
         run = _StoredRun(size)
@@ -201,7 +201,7 @@ class _GroupForm:
         return group
 
     def fits(self, part: Group, patch: bytes) -> bool:
-        # Which of its entries are dead may differ between roots that store a group alike.
+        # Two roots with the same stored group may still differ in which entries are dead.
         return part.patch == patch and not part.dead
 
 
@@ -233,7 +233,7 @@ def _stored_runs(runs: tuple[AdjacencyRun, ...], source: Source) -> tuple[Adjace
 
 
 def _stored_run(run: AdjacencyRun, source: Source) -> AdjacencyRun:
-    block = run.block  # once: a backup that writes the run meanwhile may replace it
+    block = run.block  # read once: a concurrent backup of the run may replace it
     if block is not None and block.locate(source) and run.extent is not block.extent:
         return _run_in(block, run.size)
     run.locate(source)
@@ -241,7 +241,7 @@ def _stored_run(run: AdjacencyRun, source: Source) -> AdjacencyRun:
 
 
 def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -> Steps[None]:
-    """Write each group of an opened adjacency that has dead entries anew, as one run."""
+    """Rewrite each group that has dead entries as one run. The adjacency must be an opened one."""
     groups = adjacency.groups = adjacency.groups.copy()
     for number in [number for number, group in groups.items() if group.dead]:
         entries = groups.pop(number).entries(None, table)

@@ -20,7 +20,7 @@ __all__ = ["structure_bytes"]
 
 T = TypeVar("T")
 
-# Of a piece with more chunks or groups, only a sample is looked at.
+# The maximum number of a piece's chunks or groups to sample.
 _SAMPLED_PARTS = 64
 # Python's objects for a chunk or group, and for one of its edits.
 _PART_BYTES, _EDIT_BYTES = 600, 120

@@ -38,7 +38,8 @@ __all__ = ["adopt_heap", "open_heap", "purged_heap", "write_heap"]
 
 # A last page with fewer bytes is written again with the values after it.
 _PAGE_BYTES_MIN = 32 * 1024
-# So many values at the end of a heap may be in no run. They are decoded at the first lookup.
+# The maximum count and bytes of the values at the end of a heap that no run of hashes covers. The
+# first lookup decodes them.
 _UNHASHED_MAX = 4_096
 _UNHASHED_BYTES_MAX = 2 * 1024 * 1024
 _SIZE_RATIO = 8
@@ -96,7 +97,7 @@ def _is_small(page: Page) -> bool:
 
 
 def _needs_run(pages: tuple[Page, ...], start: int, count: int) -> bool:
-    """Whether the values from number ``start`` on are too many or too large to be in no run."""
+    """Whether the values from ``start`` on are too many or too large to stay unhashed."""
     size_bytes = sum([page.size for page in pages if page.first + page.count > start])
     return count - start > _UNHASHED_MAX or size_bytes > _UNHASHED_BYTES_MAX
 

@@ -67,7 +67,7 @@ _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 class StoredRun(IndexRun):
     """A run whose segments of ``2 ** bits`` entries are read when they are first needed.
 
-    One that was ``extended`` has ``blocks`` only for its first segments. The others are in the
+    A run that was ``extended`` has ``blocks`` only for its first segments. The others are in the
     heap, and have their block as ``stored`` once they are written.
     """
 
@@ -90,7 +90,7 @@ class StoredRun(IndexRun):
         self._extents: list[Extent | None] = [None] * len(blocks)
 
     def locate(self, source: Source) -> bool:
-        """Find the blocks, and let go of those that have moved. Returns whether all are there."""
+        """Locate the blocks and release those that have moved. Returns whether all were found."""
         for segment in self._segments[len(self.blocks) :]:
             if segment is None or segment.stored is None or not segment.stored.locate(source):
                 break
@@ -103,7 +103,7 @@ class StoredRun(IndexRun):
         return all(located)
 
     def write(self, sink: Sink) -> Steps[StoredRun]:
-        """See that ``sink`` has all segments, and return the run that has a block for each."""
+        """Ensure that ``sink`` has all segments, and return the run that has a block for each."""
         blocks = self.blocks.copy()
         for block in blocks:
             is_kept = block.keep(sink)
@@ -145,7 +145,7 @@ class StoredRun(IndexRun):
         return range(start >> self.bits, ((stop - 1) >> self.bits) + 1 if start < stop else 0)
 
     def _inside(self, number: int, start: int, stop: int) -> tuple[int, int]:
-        """The part of a range of positions that is in a segment, as positions in that."""
+        """Clip a range of positions to a segment, and make it relative to the segment's start."""
         first = number << self.bits
         return max(start - first, 0), min(stop - first, 1 << self.bits)
 
@@ -313,14 +313,14 @@ def _open_part(directory: Directory) -> Part:
 
 
 def packed_marks(live: BoolArray | None) -> bytes:
-    """The form in which a directory says which entries are live. None stands for all."""
+    """Encode the mask of live entries for a directory. None means that all are live."""
     if live is None:
         return b""
     return zstandard.ZstdCompressor(level=1).compress(np.packbits(live).tobytes())
 
 
 def open_marks(directory: Directory, size: int) -> BoolArray | None:
-    """Read what ``packed_marks`` has made of ``size`` marks."""
+    """Decode ``size`` marks that ``packed_marks`` has encoded."""
     packed = directory.data()
     if not packed:
         return None
@@ -346,7 +346,7 @@ def _run(
 
 
 def adopt_entries(entries: SortedEntries, source: Source) -> None:
-    """Exchange the runs that have been written for stored ones, for all who share ``entries``."""
+    """Replace written runs by their stored form, in all roots that share ``entries``."""
     parts = []
     for run, live in entries.parts:
         stored = run if isinstance(run, StoredRun) else run.stored

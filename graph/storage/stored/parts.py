@@ -7,8 +7,8 @@ from them. The two are listed apart, so that a fork repeats only the patches::
              -> a listing for each 16 parts: their blocks
 
 Opened roots share equal listings. A piece makes the objects for its parts when they are needed
-(``Unopened``), and takes those that another opened root has already. So an opened fork costs what
-it has changed in the parts that it uses.
+(``Unopened``), and takes those that another opened root has already. So an opened fork needs memory
+only for the changed parts that it uses.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class Form(Protocol[T]):
         """A part that has not been read. Raises ``CorruptionError``."""
 
     def fits(self, part: T, patch: bytes) -> bool:
-        """Whether another root's part with the same blocks can stand for one with this patch."""
+        """Whether another root's part with the same blocks can be reused for this patch."""
 
 
 class _Listed(dict[int, Blocks]):
@@ -111,10 +111,10 @@ class _Opened(NamedTuple):
 
 
 class Unopened(MutableMapping[int, T]):
-    """Stands for a stored piece's dictionary of parts while that is hardly used.
+    """A lazy stand-in for a stored piece's dictionary of parts.
 
-    A lookup makes the one part. After as many lookups as there are parts, and at any other use of
-    them, it makes the whole dictionary and puts that in its own place: ``attribute`` of ``piece``.
+    A lookup builds only the requested part. After as many lookups as there are parts, or on any
+    other use, this object builds the whole dictionary and assigns it to ``attribute`` of ``piece``.
     """
 
     def __init__(
@@ -164,9 +164,9 @@ class Unopened(MutableMapping[int, T]):
     def _part(self, number: int, blocks: Blocks, patch: bytes) -> T:
         if (made := self._made.get(number)) is not None:
             return made
-        # Of the parts with a patch only the first is offered to other roots. That is the parent's
-        # as a rule, and an entry for each fork's own would take as much memory as the part itself.
-        # Digests that are kept with a part also depend on the ids that its slots stand for.
+        # Only the first patched version of a part is shared with other roots. It is usually the
+        # parent's, and an entry for each fork's version would take as much memory as the part.
+        # Digests cached with a part also depend on the ids that its slots stand for.
         form = self._form
         key = form.kind, number, blocks, not patch, self._pack_names.get(number)
         known: T | None = self._shared.get(key)
@@ -227,7 +227,7 @@ def write_parts(
 
 def _kept(part: StoredPart, sink: Sink) -> StoredPart:
     for block, _ in part[0]:
-        block.keep(sink)  # it has a place, so the sink has it afterwards
+        block.keep(sink)  # cannot fail, since the block has been located
     return part
 
 

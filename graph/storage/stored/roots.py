@@ -3,7 +3,7 @@
 The *top* is the directory from which all blocks of a root are reached. It has the version, the
 names and the schema, and then each piece that is not empty, with its counts and directories.
 
-What a root consists of does not change once the root has been forked. So each chunk, run and page
+The parts of a root are immutable once the root has been forked. So each chunk, run and page
 remembers the block that it was written to, and the next ``write_root`` of any root that shares it
 only asks the sink to keep that block. ``adopt`` replaces such parts by views of their blocks.
 """
@@ -61,11 +61,11 @@ __all__ = [
     "write_root",
 ]
 
-# Gives a root that is being opened an index that it then need not build, or else None.
+# Supplies an existing index to a root that is being opened, to save building it; or returns None.
 Lender = Callable[[Root, IndexInfo], Index | None]
 
 VERSION = 3
-# The same, with a first directory for search and vector indexes. A root without any has version 3.
+# Version 3 plus a leading directory for search and vector indexes. Only roots with those use it.
 SEARCH_VERSION = 4
 # The version that the release before reads (``legacy/``).
 LEGACY_VERSION = 2
@@ -253,7 +253,7 @@ def _open_changes(top: Directory) -> ChangeLog:
 
 
 def adopt(root: Root, source: Source) -> None:
-    """Let ``root`` read from ``source`` all that it shares with roots that were written to it.
+    """Make ``root`` read from ``source`` the parts that it shares with roots stored there.
 
     That frees the heap, and the files from which blocks have moved, once older forks have ended.
     The contents stay the same and no block is read. Others may read ``root`` meanwhile, and may

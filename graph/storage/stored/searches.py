@@ -51,7 +51,7 @@ __all__ = [
     "write_searches",
 ]
 
-# An index that is being filled asks for a checkpoint when it has so much in the heap.
+# An index that is being filled requests a checkpoint when segments in memory exceed this size.
 _HELD_BYTES_MAX = 32 * 2**20
 
 
@@ -60,7 +60,7 @@ def _segments(root: Root) -> Iterator[Segment]:
 
 
 def has_unstored_searches(root: Root) -> bool:
-    """Whether a large index of ``root``, or much of one, has been built and is in no blocks."""
+    """Whether a large search index has been built, fully or largely, but not yet stored."""
     indexes = [root.schema.indexes[name] for name in root.searches]
     new = [index for index in indexes if not index.is_stored and index.size > FILL_ROWS_MAX]
     held = (segment.size_bytes for segment in _segments(root) if segment.head.held)
@@ -88,7 +88,7 @@ def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
 
 
 def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
-    """An index that is being filled is written so that it leaves the heap. It is never opened."""
+    """Write an index's segments. An unfinished index is written to free memory, never opened."""
     listing = Listing()
     listing.data(b"" if tree.filling else index.terms_version)
     for segment, live, _, sums in tree.all_parts():
@@ -139,7 +139,7 @@ class StoredSearches:
                 self._names = {listed.data(): name for name in listed.directories}
 
     def open(self, root: Root, info: IndexInfo) -> SearchIndex | None:
-        """Give ``root`` the entries of a search index, and return that; None if there are none."""
+        """Load a search index's entries into ``root``. Returns the index, or None if it cannot."""
         name = self._names.get(encoded(info.name))
         if name is None or not isinstance(index := new_index(info), SearchIndex):
             return None
@@ -202,7 +202,7 @@ def _next_page(directory: Directory) -> Page:
 
 
 def adopt_searches(root: Root, source: Source) -> None:
-    """Let the segments that have been written read from their blocks, for all who share them."""
+    """Switch written segments to reading from their blocks, in all roots that share them."""
     for segment in _segments(root):
         _adopt_segment(segment, source)
 

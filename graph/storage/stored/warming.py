@@ -1,4 +1,4 @@
-"""Reads ahead what statements on an opened root would read at their first use of each block."""
+"""Prefetches blocks of an opened root, which statements would otherwise load on first use."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""What ``Root.apply`` does with a write set: it validates the steps, and applies them."""
+"""The implementation of ``Root.apply``: validating and applying the steps of a write set."""

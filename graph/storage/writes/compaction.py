@@ -1,10 +1,9 @@
-"""Compaction: a root lets go of memory that its contents no longer need.
+"""Compaction: a root releases memory that its contents no longer need.
 
 Three things outlast the data that they were made for: the garbage in a heap (``cells/heap.py``),
 the array of a key or label that has become rare (``cells/tables.py``), and a flat form whose chunks
-were written since (``chunked.py``).
-Compaction changes no contents, so each server does it when it likes. The memory is freed when the
-older roots that share it have ended.
+were written since (``chunked.py``). Compaction changes no contents, so each server schedules it
+independently. The memory is freed when the older roots that share it have ended.
 """
 
 from __future__ import annotations
@@ -23,10 +22,11 @@ from rayft.graph.storage.reading.state import RootState
 
 __all__ = ["adopt_pieces", "compact", "is_mostly_garbage", "takes_long"]
 
-# What may be wasted of a heap, and of a flat form. Readers that scan replace the latter themselves.
+# The tolerated fraction of garbage in a heap, and of stale data in a flat form. Readers that scan
+# rebuild flat forms themselves.
 GARBAGE_PART = 0.25
 STALE_PART = 0.5
-# A heap with so many values takes some 25 ms to compact.
+# The number of values above which a heap is large. Compacting this number takes about 25 ms.
 LARGE_HEAP_VALUES = 100_000
 _SHARED_HEAP_BYTES_MIN = 2**20
 

@@ -1,4 +1,4 @@
-"""Conflict keys: numbers for what a write set does to entities that existed before it.
+"""Conflict keys: integers that encode a write set's actions on existing entities.
 
 Two transactions that run side by side conflict if one of them could not have come second: both
 change a node or a relationship, one deletes a node to which the other attaches a relationship, or
@@ -9,7 +9,8 @@ Each of these acts is a key: its kind in the high bits, and an id in the low one
 conflict if one has the ``opposite`` of a key of the other.
 
 The *unique keys* of a write set are numbers of the same form: hashes of the values that it gives to
-entities under uniqueness constraints. They say whom to wait for. The constraint itself decides.
+entities under uniqueness constraints. They only determine which transaction to wait for; the
+constraint check decides whether there is a violation.
 """
 
 from __future__ import annotations
@@ -113,7 +114,7 @@ def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
 
 
 def hashed(claims: Iterable[tuple[str, Iterable[bytes]]]) -> ConflictKeys:
-    """The unique keys that stand for index keys, which come with their constraints' names."""
+    """Hash index keys, given with their constraints' names, into unique keys."""
     keys: set[int] = set()
     for name, claimed in claims:
         keys.update([_UNIQUE | (hash(name) ^ hash(key)) & _ID_MASK for key in claimed])

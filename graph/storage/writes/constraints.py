@@ -1,6 +1,6 @@
 """Checks whether a write set keeps the constraints, without changing anything.
 
-Two families, judged at different moments, as in Neo4j:
+As in Neo4j, two families of constraints are checked at different times:
 
 * *Uniqueness* is a matter between entities, and holds after every step of a statement: a later
   clause must not find two nodes where there can be one.
@@ -104,7 +104,7 @@ def _entity(rule: IndexInfo | ConstraintInfo, owner: int, verb: str = "") -> str
     return f"{what}({owner}) {verb}{' ' if verb else ''}with {name} `{rule.label}`"
 
 
-# what is required of one entity
+# existence and type constraints
 
 
 def check_required(root: IndexReads, steps: Sequence[Step]) -> None:

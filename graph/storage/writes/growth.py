@@ -71,7 +71,7 @@ _NAME_BYTES = 150
 _STORED_CELL_BYTES = 9  # without the log
 # A place in a column's heap, and in the dictionary that finds equal strings.
 _HEAP_ENTRY_BYTES = 80
-# An entry of an index, with what building it takes.
+# The bytes per index entry, including the memory needed to build it.
 _INDEX_ENTRY_BYTES = 64
 # A vector counts with 8 bytes for each number, with the log. Its code has one or two bits.
 _VECTOR_BYTES_PER_INDEX_BYTE = 32
@@ -129,7 +129,7 @@ def graph_bytes(root: RootState) -> int:
 def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:
     """Estimate the chunks that are copied to delete these entities. Both arrays ascend.
 
-    The old chunks stay while other roots have them. For ids from all over the graph that is much.
+    Old chunks stay alive while other roots use them, which is costly for widely scattered ids.
     """
     nodes = root.alive.packing.slots(nodes)
     relationships = root.table.packing.slots(relationships)
@@ -207,7 +207,7 @@ def _cells_bytes(
 
 
 def _names_bytes(root: RootState, steps: list[Step]) -> int:
-    """What the labels, types and keys take that the steps add to the catalog."""
+    """Estimate the bytes of the labels, types and keys that the steps add to the catalog."""
     size = 0
     catalogs = root.label_names, root.type_names, root.key_names
     for catalog, names in zip(catalogs, names_in(steps), strict=True):
@@ -218,7 +218,7 @@ def _names_bytes(root: RootState, steps: list[Step]) -> int:
 
 
 def _upkeep_bytes(root: IndexReads, index: Index, step: Step) -> int:
-    """What a step adds to a search index. A value that is set may be indexed."""
+    """Estimate the bytes that a step adds to a search index, assuming set values are indexed."""
     info = index.info
     values: dict[str, Any] = {}
     match step:
@@ -264,7 +264,8 @@ def _column_bytes(vector: Vector) -> int:
     if isinstance(vector, FloatLists):
         return len(vector.matrix) * _values_bytes([[0.0] * vector.width])
     sample = vector.data[:: max(rows // _SAMPLE_ROWS, 1)].tolist()
-    if vector.kind is Kind.STRING and 2 * len(set(sample)) < len(sample):  # equal ones share
+    # Equal strings share one heap entry.
+    if vector.kind is Kind.STRING and 2 * len(set(sample)) < len(sample):
         size = sum([_CELL_BYTES + len(text) for text in sample if text is not None])
     elif vector.kind is Kind.STRING and all(sample):
         each = _CELL_BYTES + _HEAP_ENTRY_BYTES

@@ -82,7 +82,7 @@ def new_index(info: IndexInfo) -> Index:
 
 
 def build_index(root: IndexReads, info: IndexInfo, *, hurried: bool = False) -> Index:
-    """Build an index over ``root``. If filling it takes long, a thread goes on with that.
+    """Build an index over ``root``. A background thread fills it if that would take long.
 
     The root gets the entries of a search index. Those of a range index are made by ``entries_of``.
 
@@ -149,7 +149,7 @@ def _fill(
 ) -> None:
     """Populate an index from a root, in a thread that ends if the index is dropped.
 
-    It pauses while the process has no memory for more.
+    The thread pauses while the process is short of memory.
     """
     try:
         for ids in batches:
@@ -172,7 +172,7 @@ def _fill(
         if (index := reference()) is not None:
             filling.finish(index)
         failure = None
-    except BaseException as error:  # searches say so
+    except BaseException as error:  # searches report the failure
         failure = error
     index = reference()
     if index is not None:
@@ -208,7 +208,7 @@ def members_of(root: IndexReads | GraphReads, info: IndexInfo) -> Iterator[IntAr
 def _created_keys(
     index: Index, op: CreateNodes | CreateRelationships
 ) -> Iterator[tuple[list[Key | None], IntArray]]:
-    """The keys and ids of what an operation creates with the index's label or type, in slices.
+    """Yield, in batches, the keys and ids of the index's members that an operation creates.
 
     Other threads run between the slices.
     """
@@ -244,7 +244,7 @@ def remove_entries(root: IndexReads, indexes: Sequence[Index], owner: int) -> No
             _replace_entry(root, index, owner, root.entry_key(index, owner), None)
         elif index.segmented:
             entries = root.searches[index.info.name]
-            if entries.is_due():  # not afterwards, when it would find the entity still there
+            if entries.is_due():  # refresh first: afterwards it would re-index the entity
                 entries.refreshed(root, index)
             root.searches = {**root.searches, index.info.name: entries.with_changes(owner)}
 
@@ -290,7 +290,7 @@ def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelati
             root.ranges[name] = root.ranges[name].with_many(*_without_missing(keys, ids))
 
 
-# For each index: the id or the ids that change, and what ``_held`` says of them.
+# For each index: the id or the ids that change, and their result of ``_held``.
 Before = list[tuple[Index, Any, Any]]
 
 
@@ -348,7 +348,7 @@ def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:
 
 
 def _note_changes(root: IndexReads, index: Index, ids: int | IntArray) -> None:
-    """Note entities whose change the root has in full, and refresh the index if that is due."""
+    """Record entities whose change is fully applied, and refresh the index if that is due."""
     assert isinstance(index, SearchIndex)
     entries = root.searches[index.info.name]
     if not isinstance(ids, np.ndarray):

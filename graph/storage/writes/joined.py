@@ -22,7 +22,8 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["JoinedRelationships", "may_join", "unjoined", "with_joined_creations"]
 
-# Fewer steps are sooner applied one by one. A step with more rows pays for its own calls.
+# Below ``_STEPS_MIN`` steps, applying them one by one is faster. A step with more than
+# ``_ROWS_MAX`` rows amortizes its own overhead.
 _STEPS_MIN = 24
 _ROWS_MAX = 512
 # Other threads run between two joined steps.

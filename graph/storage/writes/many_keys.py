@@ -31,10 +31,10 @@ from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["ManyKeys", "set_many_keys", "with_many_keys"]
 
-# Fewer keys are sooner written one after the other, and so is a step with more rows.
+# Below ``_KEYS_MIN`` keys, or above ``_ROWS_MAX`` rows in a step, separate writes are faster.
 _KEYS_MIN = 64
 _ROWS_MAX = 128
-# So many cells are held as Python objects at a time.
+# The limit on the number of cells that are buffered as Python objects.
 _CELLS_MAX = 65_536
 
 _ENTITIES = {
@@ -60,7 +60,7 @@ class ManyKeys:
 
 
 def with_many_keys(root: RootState, steps: list[Any]) -> list[Any]:
-    """Steps with the same effect as valid ones, among which some may be ``ManyKeys``."""
+    """Return steps equivalent to the validated ``steps``, some combined into ``ManyKeys``."""
     has_few = len(steps) < _KEYS_MIN or len(root.key_names.names) < _KEYS_MIN
     if has_few or not _DELETIONS.isdisjoint(map(type, steps)):
         return steps
@@ -90,7 +90,7 @@ def _joined(root: RootState, steps: list[Any]) -> Iterator[Any]:
 
 
 def _rows(step: Any) -> int:
-    """The rows of a step that may join others; else 0."""
+    """Return a step's number of rows if it can be combined with others, else 0."""
     if type(step) is NodeValue or type(step) is RelationshipValue:
         return int(step.value is not None)
     rows = len(step.ids)

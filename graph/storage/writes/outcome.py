@@ -1,8 +1,7 @@
 """The final states of the entities in a write set, by which constraints are checked.
 
-A write set says of each thing what it is from then on, not how it differs from before. So the same
-answer comes out whether the root has taken the write set yet or not, and a statement that was
-applied in steps is judged like one that was not.
+A write set contains new values, not deltas. So the result is the same before and after the root
+applies it, and a statement applied in steps is checked like one applied at once.
 
 A NumPy call costs as much for one value as for a thousand. So the values of a few entities come as
 lists, and those of many as vectors, in slices between which other threads run.
@@ -46,7 +45,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Rows", "outcome"]
 
-# Up to so many entities are sooner read one by one than as arrays.
+# Up to this number of entities, reading one by one is faster than using arrays.
 _FEW_ROWS = 32
 _LABELLINGS = frozenset([LabelAdded, AddLabel, LabelRemoved, RemoveLabel])
 _COLUMNS = {SetNodeProperty: NODE, SetRelationshipProperty: RELATIONSHIP}
@@ -59,7 +58,7 @@ _OF_RELATIONSHIPS = (
     DeleteRelationships,
 )
 
-# By kind of entity and name, and then by id: what the steps have last said of a label or a key.
+# The last value that the steps wrote for a label or key, by (entity kind, name) and then by id.
 _Said = defaultdict[tuple[str, str], dict[int, Any]]
 
 
@@ -68,8 +67,8 @@ class Rows(Struct):
 
     rule: ConstraintInfo
     ids: list[int] | IntArray
-    columns: list[Any]  # lists if ``ids`` is one, else vectors
-    # The entities whose keys in the root count no more: they are deleted, or among some ``Rows``.
+    columns: list[Any]  # lists if ``ids`` is a list, else vectors
+    # The entities whose keys in the root are obsolete: they are deleted, or appear in a ``Rows``.
     replaced: Container[int] = ()
 
 
@@ -101,7 +100,7 @@ def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[Rows]:
 
 
 def _created(root: IndexReads, creations: list[Any]) -> Iterator[Rows]:
-    """The states of new entities that no later step concerns, which stand in their steps."""
+    """Yield the states of new entities from their creation steps; no later step changes them."""
     for step in creations:
         for rule in root.schema.rules_on(_names_of_new(step)):
             if type(step) in ENTITY_CHANGES:
@@ -144,10 +143,10 @@ def _column_set(root: IndexReads, step: Any) -> Iterator[Rows]:
 
 
 def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[Rows]:
-    """The states of entities after all steps. The root has what no step says of them."""
+    """Yield the entities' states after all steps. Unwritten values come from the root."""
     guarded = root.schema.guarded
     labels, values = _Said(dict), _Said(dict)
-    names: set[tuple[str, str]] = set()  # whose constraints may be broken
+    names: set[tuple[str, str]] = set()  # the labels and types whose constraints may be violated
     deletions: list[tuple[str, Any]] = []
     for step in steps:
         entity = RELATIONSHIP if isinstance(step, _OF_RELATIONSHIPS) else NODE
@@ -172,7 +171,7 @@ def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[Rows]:
             deletions.append((entity, ids))
     for rule in root.schema.rules_on(names) if names else ():
         members = labels[rule.entity, rule.label]
-        for entity, ids in deletions:  # what is deleted stays so, whatever was said afterwards
+        for entity, ids in deletions:  # a deletion overrides any later write
             if entity == rule.entity:
                 _say(members, ids, False)
         yield from _rows(root, rule, members, [values[rule.entity, k] for k in rule.properties])

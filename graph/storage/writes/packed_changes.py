@@ -6,7 +6,8 @@
 
 A library encodes and decodes it in one call. Values other than null, booleans, numbers and strings
 are an extension that holds the bytes of ``value_codec.py``. The form is only for the log and the
-past. Clients and the change log have that of ``write_set_codec.py``, which can say everything.
+past. Clients and the change log have the encoding of ``write_set_codec.py``, which can represent
+any write set.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ _BYTES_MAX = 65_535
 _STEPS_MAX = 4_096
 _PLAIN = frozenset([type(None), bool, int, float, str])
 _VALUE_EXTENSION = 1
-# All that a write set takes into the log besides its steps and its changes of triggers.
+# The logged fields of a write set, other than its steps and trigger changes.
 _annexes = attrgetter(*{f.name for f in fields(WriteSet) if f.compare} - {"steps", "triggers"})
 
 

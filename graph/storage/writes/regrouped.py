@@ -49,11 +49,12 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["CHANGES_MIN", "in_columns", "regrouped"]
 
-# Fewer changes are sooner applied in their order.
+# Below this number of changes, applying them in order is faster than regrouping them.
 CHANGES_MIN = 128
-# An operation costs as much as so many single changes, and makes its chunks leave their blocks.
+# The number of single changes that cost as much as one column operation. An operation also copies
+# its chunks out of their blocks.
 _ROWS_MIN = 32
-# Unchecked changes are validated, too, so operations pay sooner: with so many for each of them.
+# The same break-even point for unchecked changes. It is lower because they also need validation.
 _UNCHECKED_ROWS_MIN = 8
 _IN_COLUMNS = {NewNode, NewRelationship, NodeValue, RelationshipValue}
 
@@ -79,7 +80,7 @@ def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step]:
 
 
 def in_columns(root: IndexReads, write_set: WriteSet) -> WriteSet:
-    """An overlay's write set as a few operations if that pays, and else as it is.
+    """Regroup an overlay's write set into a few column operations, if that is worthwhile.
 
     Steps that bring new names keep their order, on which the order of the catalog depends.
     """
@@ -119,7 +120,7 @@ def _node_creations(changes: list[NewNode], rows_min: int) -> Iterator[Step]:
 def _relationship_creations(
     changes: list[NewRelationship], rows_min: int, schema: Schema | None = None
 ) -> Iterator[Step]:
-    """With a ``schema``, several types may share one step, which cannot be encoded."""
+    """Group creations into steps. With ``schema``, a step may mix types and is not encodable."""
     shapes: dict[Any, list[NewRelationship]] = defaultdict(list)
     for change in sorted(changes, key=_ID):
         shapes[change.type, *change.properties].append(change)

@@ -36,7 +36,8 @@ __all__ = ["with_single_changes"]
 
 _Split = Callable[[Any, list[int]], Iterable[EntityChange]]
 
-# For each operation: up to how many rows in a chunk single changes are faster, and those changes.
+# For each operation type: the maximum rows per chunk at which single changes are faster, and the
+# function that splits the operation into them.
 _SPLITS: dict[type, tuple[int, _Split]] = {
     SetNodeProperty: (4, lambda op, ids: map(NodeValue, ids, repeat(op.key), op.values.to_list())),
     SetRelationshipProperty: (

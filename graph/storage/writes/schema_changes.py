@@ -7,9 +7,9 @@ carried out on a copy of the schema, which replaces the root's when every one ha
 A constraint from the log is not checked against the data again. Releases 0.5.0 and 0.6.0 could
 overlook nodes that break it, and their logs must still apply.
 
-What IF NOT EXISTS is content with is wide here, since logs of older versions rely on it: an index
-or constraint of the same name, or another index on the same properties. Who writes the command
-decides more narrowly (``procedures/schema_commands.py``).
+IF NOT EXISTS is lenient here, since logs of older versions rely on that: it accepts an index or
+constraint of the same name, or another index on the same properties. The code that issues the
+command is stricter (``procedures/schema_commands.py``).
 """
 
 from __future__ import annotations
@@ -250,7 +250,7 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
     place = index_in_the_way(schema, op.spec) if info.indexed else None
     named = schema.indexes.get(info.name)
     if not same and named is None and info.name not in schema.constraints:
-        # An index on the same properties is covered. Logs of older versions are content with it.
+        # An index on the same properties is covered. It satisfies IF NOT EXISTS in older logs.
         return op.if_not_exists and place is not None
     if op.if_not_exists:
         return True

@@ -1,7 +1,7 @@
 """Validates a write set against a root, without changing anything.
 
-The write set is judged by its outcome: after all of it, no relationship dangles, no constraint is
-broken (``constraints.py``). So a transaction may delete a node before its relationships. Each
+The write set is validated by its outcome: after all of it, no relationship dangles, no constraint
+is broken (``constraints.py``). So a transaction may delete a node before its relationships. Each
 operation must besides find what it refers to: an entity that is alive in the root or created
 earlier in the write set. A transaction that ran on an older root may fail here, because the entity
 is gone (``ConflictError``: retry) or a key is taken (``ConstraintError``).
@@ -116,7 +116,7 @@ class _Ids(Struct):
         self.singles.add(new)
 
     def create(self, ids: IntArray, unused: int) -> None:
-        """``unused``: no id from this one on is stored."""
+        """Record created ids. No stored id is greater than or equal to ``unused``."""
         ascending = bool((ids[1:] > ids[:-1]).all())
         ids = ids if ascending else np.sort(ids)
         if ids.item(0) < 0 or ids.item(-1) >= ID_MAX:

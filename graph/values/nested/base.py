@@ -1,4 +1,4 @@
-"""What the vectors of lists, maps and paths share.
+"""The base class of the vectors of lists, maps and paths.
 
 Each is an OBJECT vector that holds other vectors, and makes its objects when somebody reads
 ``data``. So code that does not know the class sees the usual values.
@@ -15,9 +15,9 @@ from rayft.graph.values.vector import BoolArray, Kind, ObjectArray, Vector
 
 __all__ = ["NESTED_ROWS_MIN", "VECTORS_MAX", "NestedVector", "present_in", "shallow"]
 
-# Fewer values are sooner handled as objects.
+# Below this number of rows, Python objects are faster than nested vectors.
 NESTED_ROWS_MIN = 32
-# A nested vector consists of about so many vectors at most, since each operation visits them all.
+# The approximate limit on the vectors inside a nested vector. Each operation visits them all.
 VECTORS_MAX = 48
 
 
@@ -69,7 +69,7 @@ def present_in(vectors: Sequence[NestedVector]) -> BoolArray | None:
 
 
 def shallow(children: Sequence[Vector]) -> tuple[Sequence[Vector], int]:
-    """The children for a new nested vector, as objects if they nest too deep, and its count."""
+    """Return a new nested vector's children (as objects if too deep) and its ``vector_count``."""
     count = sum([v.vector_count if isinstance(v, NestedVector) else 1 for v in children])
     if count <= VECTORS_MAX:
         return children, count + 1

@@ -24,7 +24,7 @@ MATRIX_WIDTHS: Final = range(8, LIST_LENGTH_MAX + 1)
 
 
 class FloatLists(NestedVector):
-    """Lists of floats. ``matrix`` has a row of 32 or 64 bits for each one that is not null."""
+    """Lists of floats. ``matrix`` has a float32 or float64 row for each non-null list."""
 
     __slots__ = ("matrix",)
 
@@ -45,7 +45,7 @@ class FloatLists(NestedVector):
         return len(self.matrix if self.present is None else self.present)
 
     def as_float32(self) -> npt.NDArray[np.float32] | None:
-        """The matrix with 32 bits for each number; None if that would change one."""
+        """Return the matrix as float32, or None if the conversion would be lossy."""
         with np.errstate(over="ignore", invalid="ignore"):
             narrow = self.matrix.astype(np.float32, copy=False)
             return narrow if narrow is self.matrix or (narrow == self.matrix).all() else None

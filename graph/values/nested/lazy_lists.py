@@ -1,4 +1,4 @@
-"""Lists of ids whose table is made only when somebody reads an element.
+"""Lists of ids whose table is built on the first access to an element.
 
 Trails share their older steps, and most rows that have one are dropped by a filter or asked only
 for its length.

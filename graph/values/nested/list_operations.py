@@ -1,7 +1,7 @@
 """Operations that make a column of lists: of any values, by groups, by slicing and by joining.
 
-Those that may give None copy elements, and do so only up to ``COPIED_ELEMENTS_MAX``. Their caller
-then goes row by row, where each list is counted and the deadline is checked.
+The operations that may return None copy elements, and do so only up to ``COPIED_ELEMENTS_MAX``.
+Their caller then goes row by row, where each list is counted and the deadline is checked.
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ __all__ = [
     "typed_lists",
 ]
 
-# So many elements take 2 MiB and a few milliseconds.
+# The maximum number of list elements to copy at once. That takes 2 MiB and a few milliseconds.
 COPIED_ELEMENTS_MAX = 1 << 18
-# Fewer elements are sooner converted than the rows that share them are found.
+# Below this number of elements, converting is faster than finding the rows that share them.
 _FEW_ELEMENTS = 256
 
 
@@ -55,7 +55,7 @@ def singletons(vector: Vector) -> ListVector:
 
 
 def as_lists(vector: Vector) -> ListVector:
-    """Any values as lists to go through. A value that is no list is the only element of one."""
+    """Convert any values to lists for iteration. A non-list becomes a one-element list."""
     if (lists := typed_lists(vector)) is not None:
         return lists
     if vector.kind is not Kind.OBJECT or type(vector) is not Vector:
@@ -113,7 +113,7 @@ def sliced(lists: ListVector, starts: IntArray | int, stops: IntArray | int) -> 
 
 
 def joined(parts: Sequence[ListVector]) -> ListVector | None:
-    """The lists of each row end to end; null if one of them is."""
+    """Concatenate the lists of each row. The result is null if any of them is null."""
     sizes = np.stack([part.sizes for part in parts])
     if sizes.sum() > COPIED_ELEMENTS_MAX:
         return None

@@ -23,9 +23,9 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, ObjectArray, Ve
 
 __all__ = ["FlatLists", "ListTable", "ObjectLists", "segments", "unpacked"]
 
-# So many elements become objects between two looks at the deadline.
+# The number of elements that are converted to objects between two deadline checks.
 _MADE_AT_ONCE = 16_384
-# Among so many nodes or relationships, equal ones share a reference.
+# The minimum length of a vector in which equal entities share one reference object.
 _SHARED_REFERENCES_MIN = 256
 
 

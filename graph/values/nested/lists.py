@@ -23,9 +23,10 @@ from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, Obj
 
 __all__ = ["ListVector", "object_lists"]
 
-# Lists are copied to a new table only if that takes at most so many elements for each row.
+# Lists are copied to a new table only up to this average number of elements per row.
 _COPIED_PER_ROW = 64
-# A table with at most so many lists may have been made for one chunk, and not have been charged.
+# A table with up to this number of lists may have been built for one chunk, without being charged
+# to the memory budget.
 _CHUNK_LISTS_MAX = 4 * CHUNK_ROWS
 _LIST_TYPES = frozenset((list, tuple, array, NoneType))
 
@@ -91,7 +92,7 @@ class ListVector(NestedVector):
         return _copied(alike) or Vector._concat(self, vectors)
 
     def elements(self) -> Vector:
-        """The elements of all rows, end to end. The caller knows that they are not too many."""
+        """Concatenate the elements of all rows. The caller must ensure that they fit in memory."""
         return self.table.read(self.numbers, np.zeros(len(self), np.int64), self.sizes)
 
     def pieces(self, lengths: Iterator[int]) -> Iterator[tuple[IntArray, Vector]]:
@@ -101,7 +102,7 @@ class ListVector(NestedVector):
             yield owners, self.table.read(self.numbers[rows], offsets, counts)
 
     def distinct(self) -> tuple[ListVector, IntArray]:
-        """Each list that rows share once, and the place of each row's list among them."""
+        """Return the distinct lists of the table in use, and each row's index among them."""
         if self.present is None:
             numbers, places = distinct_codes(self.numbers)
             return ListVector(numbers, self.table), places
@@ -123,7 +124,7 @@ class ListVector(NestedVector):
 
 
 def _copied(vectors: Sequence[ListVector]) -> ListVector | None:
-    """Some vectors end to end with a table of their own; None if their lists are too long."""
+    """Concatenate vectors into a new table. Returns None if their lists are too long."""
     parts = [vector.distinct() for vector in vectors if len(vector)]
     if not parts:
         return None

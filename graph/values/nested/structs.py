@@ -50,7 +50,7 @@ class StructVector(NestedVector):
         return 1 + sum([field.plain_size() for field in self.fields])
 
     def field(self, place: int) -> Vector:
-        """The values of one field, with null where the whole value is."""
+        """The values of one field, with null in the rows where the whole struct is null."""
         found = self.fields[place]
         return tightened(found if self.present is None else found.with_nulls(self.present))
 

@@ -84,7 +84,7 @@ def negative(duration: Duration) -> Duration:
 def times(duration: Duration, factor: float | Fraction) -> Duration:
     """Multiply each part of a duration by ``factor``.
 
-    As in Neo4j, NaN times a duration is no time, and so is an infinite factor, but for months.
+    As in Neo4j, NaN gives a zero duration. So does infinity, unless the duration has months.
     """
     if (
         isinstance(factor, float)

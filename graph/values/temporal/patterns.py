@@ -106,7 +106,7 @@ TOKEN: Final = re.compile(
 )
 _LETTER: Final = re.compile("[A-Za-z]")
 _ZONE_LETTERS = "XxZVvzORT"
-# Letters of numbers -> the field that each is, if it is one.
+# Maps each numeric pattern letter to its field, if it has one.
 _NUMBERS: Final = {
     "u": "year",
     "y": "year",
@@ -129,7 +129,7 @@ _NUMBERS: Final = {
     "q": "",
 }
 _TEXTS_MAX = 1_000
-# How often a letter may stand in a strict pattern, if not any number up to 19.
+# The allowed repeat counts of letters in a strict pattern. Other letters allow 1 to 19.
 _COUNTS: Final = {
     letter: counts
     for letters, counts in (
@@ -169,7 +169,7 @@ class _Part:
     inner: tuple[_Part, ...] | None = None
     # Whether digits follow at once, so that a number must not take more than its own.
     tight: bool = False
-    # Blanks before it fill so many characters: one for each p that stands before the letter.
+    # The width to which the field is left-padded with blanks: the number of p's before its letter.
     width: int = 0
 
 
@@ -313,7 +313,7 @@ class DatePattern:
 
 
 def _words(letter: str, count: int) -> list[str]:
-    """What a letter of a strict pattern writes, in order; nothing if that is a number."""
+    """List the words that a letter of a strict pattern can produce; empty for a numeric field."""
     if letter == "B":
         return list(_PARTS_OF_DAY)
     if letter in "Qq" and count in (3, 4):
@@ -324,7 +324,7 @@ def _words(letter: str, count: int) -> list[str]:
 
 
 def _take_indirect(fields: Fields, letter: str, count: int, value: str) -> None:
-    """Put what stands for other fields, or must fit them, into the fields; see ``_resolve``."""
+    """Store a parsed value that determines other fields or must match them; see ``_resolve``."""
     words = _words(letter, count)
     number = words.index(value) + 1 if words else int(value)
     if letter == "B":
@@ -611,7 +611,7 @@ def fields_of(value: Any) -> Fields:
 
 
 def moment_of(fields: Fields, default_zone: Any) -> DateTime:
-    """The moment of some fields; what is missing is the beginning of 1970 in the default zone."""
+    """Build a date-time from fields. Defaults are the start of 1970 and ``default_zone``."""
     date = make_date(fields.get("year", 1970), fields.get("month", 1), fields.get("day", 1))
     zone = default_zone
     if fields.get("zone"):

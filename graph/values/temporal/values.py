@@ -1,4 +1,4 @@
-"""What the engine needs to know of temporal values: offsets, instants, text, components.
+"""Offsets, instants, text forms and components of temporal values.
 
 The values themselves are those of ``neo4j.time``. Its offsets must be whole minutes, while
 history has others (Stockholm in 1818: +00:53:28) and openCypher asks for them; so offsets,
@@ -68,8 +68,8 @@ _PYTZ_YEAR_MAX = 2037
 OFFSET_SECONDS_MAX = 18 * 3600
 UTC: native.tzinfo = native.UTC
 _FIXED_ZONES = (native.timezone, type(pytz.FixedOffset(1)))
-# A time of day: nanoseconds since 1970 where few ever look at it, because a DateTime takes as long
-# to make as a short query.
+# A timestamp. Where it is rarely read, it is nanoseconds since 1970, because constructing a
+# DateTime takes as long as a short query.
 Moment = DateTime | int
 
 
@@ -90,8 +90,8 @@ class Zone(ZoneInfo):
     def __reduce__(self) -> tuple[Any, ...]:
         return named_zone, (self.key,)
 
-    # CPython's ZoneInfo reads the memory of a native datetime in whatever it is given, and the
-    # package's DateTime gives itself when it is printed: that can end the interpreter.
+    # CPython's ZoneInfo reads any argument as if it were a native datetime. Printing the driver's
+    # DateTime passes that object in, which can crash the interpreter.
 
     def utcoffset(self, moment: Any) -> native.timedelta | None:
         return super().utcoffset(self._native(moment))
@@ -192,7 +192,7 @@ def date_time_of_instant(nanos: int, zone: native.tzinfo | None) -> DateTime:
     days, ticks = divmod(nanos, NANOS_PER_DAY)
     ordinal = days + UNIX_EPOCH_ORDINAL
     if zone is not None and zone is not UTC:
-        # The first and last day of what Python knows have no room for an offset.
+        # Applying an offset to Python's first or last date could overflow.
         like = min(max(like_ordinal(ordinal), 2), _LIKE_MAX)
         utc = native.datetime.fromordinal(like) + native.timedelta(
             seconds=ticks // NANOS_PER_SECOND
@@ -246,8 +246,8 @@ def zoned(date: Date, clock: Time) -> DateTime:
 
 
 def with_offset(value: DateTime, seconds: int | None) -> DateTime:
-    """The same local time with this offset, if the zone has it then: when clocks go back, they show
-    an hour twice."""
+    """Return the same local time with the given offset, if the zone allows it. This disambiguates
+    the hour that repeats when clocks go back."""
     if seconds is None or offset_seconds(value) == seconds:
         return value
     other = date_time_of_instant(local_nanos(value) - seconds * NANOS_PER_SECOND, value.tzinfo)

@@ -1,8 +1,8 @@
 """Sums, distances and truncations of temporal values, computed from their cells (``vector.py``).
 
-The operands come from ``cell_operands``. Each function gives None for what it does not handle. It
-also takes ``single``, which computes one row from objects and defines the result. That is asked for
-the rows near a change of summer time, so the rules for those stand in one place.
+The operands come from ``cell_operands``. Each function returns None for unsupported operands. It
+also takes ``single``, the reference implementation for one row of objects. Rows near a daylight
+saving transition use ``single``, so those rules exist in one place.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _UNIT_TICKS = {
 
 
 class _Clocks:
-    """The zones of some moments. ``unsure`` marks the rows whose offset could not be told."""
+    """The zones of some moments. ``unsure`` marks the rows whose offset is undetermined."""
 
     def __init__(self, moments: TemporalVector) -> None:
         self._cells = moments.cells

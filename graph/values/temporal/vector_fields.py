@@ -45,7 +45,7 @@ _CLOCKED = (_T.LOCAL_TIME, _T.ZONED_TIME, _T.LOCAL_DATETIME, _T.ZONED_DATETIME)
 _DAY_MIN, _DAY_MAX = -719_162, 2_932_896
 # A duration's seconds below this, which are 272 years, have nanoseconds that fit 64 bits.
 _PART_MAX = 1 << 33
-# Fewer objects are sooner handled one by one than converted to cells.
+# Below this number of rows, handling objects one by one is faster than converting them to cells.
 _PACKED_ROWS_MIN = 32
 _SECONDS_PER_MONTH = 2_629_746
 _Column = Callable[[IntArray], IntArray]
@@ -95,7 +95,7 @@ def first_day(months: IntArray) -> IntArray:
 
 
 def toward_zero(values: IntArray, unit: int) -> IntArray:
-    """The quotient as Java has it."""
+    """Divide and round toward zero, as Java does."""
     quotient: IntArray = np.sign(values) * (np.abs(values) // unit)
     return quotient
 
@@ -147,7 +147,7 @@ _OF_TICKS = {
     "microsecond": (1_000, 1_000_000),
     "nanosecond": (1, NANOS_PER_SECOND),
 }
-# The part of a duration that a component comes from, its unit, and where it begins again.
+# For each component of a duration: its source field, its unit, and its modulus (0: none).
 _OF_DURATIONS = {
     "years": (MONTHS, 12, 0),
     "quarters": (MONTHS, 3, 0),

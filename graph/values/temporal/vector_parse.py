@@ -21,7 +21,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["parsed_cells"]
 
-# Fewer texts are sooner read one by one.
+# Below this number of strings, parsing one by one is faster.
 _TEXTS_MIN = 32
 _FORM = re.compile(
     r"(?P<year>\d{4})-(?P<month>\d\d)-(?P<day>\d\d)"
@@ -37,7 +37,7 @@ def parsed_cells(
 ) -> TemporalVector | None:
     """The texts as values of ``type``; None unless they are many, and all of the usual form.
 
-    One of ``gaps`` stands before a time. ``in_utc``: a date-time without a zone is in UTC.
+    ``gaps`` has the allowed separators before the time. With ``in_utc``, a missing zone means UTC.
     """
     if len(texts) < _TEXTS_MIN:
         return None

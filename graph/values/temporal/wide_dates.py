@@ -5,8 +5,8 @@
 behaves as a ``Date`` wherever this engine looks. It lives within a query only: no driver could read
 one, so it is neither given to a client nor stored (``refuse_wide``).
 
-The Gregorian calendar repeats itself after 400 years, which are a whole number of weeks. So what
-depends on the calendar is computed for a like date within the years that Python knows.
+The Gregorian calendar repeats itself after 400 years, which are a whole number of weeks. So
+calendar calculations use an equivalent date within Python's range of years.
 """
 
 from __future__ import annotations

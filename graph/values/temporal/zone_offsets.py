@@ -15,7 +15,7 @@ __all__ = ["CHANGING", "local_offsets", "steady_offsets"]
 
 # In place of an offset: the clocks are put forward or back around that day.
 CHANGING = 1 << 20
-# So many days around count, because the clocks of two zones are up to 36 hours apart.
+# The number of days to check on each side of a day. Two zones differ by up to 36 hours.
 _MARGIN_DAYS = 2
 
 
@@ -26,7 +26,7 @@ def steady_offsets(zone: native.tzinfo, days: IntArray) -> IntArray:
 
 
 def local_offsets(zone: native.tzinfo, days: IntArray, ticks: IntArray) -> IntArray:
-    """The zone's offset at each local time. Of an hour that comes twice, the first counts."""
+    """The zone's offset at each local time. A repeated hour resolves to its first occurrence."""
     offsets = steady_offsets(zone, days)
     for row in np.flatnonzero(offsets == CHANGING).tolist():
         offsets[row] = _offset(zone, days.item(row), ticks.item(row) // NANOS_PER_SECOND)
