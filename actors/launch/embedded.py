@@ -38,7 +38,7 @@ class EmbeddedDatabase:
 
     Raises:
         ConfigurationError: the port or the directory cannot be used; nothing was started.
-        RayftError: the same of what a server refuses.
+        RayftError: a server refused to start, or was not ready in time.
     """
 
     def __init__(

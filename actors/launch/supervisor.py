@@ -862,7 +862,7 @@ def _end(
 ) -> None:
     """End servers and then gateways, which may have clients that wait for the next leader.
 
-    Politely: a leader hands over, and clients finish what they are at.
+    With ``politely``, a leader transfers leadership, and clients finish their work.
     """
     for children, seconds in (
         (servers, SERVER_STOP_SECONDS_MAX),

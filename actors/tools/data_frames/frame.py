@@ -1,6 +1,6 @@
 """Frames of pandas, polars and Arrow, and lists of dictionaries, as named columns read in slices.
 
-A missing value is ``None``. What is missing is decided by the frame's own library: pandas counts
+A missing value is ``None``. The frame's own library defines which values are missing: pandas counts
 NaN among them, while polars and Arrow have a null beside NaN. None of these libraries is imported
 before a program has passed one of its frames.
 """
@@ -32,7 +32,7 @@ from rayft.graph.values.vector import Vector
 
 __all__ = ["Frame", "FrameError", "cell_value", "is_frame", "series_values"]
 
-# Gives the values of one column, from a row up to another one.
+# Returns the values of one column for the rows from ``start`` up to ``stop``.
 Reader = Callable[[int, int], Sequence[Any]]
 Columns = list[tuple[str, Reader]]
 
@@ -106,7 +106,7 @@ class Frame:
         return Frame({**self.readers, **added}, self.row_count)
 
     def cells(self, name: str, start: int, stop: int) -> Sequence[Any]:
-        """Some cells of a column, as ``TypedCells`` or a list. A ``ValueError`` names it."""
+        """A slice of a column, as ``TypedCells`` or a list. A ``ValueError`` names the column."""
         try:
             return self.readers[name](start, stop)
         except (GraphError, ValueError, OverflowError) as error:

@@ -18,7 +18,7 @@ from rayft.actors.tools.data_frames.frame import FrameError, cell_value
 
 __all__ = ["Elements", "edge_tables", "node_tables"]
 
-# As the import of files names them.
+# The same defaults as in an import of files.
 DEFAULT_LABEL: Final = "Node"
 DEFAULT_TYPE: Final = "RELATED"
 

@@ -26,11 +26,11 @@ compute: Any = needed("pyarrow.compute")
 
 @dataclass
 class ListSurvey:
-    """What decides about a column's matrix, gathered over all rows so that all blocks agree."""
+    """Statistics that decide a column's matrix type. They cover all rows, so all blocks agree."""
 
     lengths: set[int] = field(default_factory=set)  # the least and the greatest of each batch
     has_nulls: bool = False
-    is_wide: bool = False  # 32-bit floats would not do
+    is_wide: bool = False  # whether the values need more than 32-bit floats
 
     def matrix(self, column: Any) -> Array | None:
         """Some of the rows as a matrix, with NaN for null; None if the column is no matrix."""

@@ -86,7 +86,7 @@ def _of_other(value: Any) -> Any:
 
 
 def _of_numpy(value: Any) -> Any:
-    """An array becomes a list of its elements, a scalar what Python has for it."""
+    """Convert a NumPy array to a list, and a NumPy scalar to a Python value."""
     kind, fields = value.dtype.kind, value.dtype.names
     if kind not in "mM" and not fields:
         return plain((value.astype("float64") if kind == "f" else value).tolist())

@@ -30,7 +30,7 @@ _ARROW_NUMBERS = {
 
 
 class TypedCells(Sequence[Any]):
-    """A vector as a sequence of cells. Who knows this class takes the ``vector`` instead."""
+    """A vector as a sequence of cells. Columnar code reads ``vector`` directly."""
 
     __slots__ = ("vector",)
 
@@ -147,9 +147,9 @@ def _texts(array: Any) -> list[str | None]:
     separated = np.insert(utf8, bounds[1:-1] - bounds[0], 0).tobytes()
     try:
         texts: list[Any] = separated.decode().split("\0")
-    except UnicodeDecodeError:  # maybe only under a null
+    except UnicodeDecodeError:  # the invalid bytes may belong to a null cell
         texts = []
-    if len(texts) != len(array):  # some have zeros themselves
+    if len(texts) != len(array):  # some strings contain NUL
         return list(array.to_pylist())
     for row in np.flatnonzero(~_bits(validity, rows)).tolist() if array.null_count else ():
         texts[row] = None
@@ -186,6 +186,6 @@ def pandas_vector(series: Any) -> Vector | None:
 def _of_numbers(values: Any, valid: BoolArray | None) -> Vector | None:
     if values.dtype == np.uint64 and values.max() >= np.uint64(2**63):
         return None
-    if valid is not None:  # what lies under a null is no data, and must not reach the log
+    if valid is not None:  # the bytes of null cells are garbage, and must not reach the log
         values = np.where(valid, values, values.dtype.type(0))
     return Vector.of(_KINDS[values.dtype.kind], values, valid)

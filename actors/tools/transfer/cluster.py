@@ -42,7 +42,7 @@ class Database(Protocol):
 
 
 class ScriptDatabase(Database, Protocol):
-    """What Cypher scripts need besides. ``Cluster`` describes the methods."""
+    """The further methods that Cypher scripts need. ``Cluster`` describes them."""
 
     def run_once(self, text: str) -> None: ...
 
@@ -50,7 +50,7 @@ class ScriptDatabase(Database, Protocol):
 
 
 class _Batch(bytes):
-    """Bytes with a short text. The driver formats all parameters for its log, even if it is off."""
+    """Bytes with a short repr. The driver formats all parameters, even with logging off."""
 
     def __repr__(self) -> str:
         return f"<{len(self)} bytes>"

@@ -79,7 +79,7 @@ class Constraint:
 
 
 def unique_key(values: Sequence[Any]) -> Hashable | None:
-    """What a uniqueness constraint compares; None if a value is missing, so that none applies."""
+    """The key that a uniqueness constraint compares; None if a missing value exempts the row."""
     return key_of(list(values))
 
 
@@ -102,7 +102,9 @@ def read_constraints(database: Database) -> list[Constraint]:
 
 
 def checkable_constraints(database: Database) -> list[Constraint]:
-    """The constraints that rows alone decide. A trigger may still set or convert a property."""
+    """The constraints that can be checked on the rows alone. Before-triggers rule out existence and
+    type checks, because they may still set or convert a property.
+    """
     found = read_constraints(database)
     if any(one.is_required or one.types for one in found) and _may_have_triggers(database):
         return [replace(one, is_required=False, types="") for one in found if one.is_unique]
@@ -128,7 +130,7 @@ class BatchCheck:
         self._updated: dict[Constraint, set[int]] = {c: set() for c in self._constraints}
 
     def refuse(self, batch: Batch, ids: IntArray, refused: dict[int, str]) -> None:
-        """Add rows to ``refused``. ``ids`` has what each row updates, or a negative number."""
+        """Add rows to ``refused``. ``ids`` has the id that each row updates, or is negative."""
         for one in self._constraints:
             kinds = [kind for kind, names in enumerate(batch.names) if one.owner in names]
             is_key = one.of_nodes and one.is_unique and batch.match_by == one.properties

@@ -37,21 +37,21 @@ __all__ = [
 KEY_SEPARATOR: Final = "\x1f"  # between the parts of an id that has several columns
 GRAPH_IDS: Final = "\0graph"  # the id space of integers that are ids of the graph's nodes already
 _ROWS: Final = 10_000
-_CELLS_A_VALUE_MAX: Final = 16  # in the columns of a batch
+_CELLS_A_VALUE_MAX: Final = 16  # the most cells per value before a batch counts as sparse
 
 
 class Matching(Enum):
-    """What becomes of a row whose node or relationship the graph has already."""
+    """How a row is handled if its node or relationship already exists in the graph."""
 
     NEVER = auto()  # no look-up is made: each row is new
-    UPDATE = auto()  # it gets the row's values
+    UPDATE = auto()  # the existing entity gets the row's values
     FIRST = auto()  # the same, but rows may repeat: the first one with each key counts
-    REMOVE = auto()  # rows of an empty foreign key: they only replace what their node has
+    REMOVE = auto()  # rows with an empty foreign key: they only delete the old relationship
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """What identifies nodes in the graph: a label, and the properties of their key."""
+    """The label and the key properties that identify nodes in the graph."""
 
     label: str  # empty: the first label of each row
     properties: tuple[str, ...]
@@ -92,20 +92,20 @@ class Batch:
     names: Sequence[Sequence[str]]  # sets of labels, or types of relationships, each alone
     kinds: IntArray  # which of ``names`` each row has
     properties: dict[str, Vector]
-    # Of nodes: their own ids. Without them, no relationship can refer to the nodes. Of
-    # relationships: those of both ends.
+    # For nodes, their own ids, without which no relationship can refer to them. For relationships,
+    # the ids of both ends.
     keys: Sequence[Keys] = ()
     ends: Sequence[IntArray] = ()  # of relationships, once the ids in the graph are known
     skipped: Sequence[Skipped] = field(default=())
-    # The properties by which a row finds its node, or with its ends its relationship, in the graph.
-    # None: by all of them.
+    # The properties that match a row to its node or, together with its ends, to its relationship.
+    # None means all properties.
     match_by: tuple[str, ...] | None = None
     matching: Matching = Matching.NEVER
-    # Of a foreign key: the end (0 or 1) that has no other such relationship, and the label at the
-    # other end.
+    # For a foreign key: the end (0 or 1) that may have only one such relationship, and the label at
+    # the other end.
     single: tuple[int, str] | None = None
-    # Of a foreign key: the end that is the row's own node, and the key's columns that are no
-    # properties. The node gets these where they refer to nothing.
+    # For a foreign key: the end that is the row's own node, and the key's columns that are not
+    # stored as properties. The node stores these values if the reference is dangling.
     own_end: int | None = None
     key_values: dict[str, Vector] = field(default_factory=dict)
     # The properties of each row, in place of columns. Only for ``Matching.NEVER``.
@@ -168,7 +168,7 @@ class Batch:
                 operations.append(CreateRelationships(rows, names[0], *ends))
             else:
                 operations.append(CreateNodes(rows, tuple(names), columns))
-        return WriteSet([*operations], allows_nested=True)  # which the server decides
+        return WriteSet([*operations], allows_nested=True)  # the server checks nested values
 
     def _by_rows(self) -> WriteSet:
         changes = WriteSet(allows_nested=True)

@@ -1,8 +1,9 @@
 """Matches the rows of an import with the nodes and relationships that the graph has.
 
-A row with a key finds what has that key. A row without one finds what has the same properties, and
-each such node or relationship is found once: two equal rows stay two. Only what the graph had when
-this run began is looked for, so an import into empty labels and types asks nothing more.
+A row with a key matches the entity with that key. A row without a key matches an entity with the
+same properties, and each entity is matched only once: two equal rows stay two. Only entities that
+existed when this run began are considered, so an import into empty labels and types needs no
+further queries.
 
 Keys that are integers or text go to ``rayft.import.find`` as one column, and ids come back as one.
 Other answers come as one row of lists, because the driver is slow with many rows.
@@ -49,7 +50,7 @@ _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
 # key.
 _PLACES_A_KEY_MAX: Final = 4
 _FIRST_NODES: Final = 5
-_ASKED_NAMES_MAX: Final = 16  # of a batch, with a query each
+_ASKED_NAMES_MAX: Final = 16  # the most labels or types of a batch that get a query each
 # How the text of a key begins, for each type other than integers, strings and UUIDs.
 _KEY_FORMS: Final = {
     "double": re.compile(r"-?[\dIN]"),
@@ -110,7 +111,7 @@ class Existing:
         return ids[places]
 
     def _by_column(self, identity: Identity, keys: Vector) -> IntArray | None:
-        """Have the procedure look keys up; None where only ``_by_key`` can tell."""
+        """Look keys up through the procedure; None if the caller must fall back to ``_by_key``."""
         is_plain = keys.kind is Kind.INT or identity.types == ("string",)
         if len(identity.properties) > 1 or not is_plain or identity in self._asked_in_cypher:
             return None
@@ -123,7 +124,7 @@ class Existing:
         return None
 
     def nodes_having(self, ids: IntArray, name: str) -> list[int]:
-        """Those of some nodes that have a property."""
+        """The ids among ``ids`` whose nodes have the property ``name``."""
         has = f"x.{quoted_name(name)} IS NOT NULL"
         query = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND {has} RETURN collect(i)"
         return list(self._database.run(query, {"ids": ids.tolist()})[0][0])
@@ -133,7 +134,8 @@ class Existing:
         if len(batch.names) > _ASKED_NAMES_MAX:
             self._note_new_names(batch)
         for kind, names in enumerate(batch.names):
-            # Also for rows that look for nothing: what they create is not there before this run.
+            # Record the highest ids even for rows that need no matching, so that the entities they
+            # create do not count as existing before this run.
             lasts = [self._last_id(_pattern(batch, name)) for name in names]
             if batch.matching is Matching.NEVER or not names or lasts[0] == NOWHERE:
                 continue
@@ -250,7 +252,7 @@ def has_first_nodes(database: Database, source: Source) -> bool:
 
 
 def _distinct_integers(numbers: IntArray) -> tuple[IntArray, IntArray]:
-    """The different ones of some integers, ascending, and each integer's place among them."""
+    """The sorted distinct values of ``numbers``, and the index of each number among them."""
     low, high = (int(numbers.min()), int(numbers.max())) if len(numbers) else (0, 0)
     if high - low >= _PLACES_A_KEY_MAX * len(numbers):
         return np.unique(numbers, return_inverse=True)

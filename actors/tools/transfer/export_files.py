@@ -107,7 +107,7 @@ def replacing(
 
 
 def _put_in_place(new: Path, target: Path) -> None:
-    """Rename a file or folder. What was at ``target`` is removed only after that has succeeded."""
+    """Rename a file or folder. The old ``target`` is deleted only after that has succeeded."""
     if not (os.path.lexists(target) and (new.is_dir() or target.is_dir())):
         new.replace(target)
         return

@@ -1,6 +1,6 @@
-"""Which files an import has, and which reader takes each of them.
+"""Collects the files of an import, and chooses a reader for each.
 
-The first bytes of a file say what it is. Its name only decides where text can be several things.
+The first bytes of a file determine its format. Its name only decides between text formats.
 """
 
 from __future__ import annotations

@@ -38,7 +38,7 @@ from rayft.actors.tools.transfer.typed_text import (
 
 __all__ = ["GraphMLSource", "GraphMLWriter"]
 
-# Types of the form itself; ours and theirs.
+# Maps our type names to GraphML's built-in types.
 _TYPES: Final = {"boolean": "boolean", "long": "long", "double": "double", "string": "string"}
 _READ: Final = {"int": "long", "integer": "long", "float": "double", **_TYPES}
 _LABELS: Final = "label names"  # the type of the key for labels with a colon

@@ -5,8 +5,9 @@ system decides how much of it stays there. It is a hash table with open addressi
 numbers: 128 bits that stand for an id, and the number of its node among those that were accepted.
 The ids in the graph are kept as runs of consecutive ones, of which a batch of new nodes is one.
 
-The 128 bits of a short id are its own bytes. Those of a longer one are two names, which two ids
-never have in common. Hashes and places depend on secrets, so nobody can choose ids that meet.
+The 128 bits of a short id are its own bytes. Those of a longer one are two 64-bit hashes, so
+collisions are negligible. Hashes and slots depend on secrets, so nobody can choose ids that
+collide.
 """
 
 from __future__ import annotations
@@ -28,11 +29,11 @@ __all__ = ["NOWHERE", "IdTable"]
 # Instead of an id: there is no such node, or it was refused.
 NOWHERE: Final = -1
 _FIRST_SIZE: Final = 1 << 16
-_SHORT: Final = 15  # bytes; the last one says how many there are
+_SHORT: Final = 15  # the most bytes of an id that is stored inline; byte 16 has the length
 _MASKS: Final = np.array([(1 << 8 * size) - 1 for size in range(8)] + [-1], np.int64)
 _FACTORS: Final = np.array([secrets.randbits(64) | 1 for _ in range(2)], np.uint64)
 _TENS: Final = 10 ** np.arange(1, 19)
-_FREE: Final = 0  # as in a new file; so numbers of nodes are kept one higher
+_FREE: Final = 0  # marks a free slot, as in a new file; so node numbers are stored plus one
 
 
 class IdTable:
@@ -114,7 +115,7 @@ class IdTable:
         left = np.arange(len(names))
         while len(left):
             free = left[rows[places[left], 2] == _FREE]
-            # Of several keys that want a row, the first one gets it: it is written last.
+            # If several keys compete for a slot, the first one wins, because it is written last.
             rows[places[free[::-1]], 2] = free[::-1] + 1
             won = free[rows[places[free], 2] == free + 1]
             rows[places[won], :2] = names[won]
@@ -155,7 +156,7 @@ def _in_utf8(texts: Sequence[str]) -> tuple[bytes, IntArray, IntArray]:
     """All texts in UTF-8 with a zero behind each, and the start and the length of each."""
     data = "\0".join(texts).encode("utf-8", "surrogatepass") + b"\0"
     ends = np.flatnonzero(np.frombuffer(data, np.uint8) == 0)
-    if len(ends) != len(texts):  # some have zeros themselves
+    if len(ends) != len(texts):  # some texts contain NUL
         sizes = [len(text.encode("utf-8", "surrogatepass")) + 1 for text in texts]
         ends = np.cumsum(sizes, dtype=np.int64) - 1
     lengths = np.diff(ends, prepend=-1) - 1

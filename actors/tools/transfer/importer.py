@@ -5,8 +5,8 @@ Rows go in batches, by columns, each one autocommit statement. It also creates a
 run of the same import reads there how far it came. Rows are counted, not remembered: the files give
 the same rows in the same order each time. ``forget`` removes these records when everything is done.
 
-A batch has an idempotency key, made of its place. So it can be sent again when its outcome is not
-known, and when an earlier process has left it on its way: the database does it once.
+A batch has an idempotency key, derived from its position. So it can be sent again when its outcome
+is not known, and when an earlier process has left it in flight: the database applies it once.
 
 Where the database refuses a batch because of a row in it, such as one that breaks a constraint,
 halves of the batch are tried until the row is found, which is left out then.
@@ -61,7 +61,7 @@ __all__ = [
 
 # Larger batches are halved: other clients wait while one is written.
 BATCH_BYTES: Final = 4 * 2**20
-SKIPPED_KEPT: Final = 1_000  # of which the lines are shown
+SKIPPED_KEPT: Final = 1_000  # the most skipped rows whose lines are kept for the report
 SHOWN_MAX: Final = 20  # of each kind of problem, in a report
 _NODES: Final = 1  # the phases, as the records name them
 _RELATIONSHIPS: Final = 2
@@ -90,7 +90,7 @@ MATCH (p:RayftImport {import: $import, phase: $phase, place: $place}) RETURN p.f
 """
 # How releases up to 0.6.0 refuse a batch that has matrices.
 _UNKNOWN_MATRICES: Final = f"cannot read these rows: write set of version {MATRIX_VERSION},"
-# Errors that a row can cause. Others would meet every row.
+# Errors that a single row can cause. Any other error would affect every row.
 OF_ROWS: Final = ("Neo.ClientError.Schema.", "Neo.ClientError.Statement.")
 # Errors that a batch can cause by being larger than usual: a trigger's limits, and a quota.
 _OF_SIZE: Final = (
@@ -101,7 +101,7 @@ _OF_SIZE: Final = (
 
 @dataclass
 class Report:
-    """What became of the rows, in this run and in earlier ones of the same import."""
+    """The counts of an import's rows, including those of its earlier runs."""
 
     nodes: int = 0  # that were created
     relationships: int = 0
@@ -110,7 +110,7 @@ class Report:
     resumed: int = 0  # rows that earlier runs had dealt with
     statements: dict[str, int] = field(default_factory=dict)  # by script
     skipped_count: int = 0
-    skipped_references: int = 0  # of those
+    skipped_references: int = 0  # the part of ``skipped_count`` that are references
     skipped: list[Skipped] = field(default_factory=list)  # the first ones
     left_out: dict[str, list[int]] = field(default_factory=dict)  # all their lines, by file
 
@@ -470,7 +470,7 @@ def not_found(keys: Keys, row: int, several: bool) -> str:
 
 
 def _ahead(items: Iterator[T]) -> Iterator[T]:
-    """Iterate over items, producing each in a thread while the one before is used."""
+    """Iterate over items, prefetching the next one in a thread."""
     with ThreadPool(1) as thread:
         following = thread.submit(next, items, None)
         while (item := following.result()) is not None:

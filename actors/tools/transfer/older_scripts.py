@@ -64,7 +64,7 @@ _COMPILED: Final = [(re.compile(f"(?is){old}"), new) for old, new in _REWRITES.i
 
 
 def modernized(statements: Iterable[ScriptStatement]) -> Iterator[ScriptStatement]:
-    """Yield the statements and commands of a script, of which today's stay as they are."""
+    """Yield a script's statements and commands, with obsolete syntax rewritten."""
     parameters: dict[str, str] = {}
     for statement in statements:
         text = statement.text

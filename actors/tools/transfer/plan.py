@@ -40,10 +40,11 @@ __all__ = [
 ]
 
 SKIPPED_MAX: Final = 1000  # rows that an import may leave out, unless its user says otherwise
-# Of a script, before the first write. Longer ones are dumps, whose parsing would double their time.
+# The number of a script's statements that are parsed before the first write. Longer scripts are
+# dumps, and parsing them whole would double their time.
 _CHECKED_STATEMENTS: Final = 500
 
-# It is given the number of rows, or 0 if that is unknown, and yields what counts those done.
+# Takes the total number of rows (0 if unknown), and yields a function that counts finished rows.
 ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
 
 
@@ -197,7 +198,7 @@ def carried_out(
 
 
 def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
-    """Whether these imports were cut off. Raises ``FileProblem`` if another one was."""
+    """Whether these imports were interrupted. Raises ``FileProblem`` if another one was."""
     cut_off = unfinished(cluster)
     if others := [files for name, files in cut_off.items() if name not in names]:
         raise FileProblem(

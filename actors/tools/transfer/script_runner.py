@@ -1,10 +1,11 @@
-"""Cypher scripts into a running cluster, each statement once, also if the run is cut off.
+"""Runs Cypher scripts on a cluster, each statement once, even if the run is interrupted.
 
-Statements go in transactions of several. The transaction also notes in a node ``:RayftImport`` how
+Several statements share one transaction. The transaction also notes in a node ``:RayftImport`` how
 many statements of the script are done, and a digest of them. So a script may be corrected where it
-failed, and then goes on from there. What cannot be in such a transaction, such as a change of the
-schema, goes alone, with a transaction id that keeps it from being done twice. A statement
-that commits in batches can have no such id, so it is never sent again without its user's command.
+failed, and then goes on from there. A statement that cannot be in such a transaction, such as a
+change of the schema, runs alone, with a transaction id that keeps it from being done twice. A
+statement that commits in batches can have no such id, so it is never sent again without its user's
+command.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["ScriptRunner", "check_script"]
 
-STATEMENTS_MAX: Final = 500  # of a transaction
+STATEMENTS_MAX: Final = 500  # the most statements in one transaction
 CHARS_MAX: Final = 1 << 20
 _PIECE_CHARS: Final = 1 << 16
 
@@ -114,7 +115,7 @@ class ScriptRunner:
 
         Raises:
             ImportStopped: a statement failed; the message has its line.
-            FileProblem: the part that an earlier run has done is another one now.
+            FileProblem: the part that an earlier run has executed has changed since.
         """
         start = {"import": self.name, "token": uuid4().hex, "files": str(self.path)}
         ((done, digest, self._token),) = self._cluster.run(_BEGIN, start)
@@ -173,7 +174,7 @@ class ScriptRunner:
             partly = "; some of its batches may be committed" * (use is TransactionUse.SEVERAL)
             raise ImportStopped(f"{self.path}:{statement.line}: {error}{partly}") from None
         except Neo4jError as error:
-            # It may have been done when the last run was cut off, before that was noted.
+            # An interrupted run may have executed the statement without recording it.
             if not (again and use is TransactionUse.OWN and _DONE_BEFORE.search(error.code or "")):
                 raise self._failure(statement, error) from None
         self._count(statement)

@@ -59,7 +59,7 @@ def import_tables(
     """Import tables in one run, which cannot be resumed. If it stops, its rows so far stay.
 
     Args:
-        append: rows without a key are new, also if the graph has their like.
+        append: rows without a key are new, even if the graph has equal entities.
         tracks_ids: see ``Importer.run``.
         progress: is told the number of rows of each batch that is done.
 

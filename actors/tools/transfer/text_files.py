@@ -1,7 +1,7 @@
 """Text files as people save them: any byte-order mark, UTF-16, packed with gzip.
 
-A file is looked through before anything is imported from it. So a wrong encoding is found while
-there is nothing to undo, with its line and the encoding that the file may have.
+A file is scanned before anything is imported from it. So a wrong encoding is found while there is
+nothing to undo, with its line and the encoding that the file may have.
 """
 
 from __future__ import annotations

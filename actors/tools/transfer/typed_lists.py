@@ -57,7 +57,7 @@ def json_form(value: Any) -> Any:
 
 
 def json_notes(types: Iterable[str]) -> list[str]:
-    """What the user of an export must know if it has written values of these types as cells."""
+    """Notes for the user of an export that has written values of these types as cells."""
     note = (
         "maps and nested lists were written as JSON text, with the type json. rayft import "
         "restores them in a database with the option nestedProperties. Neo4j cannot store them"

@@ -19,7 +19,7 @@ __all__ = [
     "unfinished",
 ]
 
-_STEP: Final = 10_000  # nodes or relationships that are deleted together
+_STEP: Final = 10_000  # the nodes or relationships that one statement deletes
 
 _OTHERS: Final = """
 MATCH (p:RayftImport) WHERE p.phase IN [0, 3] RETURN p.import, p.files, p.phase
@@ -45,7 +45,7 @@ _FORGET_UNDONE: Final = "MATCH (p:RayftImport) WHERE p.phase <> 3 OR p.done = 0 
 
 @dataclass
 class Undone:
-    """What ``undo_all`` has deleted, and what it could not take back."""
+    """The counts of the changes that ``undo_all`` has undone, and of those that it could not."""
 
     nodes: int = 0
     updated: int = 0  # nodes and relationships that were there before, and stay as they are now
@@ -85,7 +85,7 @@ def forget_all(cluster: Database) -> None:
 def undo_all(cluster: Database) -> Undone:
     """Delete the nodes and relationships that interrupted imports have created.
 
-    What a script did cannot be undone, so its record stays, and the script can still go on.
+    A script's changes cannot be undone, so its record stays, and the script can still go on.
     """
     undone = Undone(scripts={files: done for files, done in cluster.run(_SCRIPTS, {})})  # noqa: C416
     for phase, first, made, updated in cluster.run(_MADE, {}):

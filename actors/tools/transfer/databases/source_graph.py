@@ -37,7 +37,7 @@ __all__ = ["Counts", "SourceGraph", "count_graph"]
 _BLOCK_BYTES: Final = 2 * 2**20
 _SIZE: Final = struct.Struct("<Q")
 _PLAIN: Final = frozenset((bool, int, float, str))
-# Different properties that are named as left out. Names may have been made from data.
+# The most omitted properties that are reported by name, since names may be generated from data.
 _PROBLEMS_MAX: Final = 100
 
 # An import that is under way has records in the graph, if the source is a Rayft.
@@ -119,7 +119,7 @@ class SourceGraph:
             file.close()
 
     def read(self, progress: Callable[[int], None]) -> list[str]:
-        """Read the whole graph in one transaction, and return what cannot be copied.
+        """Read the whole graph in one transaction, and return the problems found.
 
         Raises what the driver raises, and ``OSError`` if the temporary directory is full.
         """

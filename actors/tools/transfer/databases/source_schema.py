@@ -65,7 +65,7 @@ def read_schema(query: Query, nested: bool = False) -> Schema:
 
 
 def missing_schema(wanted: Schema, existing: Schema, nested: bool = False) -> Schema:
-    """Return the statements of ``wanted`` that a graph with ``existing`` lacks and would take."""
+    """Return the statements of ``wanted`` that are new and valid in the schema ``existing``."""
     # The engine is slow to load, and an import of files does not need it.
     from rayft.graph.engine import Engine, QueryLimits, Transaction
     from rayft.graph.storage.store import IdAllocator, Root

@@ -45,7 +45,7 @@ def fields_of(kind: str, container: str = "STRUCT") -> dict[str, str]:
 
 @lru_cache(maxsize=1_024)
 def parser_of(kind: str) -> Parser:
-    """What reads a text of a type, and raises ``ValueError``. Unknown types stay text."""
+    """The parser for a type's text, which raises ``ValueError``. Unknown types stay text."""
     if listed := _LIST.fullmatch(kind):
         return partial(_list, parser_of(listed[1]))
     if fields := fields_of(kind):

@@ -1,1 +1,1 @@
-"""What the tables of an import mean: the model, its proposal, and its file."""
+"""Maps an import's tables to a graph: the model, its proposal, and its file."""

@@ -19,8 +19,8 @@ from rayft.actors.tools.transfer.mapping.options import Choice
 __all__ = ["extract_nodes"]
 
 _DISTINCT_SHARE_MAX: Final = 0.8  # an id that hardly repeats determines every column by chance
-_REPEATS_MIN: Final = 20  # with fewer, a column's name must say that it belongs to the id
-_IDS_MAX: Final = 12  # each is compared with all columns
+_REPEATS_MIN: Final = 20  # with fewer repeats, a column's name must link it to the id
+_IDS_MAX: Final = 12  # the most id columns to try; each is compared with all columns
 
 
 def extract_nodes(draft: Draft, chosen: dict[str, str], taken: Collection[str]) -> list[Choice]:

@@ -36,7 +36,7 @@ _COLUMN_TYPES: Final = {
     "ZONED DATETIME": "datetime",
     "ZONED TIME": "time",
 }
-# What an interrupted import has created must not change the mapping of its next run.
+# Entities that an interrupted import has created must not change the mapping of its next run.
 _NODES: Final = "(x:{}) WHERE id(x) < $node"
 _RELATIONSHIPS: Final = "(a)-[x:{}]->(b) WHERE id(a) < $node AND id(b) < $node AND id(x) < $link"
 # SKIP 0 keeps an index, which is ordered by type, from choosing the sample.

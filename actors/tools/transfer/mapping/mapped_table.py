@@ -48,7 +48,8 @@ class MappedTable:
         self.table = table
         self.mapping = mapping
         self._own_columns = mapping.own_columns(table.header)
-        # The ids of an export mean nothing in another graph, and like nodes there are others.
+        # An export's ids mean nothing in another graph, where equal nodes are still different
+        # nodes.
         self.is_export = (
             mapping.space is not None and not mapping.key_properties and not mapping.ends
         )
@@ -217,7 +218,7 @@ class _Rows:
     def misfits(
         self, reference: Reference, keys: Keys, seen: dict[tuple[str, str], int]
     ) -> list[Skipped]:
-        """The rows whose values for a reference's node are lost: it has others, or has no id."""
+        """The rows whose values for a referenced node are lost, by a conflict or a missing id."""
         named = ", ".join(reference.properties)
         for row, cells in enumerate(zip(*map(self.cells, reference.properties), strict=True)):
             key, hashed = keys.text(row), hash(repr(cells))

@@ -39,8 +39,8 @@ class TableMapping:
 
     labels: tuple[str, ...] = ()
     type: str = ""
-    # The columns by which a row finds its node or relationship again. Rows without a key find
-    # what has the same properties.
+    # The columns that match a row to its node or relationship. A row without a key matches an
+    # entity with the same properties.
     key: tuple[str, ...] = ()
     unique: bool = True  # whether the key of nodes gets a uniqueness constraint
     space: str | None = None  # an id space as in neo4j-admin, which several labels may share

@@ -1,4 +1,4 @@
-"""What the names of tables and columns suggest, however they are spelled.
+"""Heuristics on the names of tables and columns, independent of their spelling.
 
 ``CustomerID``, ``customer_id``, ``Customer No.`` and ``fk_customer`` all have the stem
 ``("customer",)``, which is also what the tables ``customers`` and ``dbo.tblCustomer`` are about.

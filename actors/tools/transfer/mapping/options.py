@@ -96,7 +96,7 @@ class Options:
         )
 
     def checked(self) -> Options:
-        """Return these options with a tab for its names. Raises ``ValueError`` for a wrong one."""
+        """Validate the options, and resolve delimiters such as TAB. Raises ``ValueError``."""
         for name, form in (("column", "NAME=HEADER"), ("reference", "COLUMN=LABEL")):
             for text in getattr(self, name):
                 if "=" not in text:

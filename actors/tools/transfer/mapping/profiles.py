@@ -34,14 +34,15 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Profile"]
 
-# Eight bytes are kept of each cell. Of a larger table, the first rows stand for all.
+# The most cells that are hashed, at eight bytes each. Only the first rows of a larger table are
+# hashed.
 HASHED_CELLS_MAX: Final = 20_000_000
 SAMPLE_VALUES: Final = 200
 _SAMPLE_ROWS: Final = 1_000
 _MISFITS_SHOWN: Final = 3
 _VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
 _NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # of a Series of pandas, or a year
-# Without the names that columns of such codes often have.
+# Matches codes in capitals, except the usual names of columns that hold such codes.
 _CODE: Final = re.compile(r"(?!(ID|ISO|ICAO|SKU|CODE|CC|CCY|CUR|ST|SRC|DST)$)[A-Z][A-Z\d-]{1,11}")
 _MISSING: Final = hash(None)
 
@@ -141,7 +142,7 @@ class Profile:
         return float(equal.mean()) if len(equal) else 0.0
 
     def determines(self, name: str, other: str) -> bool:
-        """Whether each value of a column always has the same cell of another one beside it."""
+        """Whether the column ``name`` functionally determines the column ``other``."""
         for stop in (_SAMPLE_ROWS, None):  # most columns fail within the first rows
             ids, cells = self._hashes[name][:stop], self._hashes[other][:stop]
             has_orphans = ((ids == _MISSING) & (cells != _MISSING)).any()

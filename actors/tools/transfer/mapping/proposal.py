@@ -1,7 +1,7 @@
 """The mappings of an import's tables, from headers and flags, and else from names and values.
 
 The steps are: the keys of all tables; the columns that refer to those keys; and which tables are
-relationships. What the user has said is never overruled. Where the evidence allows two graphs, the
+relationships. The user's choices are never overruled. Where the evidence allows two graphs, the
 proposal has a question instead of a guess, and each answer to it is a flag.
 """
 
@@ -403,7 +403,7 @@ class _Proposer:
     @cached_property
     def _targets(self) -> list[Target]:
         labels = {target.label for target in self._table_targets}
-        # What an earlier import of the same tables has made must not change their mapping.
+        # Nodes from an earlier import of the same tables must not change their mapping.
         labels |= {label for draft in self._drafts if not draft.kind for label in draft.labels}
         of_graph = self._graph.targets(self._options.id)
         return self._table_targets + [target for target in of_graph if target.label not in labels]
@@ -455,7 +455,7 @@ class _Proposer:
             if target := verdict.target:
                 kind = names.reference_type(column, target.subject)
                 reference = target.reference(column, kind)
-                # A name beside an id says the same again.
+                # A reference by name is redundant beside a reference by id.
                 if target.is_key or not self._has_id_of(draft, target):
                     draft.references[column] = replace(reference, create=self._options.create_nodes)
             elif verdict.candidates:

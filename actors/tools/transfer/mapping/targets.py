@@ -22,7 +22,7 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["Evidence", "GraphKeys", "Target", "Verdict", "judge_end", "judge_foreign_key"]
 
-LABELS_MAX: Final = 200  # of the graph, that are looked at for keys
+LABELS_MAX: Final = 200  # the most labels of the graph that are searched for keys
 _GENERIC: Final = frozenset({(), ("name",), ("title",), ("type",), ("email",), ("date",)})
 
 

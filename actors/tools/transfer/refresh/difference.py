@@ -17,7 +17,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["NEW", "Changes", "Difference", "Handovers", "Rows"]
 
-# Until it is created, what is new has this id plus the number of its row. No graph has such ids.
+# A new entity's provisional id is this value plus its row number. No graph has such ids.
 NEW: Final = 2**62
 
 
@@ -26,7 +26,7 @@ class Rows:
     """Rows with the same labels or type and the same columns, for which the graph has no equal."""
 
     names: tuple[str, ...]
-    ids: IntArray  # of what each row changes; from ``NEW`` on for what it adds
+    ids: IntArray  # the entity that each row changes; from ``NEW`` on for new entities
     ends: Sequence[IntArray]
     properties: dict[str, Vector]
     differs: dict[str, BoolArray] = field(default_factory=dict)  # the stored cells to overwrite
@@ -42,7 +42,7 @@ class Rows:
 
 @dataclass(slots=True)
 class Changes:
-    """What a refresh does to one label or type."""
+    """The changes that a refresh makes to one label or type."""
 
     row_count: int = 0  # in the input
     stored_count: int = 0  # in the graph, of those that the input stands for

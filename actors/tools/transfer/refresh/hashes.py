@@ -70,7 +70,7 @@ class RowIndex:
     def __init__(self, hashes: IntArray) -> None:
         self._places = np.argsort(hashes)
         self._hashes = hashes[self._places]
-        self._used = np.zeros(len(hashes), np.int64)  # of equal hashes, at the first of them
+        self._used = np.zeros(len(hashes), np.int64)  # claims per run of equal hashes, at its start
         # Equal rows are found in their own order, so that the oldest of them stay.
         repeats = np.flatnonzero(self._hashes[1:] == self._hashes[:-1])
         tied = distinct(np.append(repeats, repeats + 1))

@@ -1,7 +1,7 @@
-"""Matches the rows of a refresh with what the graph has: all nodes, or all relationships.
+"""Matches the rows of a refresh with the stored entities: all nodes, or all relationships.
 
-Each batch first claims what is equal to its rows, and only the other rows are kept. When all
-batches were seen, these are paired with what nobody has claimed (``pairing.py``).
+Each batch first claims the entities that equal its rows, and only the other rows are kept. When all
+batches were seen, these are paired with the unclaimed entities (``pairing.py``).
 """
 
 from __future__ import annotations

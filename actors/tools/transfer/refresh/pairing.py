@@ -1,7 +1,7 @@
 """Decides which stored node or relationship a row changes, if the graph has no equal one.
 
-A row changes what has its key, and a relationship must also have the same ends. Among several
-candidates, such as parallel relationships without a key, the most similar ones are paired.
+A row changes the entity with its key, and a relationship must also have the same ends. Among
+several candidates, such as parallel relationships without a key, the most similar ones are paired.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["identities", "paired"]
 
-_COMPARED_PAIRS_MAX: Final = 10_000  # of one identity; more are paired in their order
+_COMPARED_PAIRS_MAX: Final = 10_000  # per identity; beyond this, rows are paired in order
 
 
 def identities(ends: Sequence[IntArray], key: Sequence[Vector]) -> list[Hashable]:
-    """What identifies each row. As in an import, keys are equal if their texts are."""
+    """The identity of each row. As in an import, keys are equal if their texts are."""
     texts = [[None if v is None else id_text(v) for v in column.to_list()] for column in key]
     return list(zip(*(ids.tolist() for ids in ends), *texts, strict=True))
 

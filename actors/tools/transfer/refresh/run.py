@@ -35,7 +35,7 @@ _REFUSALS: Final = (*OF_ROWS, "Neo.ClientError.Security.Forbidden")
 
 @dataclass(frozen=True, slots=True)
 class RefreshOptions:
-    """What the user has said about a refresh."""
+    """The user's options for a refresh."""
 
     dry_run: bool = False  # compare and report, but do not write
     max_removed: float = REMOVED_FRACTION_MAX  # the fraction of a label or type that may go

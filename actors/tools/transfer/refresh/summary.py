@@ -1,4 +1,4 @@
-"""What a refresh reports. It stands alone, so that ``import rayft`` loads no pipeline."""
+"""The summary of a refresh. A separate module keeps ``import rayft`` from loading the pipeline."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ REMOVED_FRACTION_MAX: Final = 0.5
 
 @dataclass(frozen=True, slots=True)
 class RefreshSummary:
-    """What a refresh has done, or what it would do after a dry run. Printing it shows a report.
+    """The changes that a refresh has made, or a dry run has found. Printing it shows a report.
 
     ``added``, ``changed``, ``removed`` and ``unchanged`` count nodes and relationships. ``labels``
     and ``types`` have a summary with these four counts for each name. ``detached`` counts the other
-    relationships that go with removed nodes, and ``skipped`` the relationships that were left out
-    because they lack a node. After a dry run, ``problems`` says why the refresh would be refused.
-    ``notes`` says what was assumed about files.
+    relationships that are deleted with removed nodes, and ``skipped`` the relationships that were
+    left out because they lack a node. After a dry run, ``problems`` says why the refresh would be
+    refused. ``notes`` says what was assumed about files.
     """
 
     added: int = 0

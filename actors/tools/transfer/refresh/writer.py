@@ -106,7 +106,7 @@ class DifferenceWriter:
         return Batch("", some, [rows.names], np.zeros_like(some), properties, ends=ends).write_set()
 
     def _in_graph(self, nodes: IntArray) -> IntArray:
-        """The ids of nodes, with those that the new ones have got."""
+        """Replace the provisional ids of new nodes with their ids in the graph."""
         ids = nodes.copy()
         ids[nodes >= NEW] = self._created[nodes[nodes >= NEW] - NEW]
         return ids
@@ -132,7 +132,7 @@ def _components(pairs: list[tuple[int, int]]) -> tuple[IntArray, IntArray]:
 
 
 def _updates(rows: Rows, some: IntArray) -> WriteSet:
-    changes = WriteSet(allows_nested=True)  # which the server decides
+    changes = WriteSet(allows_nested=True)  # the server checks nested values
     update = changes.set_relationship_property if rows.ends else changes.set_node_property
     for name, differs in rows.differs.items():
         if len(cells := some[differs[some]]):

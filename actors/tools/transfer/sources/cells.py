@@ -35,14 +35,14 @@ OTHER: Final = "other"  # the graph has no such type
 _INFINITE: Final = {"infinity": "9999-12-31 23:59:59.999999", "-infinity": "0001-01-01 00:00:00"}
 _DATED: Final = ("date", "localdatetime", "datetime")
 _ORDINARY_DAY: Final = re.compile(r"\d{4}-(?!00)\d\d-(?!00)\d\d(?!.*BC)")
-# What all cells of a batch must match so that Arrow's cast gives the values of ``_decimal``.
+# If all cells of a batch match, Arrow's cast gives the same values as ``_decimal``.
 _INTEGER: Final = r"^-?\d{1,18}$"
 _SHORT_FRACTION: Final = r"^-?[\d.]{1,16}$"  # a double holds any 15 digits
 
 
 @dataclass(frozen=True, slots=True)
 class SourceType:
-    """What the text in a column stands for. Without a name, Arrow's own type says it."""
+    """The type that a column's text represents. An empty name means Arrow's own type."""
 
     name: str = ""
     is_array: bool = False  # each cell is a JSON array of such values

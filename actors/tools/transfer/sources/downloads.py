@@ -52,7 +52,7 @@ class Downloads:
             return self._list(address) if address.scheme == "s3" else self._from_web(address)
 
     def fetch(self, paths: Iterable[Path]) -> None:
-        """Download those of some files that are still empty. Raises ``FileProblem``."""
+        """Download the files among ``paths`` that are placeholders. Raises ``FileProblem``."""
         for path in sorted(self._pending.intersection(paths)):
             with reading(url := self.shown(str(path))):
                 self._s3.get_file(url, str(path))

@@ -37,7 +37,7 @@ class Relation:
     name: str
     sql: str  # what follows FROM
     qualified_name: str = ""
-    why_left_out: str = ""  # unless it is named, as "views"
+    why_left_out: str = ""  # the category, such as "views", that is skipped unless named
     is_lockable: bool = False
     note: str = ""
     primary_key: tuple[str, ...] = ()
@@ -52,7 +52,7 @@ class SelectedColumn(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class TableRequest:
-    """What to read of a database. Without names and queries, that is all its ordinary tables."""
+    """The tables and queries to read from a database. By default, all its ordinary tables."""
 
     names: Sequence[str] = ()
     queries: Mapping[str, str] = field(default_factory=dict)  # by the name of the result

@@ -24,7 +24,7 @@ def _decimal(point: str, comma: str) -> str:
     return rf"[-\u2212]?(?:{whole}(?:{point}\d+)?(?:[eE][+-]?\d+)?|inf|Infinity|NaN)"
 
 
-# (type, how it is written): what all cells look like. The first form that fits is taken.
+# Maps (type, convention) to the pattern that all cells must match. The first form that fits wins.
 Form = tuple[str, str]
 _FORMS: Final[dict[Form, str]] = {
     ("long", ""): rf"[-\u2212]?(?:0|[1-9]\d{{0,17}}|[1-8]\d{{18}}|{_UNBROKEN})",

@@ -44,7 +44,8 @@ __all__ = ["ESCAPED", "NATIVE", "Column", "is_type", "parse_header"]
 
 NATIVE: Final = "native"  # in place of a type: each cell stays what its file says it is
 ROLES: Final = frozenset({"ID", "LABEL", "START_ID", "END_ID", "TYPE", "IGNORE"})
-# A column without cells. It says that text in the file may have an apostrophe or backslashes more.
+# An empty marker column. It says that the file's text may be escaped with an apostrophe or
+# backslashes.
 ESCAPED: Final = "rayft_escaped:IGNORE"
 
 _HEADER: Final = re.compile(
@@ -57,7 +58,7 @@ _HEADER: Final = re.compile(
 class Column:
     """A column of an imported file: its property, its role and its type."""
 
-    name: str  # of the property; empty: it is none
+    name: str  # the property's name; empty if the column is not stored
     role: str = ""  # of ROLES; empty: a property
     type: str = "string"
     space: str = ""  # of ids
@@ -182,7 +183,7 @@ class Column:
         kinds = types_of_text(cell, self.reading)
         if kinds == ["double"] and self.type != "double" and self._is_code(cell):
             return cell
-        # The parsers of numbers and dates also take what is not meant as one, such as 007 or 2024.
+        # The parsers of numbers and dates also accept text that is neither, such as 007 or 2024.
         is_date = self.type in kinds or (not kinds and _ISO_DAY.match(cell))
         if self.type not in _NUMBERS and (is_date or self.type not in _DATED):
             kinds.insert(0, self.type)

@@ -39,7 +39,7 @@ class Layout:
 def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
     """Guess a CSV file's delimiter and header from its first lines.
 
-    What stands above the header, such as a title, has fewer cells than the records below.
+    A line above the header, such as a title, has fewer cells than the records below.
     """
     sample = list(islice(lines, 4 * _SAMPLE))
     declared = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
@@ -74,7 +74,7 @@ def _sampled(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
                 if at not in records.faults and cells.count(None) < len(cells):
                     found.append((records.first_lines.item(at), cells))
     except BadRecord:
-        pass  # said when it is read; the sample may also end within quotes
+        pass  # reading reports the error later; the sample may also end within quotes
     return found[:_SAMPLE]
 
 

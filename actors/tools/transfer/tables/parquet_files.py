@@ -25,8 +25,8 @@ from rayft.actors.tools.transfer.typed_text import JSON, text_of, type_of
 
 __all__ = ["ROWS", "ParquetWriter", "import_arrow"]
 
-ROWS: Final = 10_000  # written together
-WAITING_MAX: Final = 100_000  # rows of all files that wait for that
+ROWS: Final = 10_000  # the rows that are written in one batch
+WAITING_MAX: Final = 100_000  # the most rows that are buffered across all files
 _IDS: Final = (":ID", ":LABEL", ":START_ID", ":END_ID", ":TYPE")
 _NATIVE: Final = ("string", "long", "double", "boolean", "")
 _LONG_VECTOR: Final = "vector{type:INTEGER}"  # doubles hold the coordinates of all other vectors

@@ -1,4 +1,4 @@
-"""Tables: what every reader of rows gives, whatever the format of its file."""
+"""``Table``: the common interface of all readers of rows, whatever the file format."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """The types of a table's columns, found out from all of their cells.
 
 A column has a type if all its cells have the form of that type, apart from marks for a missing
-value. What can be read in two ways, such as 01/02/2024 or 52.000, is read as the table's other
-columns are. If these say nothing, the guess is *open*, and the user has to decide.
+value. An ambiguous value, such as 01/02/2024 or 52.000, is read as the table's other columns are.
+If these say nothing, the guess is *open*, and the user has to decide.
 
 If the graph has the column's property already, its type there takes precedence (``result_as``).
 """
@@ -27,7 +27,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["DATABASE_NULLS", "NULL_MARKS", "ZERO_DATES", "Guessed", "TypeGuess"]
 
 ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # of MySQL
-# What databases write for a missing value. These are null in a column of text, too.
+# The marks that databases write for a missing value. They are null in a text column, too.
 DATABASE_NULLS: Final = ZERO_DATES | {"NULL", "\\N", "#N/A"}
 NULL_MARKS: Final = DATABASE_NULLS | {
     "",
@@ -107,7 +107,7 @@ class TypeGuess:
         else:
             texts = dict.fromkeys(cell for cell in cells if type(cell) is str)
             self._see_natives(lines, cells)
-        if self._table.is_declared:  # its text is text
+        if self._table.is_declared:  # declared text columns stay text
             return
         marks = NULL_MARKS if self._given_nulls is None else self._given_nulls
         for mark in marks & texts.keys():

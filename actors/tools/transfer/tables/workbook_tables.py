@@ -16,7 +16,7 @@ from rayft.actors.tools.transfer.tables.table import Table, blocks_of, table_nam
 
 __all__ = ["workbook_tables"]
 
-# What programs call a sheet that nobody has named.
+# The default names of sheets, in several languages.
 _UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|planilha) ?\d*", re.I)
 _REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
 _UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
