@@ -380,7 +380,7 @@ class Result:
         return list(self.fields)
 
     def batches(self) -> Iterator[list[Record]]:
-        """Yield the unread rows in lists of up to a few thousand records."""
+        """Yield the unread rows in lists of a few thousand records."""
         while self._fetch():
             yield self._take_unread()
 
