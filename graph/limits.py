@@ -46,7 +46,8 @@ LIST_LENGTH_MAX = 8 * 1024 * 1024
 NESTED_LEVELS_MAX = 32
 NESTED_MEMBERS_MAX = 256 * 1024
 
-# The uncompressed size of the change log. Each server holds it in memory and in each snapshot.
+# The limit on the change log's uncompressed size. Each server keeps the log in memory, and writes
+# it with each snapshot.
 CHANGE_LOG_BYTES_MAX = 512 * 1024 * 1024
 
 INDEXES_MAX = 4_096
@@ -54,7 +55,8 @@ INDEX_PROPERTIES_MAX = 16
 
 # Each write asks every trigger of its database whether it fires.
 TRIGGERS_MAX = 100
-# The length of a trigger's name, statement and parameters. Plans of such texts are still cached.
+# The limit on the total length of a trigger's name, statement and parameters. It is low enough for
+# the engine to cache the statement's plan.
 TRIGGER_CHARS_MAX = 16_000
 
 # One transaction: larger imports come in batches, so that a log entry can be sent and applied

@@ -129,7 +129,7 @@ class ReadSet:
     keys: Names = field(default_factory=set)  # the properties that it reads or writes
     given: bool = False  # it has input rows that may hold any existing entity
     nodes: set[int] = field(default_factory=set)  # the nodes in its input rows, if known
-    relationships: set[int] = field(default_factory=set)  # the same; it also sees their ends
+    relationships: set[int] = field(default_factory=set)  # in those rows; it sees their ends too
     deletes: bool = False  # if so, it depends on all relationships of the nodes that it sees
     mentioned: Names = field(default_factory=set)  # the labels and types in all its patterns
 

@@ -166,7 +166,7 @@ def _first_difference(first: Heap, second: Heap) -> int | None:
 
 
 def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> bool:
-    """Whether the digests or block names of two chunks prove them equal without reading them."""
+    """Whether two chunks have equal digests, or equal blocks and patches. Neither is read."""
     if first.digest is not None and first.digest == second.digest:
         return True
     one, other = first.stored, second.stored

@@ -143,7 +143,7 @@ class Visibility:
         return tuple([name for name in names if rule.may_allow(name)])
 
     def hides_among(self, types: tuple[str, ...] | None) -> bool:
-        """Whether an expansion over the result of ``self.types`` may include hidden types."""
+        """Whether an expansion over a result of ``self.types`` may find denied relationships."""
         unlisted = types is None and not self.rules.relationships.allows_all
         return unlisted or self.splits_types()
 

@@ -98,7 +98,8 @@ _ZSTANDARD = 4
 _LEVEL = 1
 _CHUNKS_PER_SECTION = 16
 _FRAME_BYTES_MAX = 8 * 1024 * 1024
-# The size of newly written frames. It is below the maximum, as a backup holds several copies.
+# The size of newly written frames. It is below the maximum, as a backup holds several copies of
+# a frame in memory.
 _FRAME_BYTES = 1024 * 1024
 
 

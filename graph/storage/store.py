@@ -109,8 +109,9 @@ class Root(SingleReads):
     def check(self, write_set: WriteSet) -> None:
         """Run the deferred checks of a transaction whose steps were applied as ``partial``.
 
-        Raises ``RequiredPropertyError`` for a missing property, and ``ConnectedNodeError`` for a
-        deleted node that still has relationships. The steps remain applied in both cases.
+        Raises ``RequiredPropertyError`` for a property that is missing or has the wrong type, and
+        ``ConnectedNodeError`` for a deleted node that still has relationships. The steps remain
+        applied in both cases.
         """
         check_connected(self)
         if self.schema.has_required:

@@ -61,7 +61,7 @@ class Translation:
     flags: int
     has_stray_brace: bool  # a "{" begins no repeat: Java refuses that, and here it is a character
     steps: float  # for one way through the pattern, times the number of its alternatives
-    repeats: int  # the number of quantifiers, each of which may end anywhere in the text
+    repeats: int  # the variable-length repeats of one atom; each may end anywhere in the text
 
     def text_chars_within(self, steps_max: int) -> float:
         """The length of text up to which a match takes at most ``steps_max``; -1 for none."""

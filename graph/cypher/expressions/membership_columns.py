@@ -112,7 +112,7 @@ class _Index:
         self._is_usable = True
         self._members = 0
         self._filter: BloomFilter | None = None  # once a list is entered
-        # The number of elements to compare directly before indexing any, which is slower.
+        # The number of elements to compare directly before indexing any, since indexing costs more.
         self.credit = 2 * int(table.sizes.sum())
 
     @property

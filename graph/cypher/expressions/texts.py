@@ -38,7 +38,8 @@ _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
 _PLACES_PER_ROW = 4_096
 # Up to this number of strings in a column, the case of each is converted only once.
 _FEW_TEXTS = 4_096
-# No code table is built for this number of first rows, unless their strings must repeat.
+# An operation builds no code table until it has seen this number of rows, unless the rows far
+# outnumber the column's distinct strings.
 _FIRST_ROWS = 4_096
 
 

@@ -23,7 +23,7 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]
 
-# The estimated bytes per row of a ``JoinTable``, between those for integer and for other keys.
+# The estimated bytes per row of a ``JoinTable``: halfway between integer keys and other keys.
 _TABLE_BYTES = 80
 
 

@@ -109,7 +109,7 @@ class _Asked(NamedTuple):
     needs: Sequence[Names]
     reader: _Reader
     is_sorted: bool  # the input is sorted, and groups must keep that order
-    is_given: bool  # the input comes from a list or procedure, whose order groups by its nodes keep
+    is_given: bool  # a list or procedure gives the input; groups by its nodes keep that order
     statistics: Statistics
 
 

@@ -135,7 +135,7 @@ class _Rule:
     def _ordered(
         self, plan: p.Plan, order: Order, *, limited: bool, extreme: bool = False
     ) -> tuple[p.Plan, int]:
-        """A plan for the same rows, and the number of leading ``order`` keys that sort it."""
+        """A plan for the same rows, and how many leading ``order`` keys sort them (maybe 0)."""
         trace = _traced(plan, order, self.statistics if limited else None)
         if trace is None or (not trace.plain and (extreme or not limited)) or has_state(plan):
             return plan, 0

@@ -39,7 +39,7 @@ TERMINATED = "Neo.ClientError.Transaction.Terminated"
 # long strings, which is why budgets must leave room.
 _OBJECT_BYTES = 64
 # A statement reports to the shared memory when its usage has changed by ``_REPORT_BYTES``, and at
-# every check once it has made ``_REPORT_CHECKS`` of them.
+# every check once it has a loan or has made ``_REPORT_CHECKS`` checks.
 _REPORT_BYTES = 1 << 20
 _REPORT_CHECKS = 8
 # Rows are not spilled while they are below both 1 / ``_SPILLED_PARTS`` of the memory limit and
@@ -124,7 +124,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
     nested_properties: bool = False
     # The workers for a parallel read (``division.py``). With None, reads run serially.
     workers: Workers | None = None
-    # The files and the disk limit for spilling. Without both, rows that exceed memory are an error.
+    # The files and the disk limit for spilling. If either is missing, rows must fit in memory.
     temporary_files: TemporaryFiles | None = None
     disk_bytes_max: int = 0
 

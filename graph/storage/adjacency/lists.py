@@ -56,8 +56,8 @@ Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids,
 # large graph.
 _FEW_ENTRIES = 6
 _BULK_ENTRIES = 512
-# Such a batch is buffered if it touches at least the first number of groups, and averages fewer
-# than the second number of entries per group.
+# Such a batch is buffered if it touches at least ``_BUFFERED_GROUPS_MIN`` groups, and averages
+# fewer than ``_BUFFERED_ENTRIES_MAX`` entries per group.
 _BUFFERED_GROUPS_MIN, _BUFFERED_ENTRIES_MAX = 64, 256
 # Above this number of a node's entries in a run, reads return views: the caller may stop early.
 LISTED_MAX = 256

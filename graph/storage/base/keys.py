@@ -54,7 +54,7 @@ _FALSE: Key = ("boolean", False)
 
 
 def key_of(value: Any) -> Key | None:
-    """The key of a property value; None for null and for NaN, which equals nothing."""
+    """The key of a property value; None if it equals nothing: null, NaN, or a list with those."""
     kind = type(value)
     if kind is str or kind is int:
         return value  # type: ignore[no-any-return]

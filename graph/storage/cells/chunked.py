@@ -92,7 +92,7 @@ PATCH_CELLS_MAX = 32
 _SCATTERED_MAX = 2_048
 # The number of single reads that take as long as one gather from a chunk.
 _READS_PER_PIECE = 8
-# The cost of copying a chunk, in gathers from it. A page table copies the chunks in heap memory.
+# A page table must copy the chunks that are in the heap. This is the cost of one copy, in gathers.
 _PIECES_PER_COPY = 16
 
 Arrays = tuple[npt.NDArray[Any], ...]

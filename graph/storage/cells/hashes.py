@@ -166,7 +166,7 @@ class StoredCodes:
         return found
 
     def _find_many(self, texts: Sequence[str]) -> list[tuple[int, int | None]]:
-        """Return (row, number) for each string whose hash is in a run; None marks a false match."""
+        """Return (row, number) for each string whose hash is in a run; None if it is absent."""
         least = _hashes(texts)
         order = np.argsort(least)
         least = least[order]

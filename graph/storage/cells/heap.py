@@ -44,7 +44,8 @@ _LARGE_BYTES = 8 * 1024
 _PACKED_AT_ONCE = 65_536
 # The interpreter lock is given up between slices of this many objects when a heap grows.
 _COPY_SLICE = 65_536
-# The number of strings that take about 50 ms to insert into a heap's dictionary.
+# ``adopt`` reinserts up to this number of later values, which takes about 50 ms for strings. It
+# may reinsert more, up to a quarter of the number that it frees.
 _ENTERED_ANEW_MAX = 100_000
 
 ObjectArray = npt.NDArray[Any]

@@ -50,7 +50,8 @@ _FREE_CHUNKS = 64
 _FREE_NAMES = 32
 # Names no longer start dense in this way once the catalog has more keys, or labels, than this.
 MANY_NAMES = 256
-# The maximum number of names in a chunk that start dense for being frequent in the whole graph.
+# A name that is frequent in the whole graph starts dense in a chunk with fewer dense names than
+# this. In other chunks it must also be frequent in the previous chunk.
 _EXPECTED_NAMES = 16
 # An array with fewer cells for each of its chunks is thin.
 _THIN_CELLS = DENSE_CELLS_MIN // 4

@@ -57,8 +57,8 @@ _PENDING_BYTES_MAX: Final = 32 * 1024
 _SEGMENT_BYTES_MAX = 4 * 2**20
 # A segment below this size is merged with any later one.
 _SEGMENT_BYTES_MIN = 4_096
-# The maximum number of new segments that stay unmerged until they reach ``_SEGMENT_BYTES_MIN``. Any
-# merge costs more than a small search.
+# Up to this number of the newest segments stay unmerged while all but their first total less than
+# ``_SEGMENT_BYTES_MIN``. Any merge costs more than a small search.
 _UNMERGED_MAX: Final = 6
 # A merge up to this size takes a millisecond or two.
 _BRIEF_MERGE_BYTES_MAX: Final = 64 * 1024

@@ -45,7 +45,8 @@ from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_
 
 __all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
 
-# The maximum patch size, in cells, of a one-chunk array, which is small enough to stay in memory.
+# The maximum patch size, in cells, of a one-chunk array that has no block yet. Such an array is
+# small enough to stay in memory.
 _LONE_CELLS_MAX = CHUNK_IDS // 2
 
 

@@ -88,7 +88,10 @@ def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
 
 
 def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
-    """Write an index's segments. An unfinished index is written to free memory, never opened."""
+    """Write an index's segments.
+
+    An index that is still being filled is written only to free memory, and is never opened.
+    """
     listing = Listing()
     listing.data(b"" if tree.filling else index.terms_version)
     for segment, live, _, sums in tree.all_parts():

@@ -244,7 +244,7 @@ def remove_entries(root: IndexReads, indexes: Sequence[Index], owner: int) -> No
             _replace_entry(root, index, owner, root.entry_key(index, owner), None)
         elif index.segmented:
             entries = root.searches[index.info.name]
-            if entries.is_due():  # refresh first: afterwards it would re-index the entity
+            if entries.is_due():  # a refresh after noting the change would index the entity again
                 entries.refreshed(root, index)
             root.searches = {**root.searches, index.info.name: entries.with_changes(owner)}
 

@@ -102,7 +102,7 @@ class ListVector(NestedVector):
             yield owners, self.table.read(self.numbers[rows], offsets, counts)
 
     def distinct(self) -> tuple[ListVector, IntArray]:
-        """Return the distinct lists of the table in use, and each row's index among them."""
+        """Return each list that the rows refer to once, and each row's index among those."""
         if self.present is None:
             numbers, places = distinct_codes(self.numbers)
             return ListVector(numbers, self.table), places

@@ -89,7 +89,7 @@ _SCANNED_NODES = 50
 # estimates must lie.
 _STARTS_MAX = 4
 _ALIKE = 10.0
-# With more starts than this, long scans with selective predicates are not considered.
+# With more starts than this, no long scan is added to the best ones for its selective predicates.
 _COMPARED_MAX = 32
 
 # A lookup with at most this estimated number of rows is treated like one by a unique key.

@@ -59,7 +59,7 @@ class PathNeeds:
 
 
 def needs_of(uses: PathUses) -> PathNeeds | None:
-    """The needs of readers that end with their consumer; None if they need the paths themselves."""
+    """The needs of the readers, the last of which is the consumer; None if they need paths."""
     consumer = uses.bare[-1]
     if uses.reads_path or not isinstance(consumer, (p.Aggregation, p.Distinct)):
         return None
