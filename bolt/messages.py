@@ -262,7 +262,7 @@ class ConnectionClosed:
 
 
 class Signal(IntEnum):
-    """The reason that ``next_event`` returns when it has no event."""
+    """Returned by ``next_event`` in place of an event, to say why there is none."""
 
     NEED_DATA = 0
     PAUSED = 1

@@ -46,16 +46,16 @@ HTTP_BODY_SECONDS_MAX = 60.0
 UPLOAD_BYTES_MAX = 64 * 2**20
 UPLOAD_PROCESS_BYTES_MAX = 2**30
 UPLOAD_SECONDS_MAX = 1800.0
-# One gateway's explicit transactions begun by HTTP. No closing connection ends these.
+# The limit on a gateway's explicit HTTP transactions, which outlive their connections.
 HTTP_TRANSACTIONS_MAX = 500
 # Answers to pings that a client does not read.
 UNREAD_PONG_BYTES_MAX = 64 * 1024
 # Bytes read from a refused request before closing, which would otherwise drop the answer.
 REFUSED_BYTES_READ = 16 * 1024
-# The number of distinct reasons for closed connections that are logged in one second.
+# The limit on distinct pairs of address and reason logged per second for closed connections.
 ENDS_LOGGED_MAX = 10
-# A stopping gateway lets its clients finish their work for at most the first duration. It waits at
-# least the second, so that active clients are told to go elsewhere.
+# A stopping gateway lets its clients finish their work for at most DRAIN_SECONDS_MAX. While clients
+# are connected, it waits at least DRAIN_SECONDS_MIN, so that active ones are told to go elsewhere.
 DRAIN_SECONDS_MAX = 5.0
 DRAIN_SECONDS_MIN = 1.0
 # Requests one gateway may have outstanding; beyond it clients hear a transient error.
@@ -91,7 +91,7 @@ GROUP_COMMIT_WRITES = 32
 COMMIT_DELAY_MS = 10
 # Write requests waiting to be executed; beyond it they are refused as overloaded.
 WAITING_WRITES_MAX = 20_000
-# The size of those requests: a client's parameters are in memory until they are executed.
+# The size limit of those requests: a client's parameters are in memory until they are executed.
 WAITING_WRITES_BYTES_MAX = 256 * 2**20
 # Requests executed in one batch: bounds the time between two looks at the queue.
 WRITE_BATCH_MAX = 512
@@ -135,7 +135,7 @@ OTHER_WRITES_SECONDS = 2.0
 APPENDS_IN_FLIGHT_MAX = 4
 # The leader's log beyond its commit index.
 UNCOMMITTED_BYTES_MAX = 256 * 2**20
-# The size of one transaction's writes, which must fit beside other uncommitted ones.
+# The size limit of one transaction's writes, which must fit beside other uncommitted ones.
 TRANSACTION_BYTES_MAX = 192 * 2**20
 # Queries and parameters that a transaction keeps, to run them again on a newer state.
 RECORDING_BYTES_MAX = 64 * 2**20
@@ -178,7 +178,7 @@ LEADER_SECONDS_MAX = 10.0
 BOOKMARK_SECONDS_MAX = 30.0
 # Memory of one query: rows held by sorting, grouping, collecting, or by the result of a write.
 QUERY_BYTES_MAX = 1 * 2**30
-# The size of one query's spill files. A sort of endless rows reaches it well before its timeout.
+# The size limit of one query's spill files. An endless sort reaches it well before its timeout.
 QUERY_DISK_BYTES_MAX = 8 * 2**30
 # A larger request is not parsed and decoded in the short lane (``execution/scheduler.py``).
 SHORT_REQUEST_BYTES_MAX = 16 * 1024
@@ -205,13 +205,14 @@ LOCK_WAITERS_MAX = 1_000
 TOUCHED_IDS_MAX = 2_000_000
 # Messages queued for the server loop. Further ones are dropped, since peers resend them.
 INBOX_MESSAGES_MAX = 10_000
-# The size of those messages. A leader may have far less in flight to one follower.
+# The size limit of those messages. A leader may have far less in flight to one follower.
 INBOX_BYTES_MAX = 64 * 2**20
 # The log in memory and on disk: a snapshot is taken at this size even if there are fewer entries
 # than log_size_snapshot_threshold.
 LOG_BYTES_MAX = 512 * 2**20
-# A starting server replays the log since its snapshot. That part is limited to this size, or to the
-# snapshot's size if that is larger: snapshots then cost the disk about as much as the log does.
+# A starting server replays the log since its snapshot, so a checkpoint is due at this log size. A
+# full snapshot waits until the log is also as large as the last snapshot: snapshots then cost the
+# disk about as much as the log does.
 LOG_REPLAYED_BYTES = 64 * 2**20
 # A witness keeps the log in memory until it has copied a snapshot, which takes time in proportion
 # to the graph's size. This bounds its memory where the graph is larger.
@@ -239,7 +240,8 @@ OPEN_DATABASES_MIN = 256
 DATABASE_IDLE_SECONDS = 10.0
 CLOSED_DATABASE_BYTES_MAX = 4 * 2**20
 # A database is busy if it has at least 1 / BUSY_DATABASE_PARTS of a full batch of writes, or of the
-# server's limit on open transactions. Other databases go first, and may use twice those limits.
+# server's limit on open transactions. Other databases go first, and are refused only at twice the
+# limits on waiting writes and open transactions.
 BUSY_DATABASE_PARTS = 8
 # How long a statement about the cluster (ADD SERVER, ...) may take.
 ADMINISTRATION_SECONDS_MAX = 60.0

@@ -16,9 +16,8 @@ _SHORT = Path("/tmp")  # noqa: S108  # callers make a folder of their own there
 def socket_directory(added_bytes: int) -> Path:
     """The temporary directory, or ``/tmp`` if that is too long for a socket.
 
-    The caller will append ``added_bytes`` to the path.
-
-    On macOS, the path of the temporary directory alone has 48 bytes.
+    The caller will append ``added_bytes`` to the path. On macOS, the path of the temporary
+    directory alone has 48 bytes.
     """
     usual = Path(tempfile.gettempdir()).absolute()
     return usual if len(os.fsencode(usual)) + added_bytes <= _PATH_BYTES_MAX else _SHORT

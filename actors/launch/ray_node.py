@@ -87,8 +87,8 @@ _COMMON = {
 }
 # A worker that is started ahead belongs to no job yet, so it could not be forked for the database.
 _WORKERS_ON_DEMAND = {"RAY_enable_worker_prestart": "0", "RAY_prestart_worker_first_driver": "0"}
-# The first two settings below cannot be disabled. The first is an unsigned number of 32 bits, in
-# seconds, and the second one of 64, in health checks at least 3 s apart: both are 68 years or more.
+# Ray cannot disable its reconnect timeout (32 bits unsigned, in seconds) or its failure threshold
+# (64 bits, in health checks at least 3 s apart). This value makes both 68 years or more.
 _NEVER = str(2**31 - 1)
 _PATIENT = {
     # After this many seconds without contact to the head, a host exits with all its servers.

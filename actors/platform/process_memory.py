@@ -113,7 +113,10 @@ class RealMemory(MeasuredMemory):
 
 
 def _malloc_trim() -> Callable[[], object] | None:
-    """The function that makes ``malloc`` release free pages; None if it does so by itself."""
+    """The function that makes ``malloc`` release free pages.
+
+    Returns None for an unknown allocator, which is left to release memory by itself.
+    """
     library = ctypes.CDLL(None)
     if hasattr(library, "mallctl"):
         return partial(library.mallctl, _PURGE_ALL, None, None, None, ctypes.c_size_t(0))

@@ -27,8 +27,7 @@ POLL_SECONDS = 1.0
 
 
 def worker_addresses(config: Mapping[str, Any], report: Callable[[str], None]) -> tuple[str, ...]:
-    """The internal addresses of all workers that ``config`` asks for (``min_workers`` of each
-    type).
+    """The internal addresses of the workers in ``config`` (``min_workers`` of each type).
 
     Args:
         config: what ``ray up`` leaves on the head.

@@ -1,4 +1,4 @@
-"""Completes names from the schema, functions, keywords, parameters.
+"""Completes the schema's names, as well as functions, keywords and parameters.
 
 The character before the word decides: ``:`` wants a label or type, ``.`` a property, ``$`` a
 parameter, ``CALL`` a procedure, ``:use`` a database or branch, ``BRANCH`` a branch.

@@ -62,7 +62,8 @@ _ON_ELEMENTS: Final = (
     (_P.SET_PROPERTY, "SET", "UPDATE"),
     (_P.DELETE, "DELETE", "DELETE"),
 )
-# Our label privileges apply to all visible nodes, so they require these permissions on all labels.
+# Our label privileges apply to all visible nodes, so they require these permissions on all labels,
+# without an exception for any label.
 _ON_LABELS: Final = (
     (_P.SET_LABEL, "SET", {"UPDATE", "CREATE"}),
     (_P.REMOVE_LABEL, "REMOVE", {"UPDATE", "DELETE"}),

@@ -289,7 +289,7 @@ def _encode_summary(
     has_bookmark: bool,
     more: dict[str, Any] | None,
 ) -> bytes:
-    """Encode a summary's prefix, which ends before the bookmark's value, or else the time's."""
+    """Encode a summary up to its bookmark's value or, without a bookmark, its time's value."""
     # Memgraph's C client reads has_more without looking whether it is there.
     metadata: dict[str, Any] = {"type": query_type, "db": database, "has_more": False}
     if counts is not None and any(counts):

@@ -72,7 +72,8 @@ class _Admitted(NamedTuple):
 
     users: Users
     directory: Directory | None  # as of the same log index
-    # Maps the requester and the need to the database's record. Altering a database replaces that.
+    # Maps a passed check (requester and need) to the database's record. Altering the database
+    # replaces its record, which invalidates the entry.
     passed: dict[tuple[Any, ...], DatabaseRecord | None]
 
     def allowed_to(self, user: User, database: DatabaseRecord | None) -> Allowed:

@@ -36,8 +36,8 @@ __all__ = ["FirstHandleEndpoint"]
 Answer = dict[str, Any]
 _DIALECT = dialect_number(HANDLE_DIALECT)
 _PACKER = Packer()
-# No server has more open transactions and cursors. The oldest are forgotten, since a handle may
-# just vanish.
+# Matches a server's limits on open transactions and cursors. Beyond it, the oldest are forgotten,
+# since a handle may vanish without closing them.
 _OPEN_MAX = limits.TRANSACTIONS_MAX + limits.CURSORS_MAX
 
 

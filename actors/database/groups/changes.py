@@ -80,8 +80,7 @@ class Members(Struct, frozen=True):
     last_used_id: int = 0  # 0 while no log entry has the members
 
     def correction(self, group: GroupRecord) -> ChangeHosts | None:
-        """The change that updates a running group's record, or None. Joining servers stay
-        listed."""
+        """The update for a running group's record, or None. Joining servers stay listed."""
         left_out = self.witnesses if group.number == FIRST_GROUP else ()
         wanted = {one: address for one, address in self.addresses.items() if one not in left_out}
         listed = [one for one in group.servers if one not in group.joining]

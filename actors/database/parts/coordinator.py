@@ -79,8 +79,7 @@ class Poll:
         return age
 
     def wait(self, seconds_max: float) -> None:
-        """Wait until all helpers have accepted or declined. Only answers can arrive at this
-        point."""
+        """Wait until all helpers have accepted or declined. No other notes can arrive yet."""
         while not self._is_complete() and self.age_seconds < seconds_max:
             self.repeat(REPEAT_SECONDS / 4)
             with suppress(Empty):

@@ -75,8 +75,7 @@ class Helper:
         return bool(self._reads)
 
     def on_hold(self, sender: Address, hold: Hold, *, is_own: bool) -> None:
-        """Answer a ``Hold``. With ``is_own``, this process coordinates the read and takes no
-        parts."""
+        """Answer a ``Hold``. With ``is_own``, this process coordinates, and is sent no parts."""
         views, now = self.views(), self._runtime.clock()
         if self._threads.count and not hold.index:
             self.in_lane(lambda: self._tell(sender, hold, views.watch(hold.database), 0))

@@ -27,7 +27,10 @@ OWN, EVERY = 0, -1
 
 
 class Address(NamedTuple):
-    """A process's address. ``OWN`` means the sender's server, or as a reader the server itself."""
+    """A process's address.
+
+    As ``server``, ``OWN`` means the sender's server. As ``reader``, it means the server process.
+    """
 
     server: int
     reader: int

@@ -151,7 +151,7 @@ class Reclaimer:
         self._thread.lane.submit(partial(self._compact, thorough=bool(self._freeing)))
 
     def _after_snapshot(self) -> None:
-        """Release the memory that a snapshot freed and, if embedded, the pages that a load read.
+        """Release the memory that a snapshot freed and, in a user's program, a load's pages.
 
         The merges of a load read many mapped blocks once, which are garbage afterwards.
         """

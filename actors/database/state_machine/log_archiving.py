@@ -81,7 +81,7 @@ class LogArchiving:
         except (GraphError, BoltError) as error:
             executor.fail(context, error)
             return
-        # An archive that is ahead of this log has another cluster's, as the answer will show it.
+        # An archive that is ahead of this log belongs to another cluster. The answer tells it so.
         if 0 < index <= replica.applied_index:
             self._note(LogArchived(index, time_ms))
             self._reported_index = index

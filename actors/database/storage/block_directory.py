@@ -96,8 +96,10 @@ class BlockDirectory:
             return any(number not in self.base.files for number in self._open)
 
     def room_bytes(self) -> int:
-        """The bytes that a checkpoint may write. If it frees space, it may use most of the
-        reserve."""
+        """The bytes that a checkpoint may still write.
+
+        A checkpoint that frees space may use most of the disk's reserve.
+        """
         parts = 8 if self.frees_space else 2
         return self._disk.free_bytes() - limits.DISK_FREE_BYTES_MIN // parts
 

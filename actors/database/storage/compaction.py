@@ -50,8 +50,8 @@ KEPT_PART = 10
 # Servers stagger their first snapshots in ``PHASES`` steps of threshold / ``PHASE_PARTS`` entries.
 PHASES = 4
 PHASE_PARTS = 8
-# A checkpoint is due when writes have used ``COST_TIMES`` the last checkpoint's duration in
-# processor time, clamped to these two bounds.
+# A checkpoint is due when the writes' processor time reaches ``COST_TIMES`` times the last
+# checkpoint's duration (without pauses), clamped to these two bounds.
 REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 30.0
 COST_TIMES = 10
 BURST_ENTRIES, BURST_SECONDS = 100, 15.0

@@ -59,7 +59,7 @@ __all__ = ["NOT_OPEN", "Options", "QueryRunner", "Session", "retry_pauses"]
 
 # The timeout for reconnecting to a lost database. It allows for a restart of all servers.
 RECONNECT_SECONDS_MAX = 60.0
-# The attempts that a request gets even after that timeout, which a long query may have used up.
+# The minimum number of attempts, regardless of that timeout, which a long query may use up.
 LOSSES_MIN = 3
 RESEND_PAUSE_SECONDS = 0.05
 

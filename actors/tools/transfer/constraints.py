@@ -102,8 +102,9 @@ def read_constraints(database: Database) -> list[Constraint]:
 
 
 def checkable_constraints(database: Database) -> list[Constraint]:
-    """The constraints that can be checked on the rows alone. Before-triggers rule out existence and
-    type checks, because they may still set or convert a property.
+    """The constraints that can be checked on the rows alone.
+
+    Existence and type checks are omitted if a trigger may still set or convert a property.
     """
     found = read_constraints(database)
     if any(one.is_required or one.types for one in found) and _may_have_triggers(database):

@@ -64,7 +64,7 @@ class Caller:
         return [group for group in sorted(routers) if not group or routers[group].view.servers]
 
     def in_any_group(self) -> Caller:
-        """A caller for shared state, such as users. It asks the first group that has a leader."""
+        """A caller for shared state, such as users, in the lowest-numbered group that serves."""
         return self.in_group(self.router.locator.by_health()[0].group)
 
     def own_or_member(self) -> int:

@@ -45,7 +45,7 @@ _NOT_FOUND: Final = codes.DATABASE_NOT_FOUND.encode()
 
 
 class Locator:
-    """State shared by a gateway's deliveries. ``delivery_of`` gets or creates a group's one."""
+    """State shared by a gateway's deliveries. ``delivery_of`` gets or creates one by group."""
 
     def __init__(self, delivery_of: Callable[[int], Delivery]) -> None:
         self.delivery_of = delivery_of

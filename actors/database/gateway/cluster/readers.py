@@ -17,7 +17,7 @@ from rayft.actors.database.statements.keywords import may_write
 
 __all__ = ["ReaderChannel", "ReaderPlace", "Readers", "opening_of"]
 
-# A reader gets further small statements while it has fewer pending requests of this gateway.
+# A reader gets further small statements until this many of the gateway's requests are pending.
 FILLED = 64
 # Replaces ``FILLED`` for a reader that is short of processor time.
 FILLED_IF_BUSY = 4

@@ -132,7 +132,10 @@ class Space:
         return clean | punched
 
     def empty_files(self, dead_part: float, kept: Iterable[int] = ()) -> Job[frozenset[int]]:
-        """Empty the files whose dead fraction exceeds ``dead_part``; return those that remain."""
+        """Empty the files whose dead fraction exceeds ``dead_part``.
+
+        Returns the files that could not be emptied for lack of disk space.
+        """
         blocks, manifest = self._blocks, self._blocks.base.manifest
         sizes = manifest.lengths.items()
         left = frozenset(n for n, size in sizes if size - manifest.used[n] > dead_part * size)

@@ -42,7 +42,7 @@ from rayft.graph.storage.cdc.change_log import OFF
 __all__ = ["Intake"]
 
 # The maximum number of attempts to build an index or constraint on a fork, after which it is built
-# on the head. An attempt usually fails because a concurrent write breaks the constraint.
+# on the head. The usual cause of a failed attempt is a write that breaks the constraint.
 SCHEMA_ATTEMPTS_MAX = 3
 # The maximum number of retries of a conflicting COMMIT. Each moves the transaction to a newer
 # state, and takes its locks again.

@@ -74,7 +74,7 @@ class Writer:
         self.long_writes = LongWrites(
             executor, host.submit, Runner(executor, self.firer), lambda: replica.format
         )
-        self._released = 0  # the number of writes at the front of ``waiting`` that were held
+        self._released = 0  # how many writes at the front of ``waiting`` a long write had held
         self._busy: Collection[Database] = ()  # databases with a large share of the last batch
         self._ahead = 0  # the number of writes at the front that overtook the busy databases
         self._directory_version = 0  # of the last proposal that changes the directory
