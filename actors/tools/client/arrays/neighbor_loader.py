@@ -11,6 +11,7 @@ import numpy as np
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.frame import FrameError
 from rayft.actors.tools.data_frames.subgraphs import Subgraph
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.feature_arrays import Array
 
 __all__ = ["NeighborLoader", "Numbering", "seed_nodes"]
@@ -48,7 +49,7 @@ def seed_nodes(input_nodes: Any, node_ids: Array) -> tuple[Array, Array]:
             f"input_nodes must be a mask of {count:,} Booleans, or row numbers below {count:,}."
             " To convert values of id(n), use sampler.node_ids().searchsorted(ids)"
         )
-    if len(np.unique(chosen)) < len(chosen):
+    if len(distinct(chosen)) < len(chosen):
         raise ValueError("input_nodes has a node twice, but a sample starts at different nodes")
     return node_ids[chosen.astype(np.int64)], np.arange(len(chosen))
 

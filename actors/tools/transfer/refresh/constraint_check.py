@@ -16,6 +16,7 @@ from rayft.actors.tools.transfer.constraints import Constraint, checkable_constr
 from rayft.actors.tools.transfer.mapping.model import TableMapping
 from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Rows
 from rayft.actors.tools.transfer.refresh.stored import Stored, joined_ids, read_pages
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["check_constraints"]
@@ -105,7 +106,7 @@ class _ConstraintCheck:
             members = Stored(self._database, constraint.owner, of_nodes=constraint.of_nodes).ids
             ids = ids[np.isin(ids, members)]
         gained = self._difference.gained_labels if constraint.of_nodes else {}
-        return np.union1d(ids, gained.get(constraint.owner, ids))
+        return distinct(np.concatenate((ids, gained.get(constraint.owner, ids))))
 
     def _duplicates(self, values: dict[int, list[Any]], leaving: set[int]) -> Iterator[list[Any]]:
         """Yield the values that two entities would have, and record those that change hands."""

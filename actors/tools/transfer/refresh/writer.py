@@ -25,6 +25,7 @@ from rayft.actors.tools.transfer.unfinished import DELETE_NODES, DELETE_RELATION
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import LimitError
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
@@ -90,7 +91,7 @@ class DifferenceWriter:
                 changes.extend(_updates(rows, np.flatnonzero(np.isin(rows.ids, together))))
             return changes
 
-        for _, data in _batches(np.unique(components), exchanges):
+        for _, data in _batches(distinct(components), exchanges):
             self._write(_MERGE, rows=data)
         for rows in groups:
             changed = rows.changed
