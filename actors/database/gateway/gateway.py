@@ -19,7 +19,6 @@ from typing import Any
 
 from ray.exceptions import ActorUnavailableError
 
-from rayft.actors.database.gateway.cluster.heartbeats import Heartbeats
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 # isort: split
@@ -37,6 +36,7 @@ from rayft.actors.database.gateway.cluster.client import (
     connections_of,
     metadata_of,
 )
+from rayft.actors.database.gateway.cluster.heartbeats import Heartbeats
 from rayft.actors.database.gateway.cluster.moving import keep_moving
 from rayft.actors.database.gateway.cluster.publishing import keep_publishing
 from rayft.actors.database.gateway.cluster.router import Router
