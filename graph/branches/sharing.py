@@ -59,7 +59,7 @@ def unfilled_index(root: Root, info: IndexInfo) -> Index:
 def own_bytes(base: Root, root: Root) -> int:
     """The bytes of the chunks and adjacency lists that ``root`` has, and ``base`` has not.
 
-    Mapped files do not count, and neither do the heaps and vector indexes that both write to.
+    Mapped files do not count, and neither do the heaps that both write to.
     No stored block is read.
     """
     size = _array_bytes(base.alive, root.alive) + _array_bytes(base.table, root.table)

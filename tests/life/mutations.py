@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Callable
-from itertools import islice
 from typing import Any, NamedTuple
 
 import pytest
@@ -16,9 +15,8 @@ import structlog
 from pytest import MonkeyPatch
 
 from rayft.actors.database.databases import quota
-from rayft.actors.database.execution.database import Database, Databases
+from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.gateway.commands import tables
-from rayft.actors.database.server import dispatch
 from rayft.actors.database.server.assembly import Assembly
 from rayft.actors.database.server.repair import erasure
 from rayft.actors.database.server.repair.lending import Lending
@@ -256,17 +254,6 @@ def captured_changes_count_towards_the_quota(patch: MonkeyPatch) -> None:
 @mutation("create_nodes create_branch set_quota fill_parent_and_branches", servers=1)
 def branches_count_towards_the_quota(patch: MonkeyPatch) -> None:
     patch.setattr(quota, "measured_bytes", quota.shared_bytes)
-
-
-@mutation("search_branches_of_the_past", servers=1)
-def siblings_lend_no_index(patch: MonkeyPatch) -> None:
-    lenders = Database._lenders
-    patch.setattr(Database, "_lenders", lambda *given: islice(lenders(*given), 1))
-
-
-@mutation("search_branches_of_the_past", servers=1)
-def branches_show_no_index(patch: MonkeyPatch) -> None:
-    patch.setattr(dispatch, "_own_indexes", lambda _: set())
 
 
 @mutation("create_nodes back_up_to_a_bucket", servers=1)

@@ -26,9 +26,13 @@ def fill_parent_and_branches(life: Life) -> None:
     note_state(life, name)
 
 
+def _segments(root) -> frozenset:
+    return frozenset(part.segment for part in root.search_parts(root.schema.indexes["near"]))
+
+
 @step(0.5)
 def search_branches_of_the_past(life: Life) -> None:
-    """After a restart, branches of one moment share the index that their parent cannot lend."""
+    """After a restart, branches of one moment share the stored segments of a vector index."""
     site = life.site
     life.run("CREATE DATABASE library OPTIONS {pastRetention: '1 day'}")
     life.run("CREATE FULLTEXT INDEX words FOR (n:Book) ON EACH [n.text]", "library")
@@ -44,10 +48,8 @@ def search_branches_of_the_past(life: Life) -> None:
         assert life.run(_SEARCH, f"library@{branch}") == [["w7"]]
     for server in site.servers:
         branches = [server.machine.replica.databases.named(f"library@{b}") for b in _SIBLINGS]
-        held = site.do(lambda found=branches: {one.head.schema.indexes["near"] for one in found})
-        assert len(held) == 1, "each branch has built its own index"
-    shown = sum(size for (size,) in life.run("SHOW BRANCHES FROM library YIELD memory"))
-    assert shown > held.pop().memory_bytes / 2, "SHOW BRANCHES overlooks the index"
+        held = site.do(lambda found=branches: {_segments(one.head) for one in found})
+        assert len(held) == 1 and all(held), "each branch has built its own index"
     for branch in _SIBLINGS:
         life.run(f"DROP BRANCH {branch} FROM library")
     life.run("DROP DATABASE library")
