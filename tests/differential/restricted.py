@@ -395,16 +395,22 @@ def _random_transactions(random: Random, procedures: Sequence[str]) -> Iterator[
 
 
 def check_seed(
-    seed: int, procedures: Sequence[str] = (), given_texts: Sequence[list[str]] = ()
+    seed: int,
+    procedures: Sequence[str] = (),
+    given_texts: Sequence[list[str]] = (),
+    *,
+    conditions: bool = True,
 ) -> Counter[str]:
     """Compare random or given transactions, or calls of ``procedures``; count the kinds of cases.
+
+    With ``conditions``, every third seed also has privileges that depend on a property's value.
 
     Raises:
         Difference: the restricted user gets something else than the administrator.
     """
     random = Random(seed)
     bare, grants = _random_graph(random), _random_grants(random)
-    if seed % 3 == 2:
+    if conditions and seed % 3 == 2:
         grants = _with_conditions(grants, random)
     restrictions = _restrictions(grants)
     engine, other = Engine(), Engine()

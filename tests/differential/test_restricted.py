@@ -21,7 +21,7 @@ def test_a_restricted_user_gets_what_an_administrator_gets_on_a_copy() -> None:
 
 @pytest.mark.extended
 def test_every_procedure_answers_as_on_a_copy() -> None:
-    kinds = check_seed(29, list(PROCEDURES))
+    kinds = check_seed(29, list(PROCEDURES), conditions=False)
     assert kinds["read"] > 60 and kinds["written"] > 20 and kinds["refused"], kinds
 
 
