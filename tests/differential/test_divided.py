@@ -13,12 +13,11 @@ from rayft.graph.cypher.functions import aggregates
 from rayft.graph.cypher.rules import division
 from rayft.graph.cypher.statements import division as choice
 from rayft.graph.engine import QueryLimits, Transaction
-from rayft.graph.privileges import Restrictions, privileges
 from rayft.graph.storage.store import Root
 from tests.differential.compare import _INDEXES, _NOW, Difference, Way, _engine_of
 from tests.differential.counted import _changed, _Maker, _named, _random_graph
 from tests.differential.divided import PARALLEL, ShuffledWorkers
-from tests.differential.restricted import _random_grants
+from tests.differential.restricted import _random_grants, _restrictions
 
 pytestmark = pytest.mark.extended
 
@@ -47,12 +46,6 @@ def _statement(random):
     return text + tail * is_exact
 
 
-def _restrictions(random):
-    grants = _random_grants(random)
-    given = [privileges(a, labels=b, types=c, keys=d, denied=e) for a, b, c, d, e in grants]
-    return Restrictions(frozenset().union(*given))
-
-
 def _answer(engine, root, text, limits):
     transaction = Transaction(
         engine, root, None, now=_NOW, random=Random(0), read_only=True, limits=limits
@@ -71,7 +64,8 @@ def check_seed(seed):
         way = random.choice(WAYS)
         root, limits = roots[way.indexes], QueryLimits(chunk_rows=way.chunk_rows)
         if random.random() < 0.3:
-            limits = QueryLimits(chunk_rows=way.chunk_rows, restrictions=_restrictions(random))
+            restrictions = _restrictions(_random_grants(random))
+            limits = QueryLimits(chunk_rows=way.chunk_rows, restrictions=restrictions)
         with _engine_of(way, seed) as engine:
             whole, _ = _answer(engine, root, text, limits)
             asked = f"{PARALLEL}PROFILE {text}"
