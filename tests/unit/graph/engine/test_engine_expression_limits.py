@@ -265,7 +265,8 @@ def test_generated_code_keeps_the_limits(subject, monkeypatch):
 def test_every_kind_of_expression_is_tried():
     items = parse("RETURN " + ", ".join(OPERATORS)).parts[0].clauses[0].projection.items
     tried = {type(node) for item in items for node in walk(item.expression)}
-    assert set(_COMPILERS) - tried == set()
+    # No text parses to a Fallback: the binder makes it of two other expressions.
+    assert {kind.__name__ for kind in set(_COMPILERS) - tried} == {"Fallback"}
 
 
 @pytest.mark.parametrize(
