@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.manual.commands_page import commands_page
 from tests.manual.errors_page import errors_page
+from tests.manual.performance_chart import write_chart
 from tests.manual.python_page import python_page
 
 FOLDER = Path(__file__).parents[2] / "docs" / "reference"
@@ -26,3 +27,4 @@ def generate(name: str) -> str:
 if __name__ == "__main__":
     for page in PAGES:
         (FOLDER / page).write_text(generate(page), "utf-8")
+    write_chart()
