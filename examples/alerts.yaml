@@ -14,6 +14,12 @@ groups:
         annotations:
           summary: No server leads, so nothing can be written.
           description: A majority of the servers must be up. See rayft status.
+      # The warning fires at the first evaluation, so an election or CREATE GROUP can cause it, too.
+      - alert: RayftGroupHasNoLeader
+        expr: max by (job, namespace, cluster, rayft_group) (rayft_group_has_leader) == 0
+        labels: { severity: warning }
+        annotations:
+          summary: No server leads group {{ $labels.rayft_group }} at the moment.
       - alert: RayftGroupHasNoLeader
         expr: max by (job, namespace, cluster, rayft_group) (rayft_group_has_leader) == 0
         for: 30s

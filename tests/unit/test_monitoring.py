@@ -75,6 +75,7 @@ CASES = [
         | in_group(1, gauges("a", group_has_leader="0x30")),
         ["a"],
     ),
+    ("RayftGroupHasNoLeader", in_group(1, gauges("a", group_has_leader="1x19 0")), ["a"]),
     ("RayftCannotLoseAnotherServer", cluster("a", "VVV"), []),
     ("RayftCannotLoseAnotherServer", cluster("a", "VVv"), ["a"]),
     ("RayftCannotLoseAnotherServer", cluster("a", "VVvRRR"), ["a"]),
