@@ -72,7 +72,7 @@ from rayft.bolt.states import (
     INTERRUPTIBLE,
     ROWS_BY_TAG,
     States,
-    Transition,
+    StateTransition,
     initial,
 )
 from rayft.bolt.versions import COLUMNS_PATCH, PREFERENCE, PROTOCOLS, Dialect, Protocol
@@ -104,7 +104,7 @@ class ServerConnection:
         self._clean = True
         self._violation: RemoteProtocolError | None = None
         self._in_flight: Handshake | Request | IgnoredRequest | InvalidRequest | None = None
-        self._row: Transition | None = None
+        self._row: StateTransition | None = None
         self._streams: set[int] = set()
         self._last_qid = -1
 
@@ -427,7 +427,7 @@ class ServerConnection:
         """Whether a queued RESET allows ignoring this request in the current state."""
         return self._resets > 0 and self._state in INTERRUPTIBLE and not isinstance(asked, Reset)
 
-    def _succeed(self, asked: Request, response: Success, row: Transition) -> bytes:
+    def _succeed(self, asked: Request, response: Success, row: StateTransition) -> bytes:
         metadata = response.metadata
         has_more = metadata.get("has_more") is True
         if has_more and row.more is None:

@@ -68,7 +68,7 @@ _FLOAT_MARKERS = bytes((_FLOAT,)) * _FLOATS
 _read_floats = Struct(">" + _FLOATS * "xd").unpack_from
 
 
-class _Reading:
+class _UnpackState:
     """The state of one recursive call of ``unpack`` or ``skip``."""
 
     __slots__ = ("elements", "elements_max", "end", "hook")
@@ -103,7 +103,7 @@ def unpack(
     propagate. Raises ``PackStreamError``.
     """
     try:
-        return _unpack(data, start, limits.depth_max, _Reading(len(data), limits, hook))
+        return _unpack(data, start, limits.depth_max, _UnpackState(len(data), limits, hook))
     except (IndexError, StructError):
         raise CutShortError("a value is cut short") from None
     except UnicodeDecodeError as error:
@@ -118,7 +118,7 @@ def unpack_message(
     The field numbered ``raw_field`` (from 0) is checked and given as bytes. Raises
     ``PackStreamError``, also if anything follows the structure.
     """
-    reading = _Reading(len(data), limits, None)
+    reading = _UnpackState(len(data), limits, None)
     depth = limits.depth_max
     fields: list[Any] = []
     try:
@@ -169,7 +169,7 @@ def unpack_run(data: bytes, limits: Limits = AUTHENTICATED) -> list[Any] | None:
         count = data[stop] - 0xA0
         if not 0 <= count < 16:
             return None
-        reading = _Reading(len(data), limits, None)
+        reading = _UnpackState(len(data), limits, None)
         reading.elements -= 3  # the message's fields
         at = _skip_entries(data, stop + 1, count, limits.depth_max - 1, reading)
         last = data[at:]
@@ -189,7 +189,7 @@ def unpack_run(data: bytes, limits: Limits = AUTHENTICATED) -> list[Any] | None:
 
 def skip(data: bytes, start: int = 0, limits: Limits = AUTHENTICATED) -> int:
     """Check one value at ``start`` and return the offset behind it. Raises ``PackStreamError``."""
-    reading = _Reading(len(data), limits, None)
+    reading = _UnpackState(len(data), limits, None)
     try:
         stop = _skip(data, start, limits.depth_max, reading)
     except IndexError:
@@ -201,7 +201,7 @@ def skip(data: bytes, start: int = 0, limits: Limits = AUTHENTICATED) -> int:
     return stop
 
 
-def _unpack(data: bytes, at: int, depth: int, reading: _Reading) -> tuple[Any, int]:
+def _unpack(data: bytes, at: int, depth: int, reading: _UnpackState) -> tuple[Any, int]:
     marker = data[at]
     if marker < 0x80:
         return marker, at + 1
@@ -225,7 +225,7 @@ def _unpack(data: bytes, at: int, depth: int, reading: _Reading) -> tuple[Any, i
 
 
 def _unpack_marked(
-    data: bytes, at: int, marker: int, depth: int, reading: _Reading
+    data: bytes, at: int, marker: int, depth: int, reading: _UnpackState
 ) -> tuple[Any, int]:
     """Read a value other than a number whose marker is between C0 and EF."""
     if marker in _STRINGS or marker in _BYTES:
@@ -276,7 +276,7 @@ def _sized(data: bytes, at: int, marker: int, end: int) -> tuple[int, int]:
 
 
 def _unpack_list(
-    data: bytes, at: int, count: int, depth: int, reading: _Reading
+    data: bytes, at: int, count: int, depth: int, reading: _UnpackState
 ) -> tuple[list[Any], int]:
     reading.take(count, count, at, depth)
     items: list[Any] = []
@@ -298,7 +298,7 @@ def _unpack_list(
 
 
 def _unpack_map(
-    data: bytes, at: int, count: int, depth: int, reading: _Reading
+    data: bytes, at: int, count: int, depth: int, reading: _UnpackState
 ) -> tuple[dict[str, Any], int]:
     """Read a map. A repeated key takes its last value, as it does in drivers."""
     reading.take(count, 2 * count, at, depth)
@@ -325,7 +325,7 @@ def _unpack_map(
 
 
 def _unpack_structure(
-    data: bytes, at: int, count: int, depth: int, reading: _Reading
+    data: bytes, at: int, count: int, depth: int, reading: _UnpackState
 ) -> tuple[Any, int]:
     reading.take(count, count + 1, at, depth)
     tag = data[at]
@@ -348,7 +348,7 @@ _FIXED = bytes(
 )
 
 
-def _skip(data: bytes, at: int, depth: int, reading: _Reading) -> int:
+def _skip(data: bytes, at: int, depth: int, reading: _UnpackState) -> int:
     """Step over a value. It may overshoot the end, which the next read or ``skip`` notices."""
     marker = data[at]
     length = _FIXED[marker]
@@ -381,7 +381,7 @@ def _skip(data: bytes, at: int, depth: int, reading: _Reading) -> int:
     return at
 
 
-def _skip_entries(data: bytes, at: int, count: int, depth: int, reading: _Reading) -> int:
+def _skip_entries(data: bytes, at: int, count: int, depth: int, reading: _UnpackState) -> int:
     reading.take(count, 2 * count, at, depth)
     end = reading.end
     below = depth - 1

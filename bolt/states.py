@@ -44,8 +44,8 @@ __all__ = [
     "IGNORING",
     "INTERRUPTIBLE",
     "ROWS_BY_TAG",
+    "StateTransition",
     "States",
-    "Transition",
     "initial",
 ]
 
@@ -75,7 +75,7 @@ _R = RequestTag
 
 
 @dataclass(frozen=True, slots=True)
-class Transition:
+class StateTransition:
     """The states after a request. ``more`` is None for requests without ``has_more``."""
 
     success: States
@@ -83,35 +83,37 @@ class Transition:
     more: States | None = None
 
 
-_TABLE: Mapping[tuple[States, RequestTag], Transition] = MappingProxyType(
+_TABLE: Mapping[tuple[States, RequestTag], StateTransition] = MappingProxyType(
     {
-        (_S.CONNECTED, _R.HELLO): Transition(_S.READY, _S.DEFUNCT),
-        (_S.NEGOTIATION, _R.HELLO): Transition(_S.AUTHENTICATION, _S.DEFUNCT),
-        (_S.AUTHENTICATION, _R.LOGON): Transition(_S.READY, _S.DEFUNCT),
-        (_S.READY, _R.LOGOFF): Transition(_S.AUTHENTICATION, _S.FAILED),
-        (_S.READY, _R.RUN): Transition(_S.STREAMING, _S.FAILED),
-        (_S.READY, _R.BEGIN): Transition(_S.TX_READY, _S.FAILED),
-        (_S.READY, _R.ROUTE): Transition(_S.READY, _S.FAILED),
-        (_S.READY, _R.TELEMETRY): Transition(_S.READY, _S.FAILED),
-        (_S.STREAMING, _R.PULL): Transition(_S.READY, _S.FAILED, more=_S.STREAMING),
-        (_S.STREAMING, _R.DISCARD): Transition(_S.READY, _S.FAILED, more=_S.STREAMING),
-        (_S.TX_READY, _R.RUN): Transition(_S.TX_STREAMING, _S.FAILED),
+        (_S.CONNECTED, _R.HELLO): StateTransition(_S.READY, _S.DEFUNCT),
+        (_S.NEGOTIATION, _R.HELLO): StateTransition(_S.AUTHENTICATION, _S.DEFUNCT),
+        (_S.AUTHENTICATION, _R.LOGON): StateTransition(_S.READY, _S.DEFUNCT),
+        (_S.READY, _R.LOGOFF): StateTransition(_S.AUTHENTICATION, _S.FAILED),
+        (_S.READY, _R.RUN): StateTransition(_S.STREAMING, _S.FAILED),
+        (_S.READY, _R.BEGIN): StateTransition(_S.TX_READY, _S.FAILED),
+        (_S.READY, _R.ROUTE): StateTransition(_S.READY, _S.FAILED),
+        (_S.READY, _R.TELEMETRY): StateTransition(_S.READY, _S.FAILED),
+        (_S.STREAMING, _R.PULL): StateTransition(_S.READY, _S.FAILED, more=_S.STREAMING),
+        (_S.STREAMING, _R.DISCARD): StateTransition(_S.READY, _S.FAILED, more=_S.STREAMING),
+        (_S.TX_READY, _R.RUN): StateTransition(_S.TX_STREAMING, _S.FAILED),
         # There is no open result, which is an error of the request's, as in Neo4j.
-        (_S.TX_READY, _R.PULL): Transition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
-        (_S.TX_READY, _R.DISCARD): Transition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
-        (_S.TX_READY, _R.COMMIT): Transition(_S.READY, _S.FAILED),
-        (_S.TX_READY, _R.ROLLBACK): Transition(_S.READY, _S.FAILED),
-        (_S.TX_STREAMING, _R.COMMIT): Transition(_S.READY, _S.FAILED),
-        (_S.TX_STREAMING, _R.ROLLBACK): Transition(_S.READY, _S.FAILED),
-        (_S.TX_STREAMING, _R.RUN): Transition(_S.TX_STREAMING, _S.FAILED),
-        (_S.TX_STREAMING, _R.PULL): Transition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
-        (_S.TX_STREAMING, _R.DISCARD): Transition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
-        (_S.INTERRUPTED, _R.RESET): Transition(_S.READY, _S.DEFUNCT),
+        (_S.TX_READY, _R.PULL): StateTransition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
+        (_S.TX_READY, _R.DISCARD): StateTransition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
+        (_S.TX_READY, _R.COMMIT): StateTransition(_S.READY, _S.FAILED),
+        (_S.TX_READY, _R.ROLLBACK): StateTransition(_S.READY, _S.FAILED),
+        (_S.TX_STREAMING, _R.COMMIT): StateTransition(_S.READY, _S.FAILED),
+        (_S.TX_STREAMING, _R.ROLLBACK): StateTransition(_S.READY, _S.FAILED),
+        (_S.TX_STREAMING, _R.RUN): StateTransition(_S.TX_STREAMING, _S.FAILED),
+        (_S.TX_STREAMING, _R.PULL): StateTransition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
+        (_S.TX_STREAMING, _R.DISCARD): StateTransition(
+            _S.TX_READY, _S.FAILED, more=_S.TX_STREAMING
+        ),
+        (_S.INTERRUPTED, _R.RESET): StateTransition(_S.READY, _S.DEFUNCT),
     }
 )
 
 # The transitions indexed by state, and then by a message's tag byte.
-ROWS_BY_TAG: Mapping[States, dict[bytes, Transition]] = {
+ROWS_BY_TAG: Mapping[States, dict[bytes, StateTransition]] = {
     state: {bytes((tag,)): row for (start, tag), row in _TABLE.items() if start is state}
     for state in States
 }

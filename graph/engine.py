@@ -38,9 +38,9 @@ from rayft.graph.cypher.statements.prepared import Prepared, Shape
 from rayft.graph.cypher.syntax import Mode, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import CypherError, CypherSemanticError
-from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
+from rayft.graph.in_transactions import BatchedStatement, BatchStep, pieces_of
 from rayft.graph.lazy_mapping import LazyMapping
-from rayft.graph.library.apoc.periodic import Reader, Unfolded, has_periodic_call, unfold
+from rayft.graph.library.apoc.periodic import StatementReader, Unfolded, has_periodic_call, unfold
 from rayft.graph.library.procedures.load_csv import NO_FILES
 from rayft.graph.library.procedures.show import procedure_name, show_query
 from rayft.graph.result import Result
@@ -50,12 +50,12 @@ from rayft.graph.transaction import Transaction
 
 __all__ = [
     "KEPT_CHARS_MAX",
+    "BatchStep",
     "BatchedStatement",
     "Engine",
     "Prepared",
     "QueryLimits",
     "Result",
-    "Step",
     "Transaction",
 ]
 
@@ -209,7 +209,7 @@ class Engine:
     def _unfold(self, call: Sequence[Any], context: Context) -> tuple[Shape, Unfolded]:
         """The statement that a periodic call means; ``call`` is its name and its arguments."""
         check = partial(analyse, functions=self._functions, procedures=self._signatures)
-        unfolded = unfold(call, Reader(lambda query: check(query).columns, self.memgraph))
+        unfolded = unfold(call, StatementReader(lambda query: check(query).columns, self.memgraph))
         analysed = check(unfolded.query)
         for name in analysed.calls:  # now, so that no batch is committed before the refusal
             context.budget.require(self._procedures[name].right, name)

@@ -8,7 +8,7 @@ from typing import Any
 from rayft.graph.cypher.functions.aggregates_lists import ListsState
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState
 from rayft.graph.cypher.functions.libraries import Libraries
-from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.evaluation import EvaluationBudget
 from rayft.graph.cypher.syntax.gds_names import PROJECT
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.gds.cypher_projection import ProjectAggregate
@@ -25,10 +25,10 @@ __all__ = ["LIBRARIES"]
 _CHECKED_ROWS = 16
 
 
-class _Rows(list[Any]):
+class _DeadlineList(list[Any]):
     """A list that checks the deadline periodically during iteration, since rows may be large."""
 
-    def __init__(self, rows: Iterable[Any], budget: Budget | None) -> None:
+    def __init__(self, rows: Iterable[Any], budget: EvaluationBudget | None) -> None:
         super().__init__(rows)
         self._budget = budget
 
@@ -45,7 +45,7 @@ class CollectedAggregate(Aggregate):
     def __init__(self, function: Collected) -> None:
         self.function = function
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return ListsState(budget)
 
     def update(
@@ -53,12 +53,14 @@ class CollectedAggregate(Aggregate):
     ) -> None:
         assert isinstance(state, ListsState)
         rows = zip(*[boxed(vector) for vector in arguments], strict=True)
-        state.extend(groups, objects([*map(self.function.complete, _Rows(rows, state.budget))]))
+        state.extend(
+            groups, objects([*map(self.function.complete, _DeadlineList(rows, state.budget))])
+        )
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, ListsState)
-        groups = _Rows(boxed(state.lists(group_count)), state.budget)
-        return tighten([self.function.value(_Rows(rows, state.budget)) for rows in groups])
+        groups = _DeadlineList(boxed(state.lists(group_count)), state.budget)
+        return tighten([self.function.value(_DeadlineList(rows, state.budget)) for rows in groups])
 
 
 def _aggregate(name: str, distinct: bool) -> Aggregate:

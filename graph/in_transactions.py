@@ -36,7 +36,7 @@ from rayft.graph.cypher.planner.probes import (
 )
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.reports.remark_notifications import notifications_of
-from rayft.graph.cypher.rules.transaction_pieces import Piece, cut, plan_pieces
+from rayft.graph.cypher.rules.transaction_pieces import StatementPiece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
     TERMINATED,
     TIMED_OUT,
@@ -63,7 +63,7 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 if TYPE_CHECKING:
     from random import Random
 
-__all__ = ["BatchedStatement", "Step", "pieces_of"]
+__all__ = ["BatchStep", "BatchedStatement", "pieces_of"]
 
 # The default batch size in rows, as in Neo4j.
 _ROWS_DEFAULT = 1_000
@@ -81,7 +81,7 @@ class PieceShape(Shape):
 
     __slots__ = ("_number", "_query", "piece")
 
-    def __init__(self, whole: Shape, query: BoundQuery, number: int, piece: Piece) -> None:
+    def __init__(self, whole: Shape, query: BoundQuery, number: int, piece: StatementPiece) -> None:
         super().__init__(whole.analysed, whole.procedures, whole.functions)
         self.piece = piece
         self._query = query
@@ -104,7 +104,7 @@ def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class BatchStep:
     """The next transaction of a batched statement. A ``final`` one gives its result.
 
     If the final step is read-only, the caller need not commit it.
@@ -114,7 +114,7 @@ class Step:
     final: bool
 
 
-class _Rows:
+class _RowBatcher:
     """The rows of a source, taken a batch at a time."""
 
     def __init__(self, chunks: Iterator[Chunk], names: tuple[str, ...]) -> None:
@@ -170,7 +170,7 @@ class BatchedStatement:
         self._result: Result | None = None
         self._at = 0  # the piece that is being run
         self._held: list[Chunk] = []  # rows that the body has given
-        self._source: _Rows | None = None
+        self._source: _RowBatcher | None = None
         self._body: PieceExecutable | None = None
         self._argument = ONE_ROW  # the input rows of the current batch or the next piece
         self._stopped = False  # a batch has failed under ON ERROR BREAK
@@ -183,7 +183,7 @@ class BatchedStatement:
 
     # ----------------------------------------------------------------- what to run
 
-    def next(self, root: Callable[[], Root]) -> Step | None:
+    def next(self, root: Callable[[], Root]) -> BatchStep | None:
         """The next step, or ``None`` at the end.
 
         Args:
@@ -213,14 +213,14 @@ class BatchedStatement:
     def _seen(self, root: Callable[[], Root]) -> Root:
         return restricted(root(), self._restrictions, writes=False)
 
-    def _rows_of(self, shape: Shape, root: Root) -> _Rows:
+    def _rows_of(self, shape: Shape, root: Root) -> _RowBatcher:
         """The rows of a piece that only reads, as they are asked for, from one root."""
         executable = shape.fitting(root, RunValues(self._parameters, self._context.now))
         context = replace(self._context, root=root, cache={})
         execution = Execution(context, self._budget, self._argument, self._chunk_rows)
-        return _Rows(executable.operator.stream(execution), executable.fields)
+        return _RowBatcher(executable.operator.stream(execution), executable.fields)
 
-    def _begin(self, shape: PieceShape, root: Root) -> Step | None:
+    def _begin(self, shape: PieceShape, root: Root) -> BatchStep | None:
         """Get the rows for a body. Clauses that write before a periodic call are a step."""
         body = self._pieces[self._at + 1].executable(root)
         assert isinstance(body, PieceExecutable)
@@ -232,11 +232,13 @@ class BatchedStatement:
         self._source = self._rows_of(shape, root)
         return None
 
-    def _held_step(self, shape: PieceShape) -> Step:
+    def _held_step(self, shape: PieceShape) -> BatchStep:
         step = replace(self._prepared, shape=shape, fields=(), argument=self._argument, held=True)
-        return Step(step, False)
+        return BatchStep(step, False)
 
-    def _next_of_call(self, arguments: str, outcome: str, root: Callable[[], Root]) -> Step | None:
+    def _next_of_call(
+        self, arguments: str, outcome: str, root: Callable[[], Root]
+    ) -> BatchStep | None:
         """The next step of a periodic call, which is run for one row after another."""
         assert self._source is not None and self._body is not None
         while True:
@@ -271,7 +273,7 @@ class BatchedStatement:
         inner._missing = frozenset()  # a batch that lacks a parameter fails, and is reported
         return inner
 
-    def _next_batch(self, shape: PieceShape, batches: InTransactions) -> Step | None:
+    def _next_batch(self, shape: PieceShape, batches: InTransactions) -> BatchStep | None:
         assert self._source is not None
         if not self._size:
             self._size = self._positive(batches.rows, _ROWS_DEFAULT)
@@ -289,11 +291,13 @@ class BatchedStatement:
         self._argument = concat_chunks(self._held) if self._held else Chunk({}, 0)
         self._held = []
 
-    def _rest(self, shape: PieceShape, root: Callable[[], Root]) -> Step | None:
+    def _rest(self, shape: PieceShape, root: Callable[[], Root]) -> BatchStep | None:
         if not shape.piece.clauses or self._result is not None:
             return None
         kind = "write" if writes(shape.executable(root()).plan) else "read"
-        return Step(replace(self._prepared, shape=shape, kind=kind, argument=self._argument), True)
+        return BatchStep(
+            replace(self._prepared, shape=shape, kind=kind, argument=self._argument), True
+        )
 
     def _positive(self, expression: Expression | None, default: int) -> int:
         if expression is None:
@@ -327,12 +331,12 @@ class BatchedStatement:
         ]
         batches = self._pieces[self._at].piece.batches
         if batches is None:  # clauses that write before a periodic call
-            self._source = _Rows(iter(chunks), result.fields)
+            self._source = _RowBatcher(iter(chunks), result.fields)
             self._at += 1
             return
         for chunk in chunks:
             if self._until_zero is not None and not chunk.columns[self._until_zero].to_list()[0]:
-                self._source = _Rows(iter(()), ())
+                self._source = _RowBatcher(iter(()), ())
             self._keep(chunk, batches, _status(True, True, name, None))
 
     def failed(self, error: GraphError, name: str) -> None:

@@ -25,11 +25,11 @@ from rayft.graph.property_conditions import PropertyCondition
 __all__ = [
     "COMPOUND_ACTIONS",
     "LOCK_KEY",
-    "Action",
+    "AccessRule",
     "Case",
+    "GraphAction",
     "Privilege",
     "Restrictions",
-    "Rule",
     "privileges",
     "restrictions_of",
 ]
@@ -38,7 +38,7 @@ __all__ = [
 LOCK_KEY = "\x01lock"
 
 
-class Action(Enum):
+class GraphAction(Enum):
     """The action that a privilege controls. The values are the keywords of GRANT."""
 
     TRAVERSE = "TRAVERSE"
@@ -50,22 +50,22 @@ class Action(Enum):
     REMOVE_LABEL = "REMOVE LABEL"
 
 
-_READS = (Action.TRAVERSE, Action.READ)
-_WRITES = tuple(action for action in Action if action not in _READS)
-_WITH_KEYS = (Action.READ, Action.SET_PROPERTY)
-_OF_LABELS = (Action.SET_LABEL, Action.REMOVE_LABEL)
+_READS = (GraphAction.TRAVERSE, GraphAction.READ)
+_WRITES = tuple(action for action in GraphAction if action not in _READS)
+_WITH_KEYS = (GraphAction.READ, GraphAction.SET_PROPERTY)
+_OF_LABELS = (GraphAction.SET_LABEL, GraphAction.REMOVE_LABEL)
 COMPOUND_ACTIONS = {
     "MATCH": _READS,
-    "MERGE": (*_READS, Action.CREATE, Action.SET_PROPERTY),
+    "MERGE": (*_READS, GraphAction.CREATE, GraphAction.SET_PROPERTY),
     "WRITE": _WRITES,
-    "ALL": tuple(Action),
+    "ALL": tuple(GraphAction),
 }
 
 
 class Privilege(NamedTuple):
     """One grant or denial."""
 
-    action: Action
+    action: GraphAction
     of_nodes: bool  # False: the privilege is on relationships
     name: str | None = None  # the label or type; None: all
     key: str | None = None  # for READ and SET PROPERTY; None: all
@@ -83,13 +83,13 @@ def privileges(
     """The privileges that one GRANT or DENY stands for.
 
     Args:
-        action: the value of an ``Action``, or a key of ``COMPOUND_ACTIONS``.
+        action: the value of an ``GraphAction``, or a key of ``COMPOUND_ACTIONS``.
         labels: the nodes that it is about; for SET LABEL and REMOVE LABEL, the labels to set or
             remove. None stands for ``*``, and no label for no node, as after ``RELATIONSHIPS T``.
         types: likewise, the relationships.
         keys: the property keys in braces; None stands for ``*``.
     """
-    actions = COMPOUND_ACTIONS.get(action) or (Action(action),)
+    actions = COMPOUND_ACTIONS.get(action) or (GraphAction(action),)
     if denied and keys is not None:
         # DENY MATCH {key} hides the property, and not the entity.
         actions = tuple(each for each in actions if each in _WITH_KEYS)
@@ -109,7 +109,7 @@ _Given = tuple[Privilege, PropertyCondition | None]
 
 
 @dataclass(frozen=True)
-class Rule:
+class AccessRule:
     """Defines the nodes or relationships on which one action is allowed."""
 
     granted: frozenset[str] | None  # labels or types; None: all
@@ -175,7 +175,7 @@ class Restrictions:
     # The privileges to traverse and to read that depend on a property's value.
     conditional: frozenset[tuple[Privilege, PropertyCondition]] = frozenset()
 
-    def rule(self, action: Action, *, of_nodes: bool, key: str | None = None) -> Rule:
+    def rule(self, action: GraphAction, *, of_nodes: bool, key: str | None = None) -> AccessRule:
         """The rule for an action. ``key`` is for READ and SET PROPERTY; None: any key not named."""
         rules = self._rules
         return rules.get((action, of_nodes, key)) or rules[action, of_nodes, None]
@@ -197,14 +197,14 @@ class Restrictions:
         rules = self._rules.items()
         return any(place[0] in _WRITES and not rule.allows_none for place, rule in rules)
 
-    def _allows_all(self, actions: Collection[Action]) -> bool:
+    def _allows_all(self, actions: Collection[GraphAction]) -> bool:
         return all(rule.allows_all for place, rule in self._rules.items() if place[0] in actions)
 
     @cached_property
-    def _rules(self) -> dict[tuple[Action, bool, str | None], Rule]:
-        places: dict[tuple[Action, bool, str | None], list[_Given]] = {
+    def _rules(self) -> dict[tuple[GraphAction, bool, str | None], AccessRule]:
+        places: dict[tuple[GraphAction, bool, str | None], list[_Given]] = {
             (action, of_nodes, None): []
-            for action in Action
+            for action in GraphAction
             for of_nodes in (True, False)
             if of_nodes or action not in _OF_LABELS
         }
@@ -215,25 +215,25 @@ class Restrictions:
         }
 
 
-def _rule(given: Sequence[_Given]) -> Rule:
+def _rule(given: Sequence[_Given]) -> AccessRule:
     granted = {each.name for each, condition in given if not (each.denied or condition)}
     denied = {each.name for each, condition in given if each.denied and not condition}
     if None in denied:
-        return Rule(frozenset(), frozenset())
+        return AccessRule(frozenset(), frozenset())
     refused = frozenset(name for name in denied if name is not None)
     open_cases = [
         (each, condition) for each, condition in given if condition and each.name not in denied
     ]
     denied_if = frozenset((each.name, condition) for each, condition in open_cases if each.denied)
     if None in granted:
-        return Rule(None, refused, denied_if=denied_if)
+        return AccessRule(None, refused, denied_if=denied_if)
     granted_if = frozenset(
         (each.name, condition)
         for each, condition in open_cases
         if not each.denied and each.name not in granted
     )
     allowed = frozenset(name for name in granted if name is not None) - refused
-    return Rule(allowed, refused, granted_if, denied_if)
+    return AccessRule(allowed, refused, granted_if, denied_if)
 
 
 @lru_cache(maxsize=1_024)

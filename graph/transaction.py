@@ -150,7 +150,7 @@ class Transaction:
         self.began = now
         self._clock = clock
         self.random = random
-        self._cursors: list[weakref.ref[_Cursor]] = []
+        self._cursors: list[weakref.ref[_ReadCursor]] = []
 
     def take_writes(self, other: Transaction, steps: int, merges: int) -> None:
         """Begin with the first writes of another transaction, which the root has already."""
@@ -389,7 +389,7 @@ class Transaction:
             chunks = division.rows(execution, limits, is_asked=prepared.is_parallel)
         else:
             chunks = executable.operator.stream(execution)
-        cursor = _Cursor(chunks, executable.fields, execution)
+        cursor = _ReadCursor(chunks, executable.fields, execution)
         if not self.read_only:
             # A write that comes while rows are left must not change this root.
             if len(self._cursors) >= _CURSORS_CHECKED:
@@ -523,7 +523,7 @@ class Transaction:
 MATERIALISED_ROWS = 256
 
 
-class _Cursor:
+class _ReadCursor:
     """The rows of a read, computed as they are pulled."""
 
     __slots__ = (
@@ -600,7 +600,7 @@ def _pieces(chunks: Iterator[Chunk], rows: list[int]) -> Iterator[Chunk]:
             start = stop
 
 
-def _open(reference: weakref.ref[_Cursor]) -> bool:
+def _open(reference: weakref.ref[_ReadCursor]) -> bool:
     cursor = reference()
     return cursor is not None and not cursor.finished
 
@@ -615,7 +615,7 @@ def _materialised(
     return chunk.length, [materialise_column(columns[name], root, check) for name in fields]
 
 
-def _drained(cursor: _Cursor) -> Iterator[Batch]:
+def _drained(cursor: _ReadCursor) -> Iterator[Batch]:
     """Runs a read that gives no columns (a procedure without results) and gives no rows."""
     for _ in cursor:
         pass

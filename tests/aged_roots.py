@@ -36,7 +36,7 @@ def age_roots(patch: pytest.MonkeyPatch) -> None:
 
     def begin_packed(self, engine, root, *rest, **options):
         if type(root) is Root:
-            repacking.Packer().pack(root)
+            repacking.Repacker().pack(root)
         limits = options.get("limits") or QueryLimits()
         if limits.memory_bytes_max == QueryLimits().memory_bytes_max:
             options["limits"] = replace(limits, memory_bytes_max=_MEMORY_BYTES_MAX)

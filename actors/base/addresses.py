@@ -17,21 +17,21 @@ from dataclasses import dataclass
 from rayft.actors.base.config import PORT_MAX, host_key, host_problem
 from rayft.actors.raft.membership import Membership
 
-__all__ = ["Place", "directories_of", "join_host_port", "parse_address", "write_host_port"]
+__all__ = ["ServerLocation", "directories_of", "join_host_port", "parse_address", "write_host_port"]
 
 _ADDRESS = re.compile(r"(?:\[(?P<six>[^\[\]]+)\]|(?P<host>[^\[\]:]+)):(?P<port>[0-9]{1,5})")
 _DIRECTORY = re.compile(r"[0-9a-f]{16}")
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class ServerLocation:
     """An address (host:port) and a directory's name; "" for an unknown part."""
 
     address: str = ""
     directory: str = ""
 
     @classmethod
-    def of(cls, text: str) -> Place:
+    def of(cls, text: str) -> ServerLocation:
         """Parse a member's address text. A malformed directory name counts as none."""
         address, _, directory = text.partition("#")
         return cls(address, directory if _DIRECTORY.fullmatch(directory) else "")
@@ -75,4 +75,4 @@ def write_host_port(host: str, port: int) -> str:
 
 def directories_of(membership: Membership) -> dict[int, str]:
     """Members' ids, with the directories that the membership names, or ""."""
-    return {m.server_id: Place.of(m.address).directory for m in membership.members}
+    return {m.server_id: ServerLocation.of(m.address).directory for m in membership.members}

@@ -182,11 +182,11 @@ class OwnLog:
             self._file.release()
 
 
-class _Current(threading.local):
+class _ThreadLogger(threading.local):
     own_log: OwnLog | None = None
 
 
-class _Log:
+class _LoggerProxy:
     """Has the methods of a logger of structlog, and writes to the calling thread's log."""
 
     def __getattr__(self, level: str) -> Callable[..., None]:
@@ -202,8 +202,8 @@ def _process_log() -> Any:
     return structlog.get_logger()
 
 
-_current = _Current()
-log = _Log()
+_current = _ThreadLogger()
+log = _LoggerProxy()
 
 
 def use_own_log(own_log: OwnLog | None) -> OwnLog | None:

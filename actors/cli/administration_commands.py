@@ -29,10 +29,10 @@ from rayft.actors.cli.cluster_status import (
     together,
 )
 from rayft.actors.cli.command_client import (
+    CommandOutcomeUnknown,
     Failed,
     HostPort,
     NotNow,
-    Unknown,
     address_option,
     connected,
 )
@@ -156,7 +156,7 @@ def _status(as_json: bool, watch: float | None, address: str) -> None:
         raise click.exceptions.Exit(NOT_DONE_STATUS)
 
 
-def _statuses_by(ask: Ask) -> dict[int, ClusterStatus]:
+def _statuses_by(ask: StatementSender) -> dict[int, ClusterStatus]:
     """The status of each group."""
     try:
         groups = _groups(ask)
@@ -169,7 +169,7 @@ def _statuses_by(ask: Ask) -> dict[int, ClusterStatus]:
     return together({group["group"]: _status_of_group(ask, group) for group in groups})
 
 
-def _status_of_group(ask: Ask, group: dict[str, Any]) -> ClusterStatus:
+def _status_of_group(ask: StatementSender, group: dict[str, Any]) -> ClusterStatus:
     ask = partial(ask, group=group["group"])
     storage = ask("SHOW STORAGE INFO")
     known = [(server, None) for server in group["servers"]]
@@ -185,21 +185,25 @@ def _status_of_group(ask: Ask, group: dict[str, Any]) -> ClusterStatus:
 
 
 def _status_by(
-    ask: Ask, rows: list[dict[str, Any]], storage: list[list[Any]], *, with_databases: bool = True
+    ask: StatementSender,
+    rows: list[dict[str, Any]],
+    storage: list[list[Any]],
+    *,
+    with_databases: bool = True,
 ) -> ClusterStatus:
     term: int | None = None
     clients: list[list[Any]] = []
     databases: list[list[Any]] = []
-    with suppress(Failed, Unknown):  # the server whose gateway answers is away
+    with suppress(Failed, CommandOutcomeUnknown):  # the server whose gateway answers is away
         ((_, term),) = ask("SHOW RAFT INFO")
-    with suppress(Failed, Unknown):  # the gateway is of an older version
+    with suppress(Failed, CommandOutcomeUnknown):  # the gateway is of an older version
         clients = ask("CALL rayft.handle.clients()", group=None)
-    with suppress(Failed, Unknown):
+    with suppress(Failed, CommandOutcomeUnknown):
         databases = ask(_DATABASES) if with_databases else []
     return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))
 
 
-def _rows_and_storage(ask: Ask) -> tuple[list[dict[str, Any]], list[list[Any]]]:
+def _rows_and_storage(ask: StatementSender) -> tuple[list[dict[str, Any]], list[list[Any]]]:
     """SHOW SERVERS, or what a gateway knows by itself if no leader is there to answer."""
     for look in range(LOOKS_FOR_LEADER):
         if look:
@@ -363,7 +367,7 @@ class _Running:
                 rows, problems = _rows_of_all_groups(ask)
             if problems:
                 raise NotNow(problems[0])
-        except (Failed, Unknown):
+        except (Failed, CommandOutcomeUnknown):
             if self._answered:
                 return None
             raise
@@ -401,7 +405,7 @@ transfer_leadership = partial(_run, "transfer-leadership")
 # --- Asking ---------------------------------------------------------------------------------------
 
 
-class Ask(Protocol):
+class StatementSender(Protocol):
     """Sends a statement to a group, or with None to the home database, and returns its rows."""
 
     def __call__(
@@ -410,7 +414,7 @@ class Ask(Protocol):
 
 
 @contextmanager
-def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[Ask]:
+def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[StatementSender]:
     """Connect, and yield a function that sends a statement and returns its rows."""
     with connected(address) as driver:
 
@@ -423,13 +427,13 @@ def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[Ask]:
                     return [record.values() for record in session.run(text)]
                 except Neo4jError as error:
                     if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
-                        raise Unknown(f"{error.message}") from None
+                        raise CommandOutcomeUnknown(f"{error.message}") from None
                     if error.code == codes.STATEMENT_SYNTAX_ERROR and _is_valid(text):
                         raise Failed(OLDER) from error
                     unavailable = error.code == codes.DATABASE_UNAVAILABLE
                     raise (NotNow if unavailable else Failed)(f"{error.message}") from error
                 except DriverError as error:
-                    raise Unknown(
+                    raise CommandOutcomeUnknown(
                         f"the connection to {address} was lost ({error}). It is unknown whether "
                         "this was done: check with rayft servers."
                     ) from None
@@ -446,17 +450,17 @@ def _is_valid(text: str) -> bool:
     return True
 
 
-def _change(ask: Ask, statement: ServerAction) -> None:
+def _change(ask: StatementSender, statement: ServerAction) -> None:
     ((result,),) = ask(statement)
     click.echo(result)
 
 
-def _rows(ask: Ask) -> list[dict[str, Any]]:
+def _rows(ask: StatementSender) -> list[dict[str, Any]]:
     columns = [*SERVER_COLUMNS, "notes"]  # release 0.3.0 lacks the last
     return [dict(zip(columns, row, strict=False)) for row in ask("SHOW SERVERS YIELD *")]
 
 
-def _groups(ask: Ask) -> list[dict[str, Any]]:
+def _groups(ask: StatementSender) -> list[dict[str, Any]]:
     """The rows of SHOW GROUPS; none if the cluster has one group."""
     columns = "group", "servers", "leader", "status"
     try:
@@ -470,7 +474,7 @@ def _groups(ask: Ask) -> list[dict[str, Any]]:
     return [dict(zip(columns, row, strict=True)) for row in rows] if len(rows) > 1 else []
 
 
-def _after_elections(ask: Ask, groups: list[dict[str, Any]]) -> list[dict[str, Any]]:
+def _after_elections(ask: StatementSender, groups: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """The rows of SHOW GROUPS again, after a short wait if one of these has no leader."""
     for _ in range(LOOKS_FOR_LEADER):
         if not all(group["leader"] for group in groups):
@@ -479,7 +483,7 @@ def _after_elections(ask: Ask, groups: list[dict[str, Any]]) -> list[dict[str, A
     return groups
 
 
-def _rows_of_all_groups(ask: Ask) -> tuple[list[dict[str, Any]], list[str]]:
+def _rows_of_all_groups(ask: StatementSender) -> tuple[list[dict[str, Any]], list[str]]:
     """The rows of SHOW SERVERS, and why groups are left out. Each row names its group, if any."""
     rows, problems = [], []
     for group in (groups := _after_elections(ask, _groups(ask))):
@@ -494,7 +498,7 @@ def _rows_of_all_groups(ask: Ask) -> tuple[list[dict[str, Any]], list[str]]:
     return rows if groups else _rows(ask), problems
 
 
-def _wait_for(ask: Ask, server_id: int, old_id: int, timeout: float) -> None:
+def _wait_for(ask: StatementSender, server_id: int, old_id: int, timeout: float) -> None:
     """Wait until a new server has caught up, and the one that it replaces is gone."""
     deadline = time.monotonic() + timeout
     said = ""

@@ -28,9 +28,9 @@ from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColu
 
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.cli.command_client import (
+    CommandOutcomeUnknown,
     Failed,
     HostPort,
-    Unknown,
     connected,
     directory_as_address,
     served,
@@ -41,7 +41,7 @@ from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
-from rayft.actors.database.storage.backup_manifest import Job, Wanted
+from rayft.actors.database.storage.backup_manifest import BackupJobKind, BackupRequest
 from rayft.actors.tools.backup import choosing
 from rayft.actors.tools.backup.files import (
     BackupRefused,
@@ -65,13 +65,13 @@ from rayft.actors.tools.backup.point_in_time import (
 from rayft.actors.tools.backup.remote_directory import Run, further_groups, listed, system_of
 from rayft.actors.tools.backup.restoring import (
     NEVER_SAVED,
-    Choice,
     PartlyRestored,
-    Restored,
+    RestoreChoice,
+    RestoreSummary,
     restore_backup,
 )
 from rayft.actors.tools.backup.saved import SavedBackup, opened_saved
-from rayft.actors.tools.backup.schedule import BackupMetrics, Schedule
+from rayft.actors.tools.backup.schedule import BackupMetrics, BackupSchedule
 from rayft.actors.tools.backup.scratch import Scratch
 from rayft.actors.tools.backup.unused_log import dropped_with_their_groups, later_writes
 from rayft.actors.tools.backup.verification import restorable_moments
@@ -215,7 +215,7 @@ def _backup(
     location, name = (location_of(target), "") if every or keep else resolve(target)
     if source is not None and (database or users or branches or not name):
         raise click.UsageError("--from copies a whole backup to a single file")
-    database, wanted = database or SYSTEM_DATABASE, Wanted(users, branches)
+    database, wanted = database or SYSTEM_DATABASE, BackupRequest(users, branches)
     if source is None:  # a schedule must not keep writers out, and its archive writes
         address = served(address, writes=bool(every))
     if not name:
@@ -285,7 +285,7 @@ def _verify(target: str) -> None:
     for names in choosing.backups_by_cluster(location, None).values():
         try:
             _verify_file(location, names[-1])
-            choosing.latest_moments(location, names, Choice())
+            choosing.latest_moments(location, names, RestoreChoice())
         except BackupRefused as error:
             damage.append(str(error))
         groups = {g.number for name in names if name in outlines for g in outlines[name].groups}
@@ -324,13 +324,13 @@ class _FolderBackups:
 
     addresses: list[str]
     database: str
-    wanted: Wanted
+    wanted: BackupRequest
     self_contained: bool
     repeats: bool
     archiver: ClusterArchiver | None = None
     missing: dict[int, str] = field(default_factory=dict)  # the groups that the last backup lacks
 
-    def make(self, name: str, lease: Lease, job: Job) -> BackupHead:
+    def make(self, name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
         location, archived = lease.location, self.archiver.archived_in if self.archiver else None
         shared = None if self.self_contained else IncrementalBackup(lease, _warn)
         wanted = structs.replace(self.wanted, job=job)
@@ -387,7 +387,7 @@ def _into_folder(
             with_passwords=maker.wanted.users,
         )
     archiver = maker.archiver
-    schedule = Schedule(
+    schedule = BackupSchedule(
         location,
         maker.make,
         keep,
@@ -400,7 +400,9 @@ def _into_folder(
     if every is None:
         schedule.once()
         if maker.missing:
-            raise Unknown(f"the backup was made without group {listed([*map(str, maker.missing)])}")
+            raise CommandOutcomeUnknown(
+                f"the backup was made without group {listed([*map(str, maker.missing)])}"
+            )
         return
 
     def repeat() -> None:
@@ -485,7 +487,7 @@ def _first_that_answers(addresses: Sequence[str]) -> str:
 def _rows(
     addresses: Sequence[str],
     database: str,
-    wanted: Wanted,
+    wanted: BackupRequest,
     archived: Callable[[int], int] | None = None,
     known: bytes | None = None,
     missing: dict[int, str] | None = None,
@@ -606,7 +608,7 @@ def _restore(
         raise click.UsageError(
             "--lost_group excludes --users, and needs --database for --as or --replace"
         )
-    choice = Choice(database or "", target or "", replace, users, branches)
+    choice = RestoreChoice(database or "", target or "", replace, users, branches)
     try:
         moment = None if until is None or until.lower() == "latest" else moment_of(until)
     except ValueError as error:
@@ -661,7 +663,7 @@ def _restore_group(
     names: Sequence[str],
     group: int,
     moment: datetime | None,
-    choice: Choice,
+    choice: RestoreChoice,
     address: str,
 ) -> None:
     if choice.only:
@@ -689,10 +691,10 @@ def _restoring(address: str) -> Iterator[tuple[Run, ShowProgress]]:
         try:
             yield run, show
         except PartlyRestored as error:
-            raise Unknown(f"{error}.") from None
+            raise CommandOutcomeUnknown(f"{error}.") from None
 
 
-def _send(saved: SavedBackup, address: str, choice: Choice) -> None:
+def _send(saved: SavedBackup, address: str, choice: RestoreChoice) -> None:
     contents = saved.contents
     click.echo(f"{saved.name}: {_described(contents.head, is_whole=not contents.missing_groups)}")
     with _restoring(address) as (run, show):
@@ -701,7 +703,7 @@ def _send(saved: SavedBackup, address: str, choice: Choice) -> None:
         _report(restored)
 
 
-def _report(restored: Restored) -> None:
+def _report(restored: RestoreSummary) -> None:
     head, names = restored.head, restored.names
     has_all = len(names) == (head.databases if isinstance(head, DatabasesHead) else 1)
     size = f"{head.nodes} nodes and {head.relationships} relationships" if has_all else "a graph"
@@ -744,12 +746,12 @@ def _refusals(address: str, *, ends: bool = False) -> Iterator[None]:
         yield
     except Neo4jError as error:
         if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
-            raise Unknown(f"{error.message}") from None
+            raise CommandOutcomeUnknown(f"{error.message}") from None
         raise Failed(f"{error.message}") from error
     except DriverError as error:
         lost = f"the connection to {address} was lost ({error})."
         if ends:
-            raise Unknown(
+            raise CommandOutcomeUnknown(
                 f"{lost} It is unknown whether the graph was restored; check before you run this "
                 "again."
             ) from None

@@ -37,11 +37,11 @@ from rayft.actors.tools.client.cluster_address import (
 )
 
 __all__ = [
-    "Address",
+    "CommandOutcomeUnknown",
     "Failed",
     "HostPort",
     "NotNow",
-    "Unknown",
+    "ServerAddress",
     "address_option",
     "cluster_option",
     "connected",
@@ -79,7 +79,7 @@ class NotNow(Failed):
     """A command has failed and changed nothing, but may succeed a moment later."""
 
 
-class Unknown(click.ClickException):
+class CommandOutcomeUnknown(click.ClickException):
     """A command has failed, and may or may not have taken effect."""
 
     exit_code = UNKNOWN_STATUS
@@ -102,7 +102,7 @@ def _keep(context: click.Context, parameter: click.Parameter, value: str | None)
     context.meta[f"{__name__}.{parameter.name}"] = value
 
 
-class Address(click.ParamType):  # type: ignore[type-arg]  # generic only from 8.4
+class ServerAddress(click.ParamType):  # type: ignore[type-arg]  # generic only from 8.4
     """The address of any server, in the form that ``connected`` takes.
 
     A ``routed`` command goes on with other servers, unless the scheme is ``bolt``. The others talk
@@ -165,7 +165,7 @@ def _address_flag(*, routed: bool, opens: bool = False) -> Callable[[Any], Any]:
         "-a",
         "--address",
         metavar="URI",
-        type=Address(routed=routed, opens=opens),
+        type=ServerAddress(routed=routed, opens=opens),
         default=DEFAULT_ADDRESS,
         show_default=True,
         envvar=ADDRESS_VARIABLES,

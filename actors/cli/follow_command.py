@@ -14,14 +14,20 @@ from typing import Final
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.cli.command_client import Address, Failed, cluster_option, connected, new_driver
+from rayft.actors.cli.command_client import (
+    Failed,
+    ServerAddress,
+    cluster_option,
+    connected,
+    new_driver,
+)
 from rayft.actors.cli.stop_signals import run_until_stopped
 from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.database.databases.standby_reports import Lag
 from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.remote_directory import listed
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
-from rayft.actors.tools.backup.standby.database import NotFollowing, Progress, cluster_id
+from rayft.actors.tools.backup.standby.database import NotFollowing, StandbyProgress, cluster_id
 from rayft.actors.tools.backup.standby.take_over import TakenOver, compare_with_source, take_over
 
 __all__ = ["follow"]
@@ -37,7 +43,7 @@ def follow(arguments: Sequence[str]) -> int:
 
 
 @click.command(context_settings={"max_content_width": 100})
-@click.argument("source", type=Address(routed=True), required=False)
+@click.argument("source", type=ServerAddress(routed=True), required=False)
 @cluster_option
 @click.option(
     "--replace",
@@ -134,7 +140,7 @@ def _briefly(work: Callable[[], None]) -> None:
 
 
 def _keep_following(source: str, address: str, only: str, replace: bool, confirmed: str) -> None:
-    lag = _Lag()
+    lag = _LagPrinter()
     with new_driver(source) as followed, new_driver(address) as target:
         standby = StandbyCluster(followed, source, target, only)
 
@@ -147,14 +153,14 @@ def _keep_following(source: str, address: str, only: str, replace: bool, confirm
             lag.say("stopped")
 
 
-class _Lag:
+class _LagPrinter:
     """Prints a standby's lag periodically, and when it changes."""
 
     def __init__(self) -> None:
         self._said = ""
         self._at = -REPORT_SECONDS
 
-    def show(self, progress: Progress) -> None:
+    def show(self, progress: StandbyProgress) -> None:
         """Print the lag if it has changed, after ``REPORT_SECONDS`` at the latest."""
         if progress.transactions:
             behind = f"{progress.transactions:,} transactions, {progress.seconds:.0f} s behind"

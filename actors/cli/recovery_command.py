@@ -14,7 +14,7 @@ from pathlib import Path
 
 import click
 
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure
 from rayft.actors.base.group_places import group_directories
 from rayft.actors.cli.subcommand import run_subcommand
@@ -130,7 +130,7 @@ def _described(directory: Path, found: Findings) -> str:
         lines.append("members       as in the coordination file")
         return "\n".join(lines)
     for member in found.membership.members:
-        place = Place.of(member.address).address or "-"
+        place = ServerLocation.of(member.address).address or "-"
         head = "members" if member is found.membership.members[0] else ""
         lines.append(f"{head:13} {member.server_id} {member.role.name.lower()} {place}")
     return "\n".join(lines)

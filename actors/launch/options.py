@@ -79,8 +79,8 @@ from rayft.actors.launch.query_options import (
 
 __all__ = [
     "BAD_CONFIGURATION_STATUS",
+    "LaunchOptions",
     "LaunchPlan",
-    "Options",
     "ServerPlan",
     "check",
     "parse",
@@ -103,7 +103,7 @@ _BEGAN_ALONE = (
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class LaunchOptions:
     """The flags as given, converted to their types; not yet checked against any file."""
 
     server_id: int | None  # the one server to start; None: all of them
@@ -392,10 +392,10 @@ def _command(
     check_only: bool,
     transport: str,
     **others: Any,
-) -> Options:
+) -> LaunchOptions:
     bolt = read_bolt_options(**_beginning(others, "bolt_"))
     authentication = read_authentication_options(**_beginning(others, "auth_"))
-    options = Options(
+    options = LaunchOptions(
         server_id=None if server_id is None else _integer("--server_id", server_id),
         coordination_config_file=read_file("--coordination_config_file", coordination_config_file),
         raft_config_file=read_file("--raft_config_file", raft_config_file),
@@ -438,7 +438,7 @@ def _server_ids(flag: str, text: str) -> tuple[int, ...]:
     return ids
 
 
-def parse(argv: Sequence[str] | None = None) -> Options:
+def parse(argv: Sequence[str] | None = None) -> LaunchOptions:
     """The options that ``argv`` (without the command's name; None: this process's) asks for.
 
     Ends the process, by ``SystemExit``: with status 0 after ``--help`` and ``--version``, with
@@ -456,15 +456,15 @@ def parse(argv: Sequence[str] | None = None) -> Options:
         _end(error)
 
 
-def read_options(arguments: Sequence[str]) -> Options:
+def read_options(arguments: Sequence[str]) -> LaunchOptions:
     """Do what ``parse`` does for a program: a wrong value raises ``ConfigurationError``."""
     with _command.make_context(program_name(), list(arguments)) as context:  # it empties the list
         options = _command.invoke(context)
-    assert isinstance(options, Options)
+    assert isinstance(options, LaunchOptions)
     return options
 
 
-def check(options: Options) -> LaunchPlan:
+def check(options: LaunchOptions) -> LaunchPlan:
     """The plan for ``options``; see :func:`plan_launch`.
 
     Ends the process, by ``SystemExit`` with status 2 and a message on stderr, if there is none.
@@ -483,7 +483,7 @@ def _end(error: Exception) -> NoReturn:
 # --- The plan -------------------------------------------------------------------------------------
 
 
-def plan_launch(options: Options) -> LaunchPlan:
+def plan_launch(options: LaunchOptions) -> LaunchPlan:
     """Read the files that ``options`` names and decide what is started, where and with which data.
 
     Reads, and writes nothing. Raises :class:`ConfigurationError`, or
@@ -533,7 +533,7 @@ def plan_launch(options: Options) -> LaunchPlan:
     return plan
 
 
-def _cluster(options: Options) -> tuple[Mode, Coordination, RaftConfig]:
+def _cluster(options: LaunchOptions) -> tuple[Mode, Coordination, RaftConfig]:
     raft = SEED_RAFT if options.raft_config_file is None else load_raft(options.raft_config_file)
     if options.coordination_config_file is None:
         return "local-default", _local_cluster(options.port), raft
@@ -541,7 +541,7 @@ def _cluster(options: Options) -> tuple[Mode, Coordination, RaftConfig]:
     return ("all" if options.server_id is None else "one"), coordination, raft
 
 
-def _begins_alone(options: Options) -> bool:
+def _begins_alone(options: LaunchOptions) -> bool:
     """Whether server 1 is the only founder of the cluster in the data directory."""
     root = options.durability_directory
     _check_directory(first := _directory_of(root, 1))
@@ -552,7 +552,7 @@ def _begins_alone(options: Options) -> bool:
 
 
 def _new_servers(
-    present: Sequence[ServerPlan], removed: Sequence[int], options: Options
+    present: Sequence[ServerPlan], removed: Sequence[int], options: LaunchOptions
 ) -> tuple[ServerPlan, ...]:
     """The servers that ``--servers`` asks for beyond the present ones, with unused ids."""
     missing = (options.servers or len(present)) - len(present)
@@ -564,7 +564,7 @@ def _new_servers(
     return tuple(_joining(server_id, options) for server_id in range(first, first + missing))
 
 
-def _joining(server_id: int, options: Options) -> ServerPlan:
+def _joining(server_id: int, options: LaunchOptions) -> ServerPlan:
     """A server on this machine that is no founder of its cluster."""
     member = Member(server_id, LOCAL_HOST, LOCAL_RPC_PORT + server_id - 1)
     directory = _directory_of(options.durability_directory, server_id)
@@ -579,7 +579,7 @@ def _local_cluster(bolt_port: int) -> Coordination:
     return local_coordination(LOCAL_SERVERS, rpc_port=rpc_port)
 
 
-def _members_to_start(options: Options, coordination: Coordination) -> tuple[Member, ...]:
+def _members_to_start(options: LaunchOptions, coordination: Coordination) -> tuple[Member, ...]:
     if options.server_id is None:
         return coordination.members
     member = coordination.member(options.server_id)
@@ -594,7 +594,7 @@ def _members_to_start(options: Options, coordination: Coordination) -> tuple[Mem
     return (member,)
 
 
-def _check_head(options: Options, coordination: Coordination) -> None:
+def _check_head(options: LaunchOptions, coordination: Coordination) -> None:
     """Check that a joining server's file also lists the first server, which has Ray's head."""
     if not options.join or len(coordination.members) > 1:
         return
@@ -607,7 +607,7 @@ def _check_head(options: Options, coordination: Coordination) -> None:
 
 
 def _place(
-    members: Sequence[Member], joining: frozenset[int], options: Options
+    members: Sequence[Member], joining: frozenset[int], options: LaunchOptions
 ) -> tuple[ServerPlan, ...]:
     """A directory and a Bolt port for each: on one machine, consecutive ports in order of id."""
     started: Counter[str] = Counter()
@@ -633,7 +633,7 @@ def _added_bolt_port(port: int, server_id: int) -> int:
 
 
 def _as_the_directories_say(
-    servers: tuple[ServerPlan, ...], options: Options
+    servers: tuple[ServerPlan, ...], options: LaunchOptions
 ) -> tuple[tuple[ServerPlan, ...], tuple[int, ...]]:
     """Return the servers to start and the removed ids, according to the data directories.
 

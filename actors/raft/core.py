@@ -65,7 +65,7 @@ from rayft.actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from rayft.actors.raft.ready import Ready, Restored, Role, SnapshotMark, Status
+from rayft.actors.raft.ready import RaftStatus, Ready, Restored, Role, SnapshotMark
 from rayft.actors.raft.state import State
 from rayft.actors.raft.validation import is_possible
 
@@ -282,11 +282,11 @@ class RaftCore:
             return leadership.commit_deadline_ms
         return leadership.heartbeat_deadline_ms
 
-    def status(self) -> Status:
+    def status(self) -> RaftStatus:
         """A snapshot of the core's state, for SHOW commands and metrics."""
         state = self._state
         log, leadership = state.log, state.leadership
-        return Status(
+        return RaftStatus(
             server_id=state.id,
             role=state.role,
             term=state.term,

@@ -20,7 +20,7 @@ from __future__ import annotations
 from rayft.actors.raft import lease
 from rayft.actors.raft.messages import TimeoutNow, TransferLeadership
 from rayft.actors.raft.progress import Progress
-from rayft.actors.raft.ready import ProgressState, RefusalReason, Refused
+from rayft.actors.raft.ready import ProgressState, ProposalRefused, RefusalReason
 from rayft.actors.raft.state import Handover, Leadership, State
 
 __all__ = ["expire", "handle_transfer", "leave", "proceed", "relinquish", "repeat"]
@@ -60,7 +60,7 @@ def _handover(state: State, target: int, token: int | None) -> Handover:
 
 
 def _refuse(state: State, token: int, reason: RefusalReason) -> None:
-    state.refused.append(Refused(token, reason))
+    state.refused.append(ProposalRefused(token, reason))
 
 
 def _best_successor(state: State, leadership: Leadership) -> int:

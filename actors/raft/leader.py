@@ -26,10 +26,10 @@ from rayft.actors.raft.progress import Progress
 from rayft.actors.raft.quorum import majority_value
 from rayft.actors.raft.ready import (
     ProgressState,
+    ProposalRefused,
     Proposed,
     ReadReady,
     RefusalReason,
-    Refused,
     Role,
 )
 from rayft.actors.raft.state import Leadership, State
@@ -142,15 +142,15 @@ def handle_propose(state: State, message: Propose) -> None:
     assert message.payloads, "Propose without payloads: give at least one entry"
     log = state.log
     if state.leadership is None:
-        state.refused.append(Refused(message.token, RefusalReason.NOT_LEADER))
+        state.refused.append(ProposalRefused(message.token, RefusalReason.NOT_LEADER))
         return
     if state.leadership.handover is not None:
-        state.refused.append(Refused(message.token, RefusalReason.TRANSFERRING))
+        state.refused.append(ProposalRefused(message.token, RefusalReason.TRANSFERRING))
         return
     size = sum(len(data) + ENTRY_OVERHEAD_BYTES for _, data in message.payloads)
     uncommitted = log.bytes_between(log.commit_index, log.last_index)
     if uncommitted + size > state.config.uncommitted_bytes_max:
-        state.refused.append(Refused(message.token, RefusalReason.OVERLOADED))
+        state.refused.append(ProposalRefused(message.token, RefusalReason.OVERLOADED))
         return
     first = log.last_index + 1
     term = state.term

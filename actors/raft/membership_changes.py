@@ -40,7 +40,7 @@ from rayft.actors.raft.messages import (
 )
 from rayft.actors.raft.progress import Progress
 from rayft.actors.raft.quorum import majority
-from rayft.actors.raft.ready import ProgressState, Proposed, RefusalReason, Refused
+from rayft.actors.raft.ready import ProgressState, ProposalRefused, Proposed, RefusalReason
 from rayft.actors.raft.state import Leadership, State
 
 __all__ = ["drive", "forget_removed", "handle_change", "is_live", "sync_members"]
@@ -53,11 +53,11 @@ def handle_change(state: State, message: ChangeMembership) -> None:
     """Append the changed membership, or say at once why not."""
     leadership = state.leadership
     if leadership is None:
-        state.refused.append(Refused(message.token, RefusalReason.NOT_LEADER))
+        state.refused.append(ProposalRefused(message.token, RefusalReason.NOT_LEADER))
         return
     changed = _gate(state, leadership) or _changed(state, leadership, message.change)
     if isinstance(changed, RefusalReason):
-        state.refused.append(Refused(message.token, changed))
+        state.refused.append(ProposalRefused(message.token, changed))
         return
     index = _append(state, leadership, changed)
     state.proposed.append(Proposed(message.token, state.term, index, index))

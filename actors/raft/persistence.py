@@ -14,7 +14,7 @@ from rayft.actors.raft.ready import HardState
 __all__ = ["Persistence"]
 
 
-class _Write:
+class _PendingWrite:
     __slots__ = ("hard_state", "issued_ms", "last_index", "sequence")
 
     def __init__(
@@ -36,7 +36,7 @@ class Persistence:
         self.durable = hard_state
         self.issued = hard_state
         self.sequence = 0
-        self._writes: deque[_Write] = deque()
+        self._writes: deque[_PendingWrite] = deque()
 
     @property
     def busy(self) -> bool:
@@ -47,7 +47,7 @@ class Persistence:
         """Record a write that leaves the stored log at ``last_index``; return its sequence."""
         self.sequence += 1
         self.issued = hard_state
-        self._writes.append(_Write(self.sequence, last_index, hard_state, now_ms))
+        self._writes.append(_PendingWrite(self.sequence, last_index, hard_state, now_ms))
         return self.sequence
 
     def complete(self, sequence: int) -> int:

@@ -31,17 +31,17 @@ __all__ = [
     "LogEnd",
     "ProgressState",
     "ProgressStatus",
+    "ProposalRefused",
     "Proposed",
+    "RaftStatus",
     "ReadReady",
     "Ready",
     "RefusalReason",
-    "Refused",
     "Restored",
     "Role",
     "SnapshotMark",
     "SnapshotWanted",
     "SoftState",
-    "Status",
 ]
 
 
@@ -140,7 +140,7 @@ class Proposed(NamedTuple):
     last_index: int
 
 
-class Refused(NamedTuple):
+class ProposalRefused(NamedTuple):
     """A proposal was not appended."""
 
     token: int
@@ -236,7 +236,7 @@ class Ready:
     messages_after_persist: tuple[PeerMessage, ...] = ()
     committed: tuple[Entry, ...] = ()
     proposed: tuple[Proposed, ...] = ()
-    refused: tuple[Refused, ...] = ()
+    refused: tuple[ProposalRefused, ...] = ()
     reads: tuple[ReadReady, ...] = ()
     reads_failed: tuple[int, ...] = ()
     # Accepted in order. Offset 0 begins a new file; after the one with ``last``, make it
@@ -277,7 +277,7 @@ class ProgressStatus:
 
 
 @dataclass(frozen=True, slots=True)
-class Status:
+class RaftStatus:
     """A core at one moment, for SHOW and for metrics."""
 
     server_id: int

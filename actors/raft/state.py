@@ -16,10 +16,10 @@ from rayft.actors.raft.progress import Progress
 from rayft.actors.raft.reads import ReadQueue
 from rayft.actors.raft.ready import (
     HardState,
+    ProposalRefused,
     Proposed,
     ReadReady,
     Ready,
-    Refused,
     Restored,
     Role,
     SnapshotMark,
@@ -191,7 +191,7 @@ class State:
         self.after_persist: list[PeerMessage] = []
         self.log_reset: SnapshotMark | None = None
         self.proposed: list[Proposed] = []
-        self.refused: list[Refused] = []
+        self.refused: list[ProposalRefused] = []
         self.reads: list[ReadReady] = []
         self.reads_failed: list[int] = []
         self.snapshot_chunks: list[SnapshotChunk] = []

@@ -73,7 +73,7 @@ def metric_of(name: str, metric: str, values: Any, budget: Budget) -> Metric:
     vectors = node_values.as_matrix(name, values, budget)
     budget.charge(8 * vectors.size + 16 * len(vectors))
     if metric == "EUCLIDEAN":
-        return _Distances(vectors)
+        return _DistanceMetric(vectors)
     return _Angles(vectors, metric == "PEARSON", budget)
 
 
@@ -145,7 +145,7 @@ class _Angles:
         return _projection_tree(self._points, nodes, depth, rng, budget)
 
 
-class _Distances:
+class _DistanceMetric:
     def __init__(self, vectors: Array) -> None:
         self._vectors, self.width = vectors, vectors.shape[1]
 

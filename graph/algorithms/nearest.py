@@ -47,7 +47,7 @@ _BLOCK_CELLS = 1 << 18
 _CELL_BYTES = 64
 # Offers that may wait to be merged.
 _OFFERS_MAX = 1 << 18
-# The lower half of an entry of ``_Lists``, and the upper half of an empty one.
+# The lower half of an entry of ``_NeighbourLists``, and the upper half of an empty one.
 _LOW, _EMPTY = (1 << 32) - 1, 1 << 32
 
 
@@ -94,7 +94,7 @@ def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str])
     properties = options["properties"] if count else ()
     metrics = [metric_of(name, metric, values, budget) for name, metric, values in properties]
     budget.charge(_search_bytes(count, options))
-    search = _Search(metrics, count, _kept(count, options), budget)
+    search = _KnnSearch(metrics, count, _kept(count, options), budget)
     iterations, converged = 1, True
     if count > _EXACT_NODES * search.kept > 0:
         iterations, converged = search.descend(options)
@@ -115,7 +115,7 @@ def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str])
     }
 
 
-class _Lists:
+class _NeighbourLists:
     """The best neighbours of each node so far.
 
     An entry is one integer, so that sorting a row puts the best first: from the top, its bits are
@@ -183,7 +183,7 @@ class _Lists:
         return nodes.take(rest), entries.take(rest)
 
 
-class _Search:
+class _KnnSearch:
     """A search for ``kept`` neighbours of each node."""
 
     def __init__(self, metrics: list[Metric], count: int, kept: int, budget: Budget) -> None:
@@ -191,7 +191,7 @@ class _Search:
         self._width = sum([metric.width for metric in metrics])
         self.kept = kept
         self.pairs = 0  # that were compared
-        self._lists = _Lists(count, kept)
+        self._lists = _NeighbourLists(count, kept)
 
     def _blocks(self, length: int, cells_each: int) -> Iterator[slice]:
         step = max(1, _BLOCK_CELLS // max(cells_each, 1))

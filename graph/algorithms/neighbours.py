@@ -19,7 +19,7 @@ import numpy as np
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.restricted.view import rules_by_names, stored_root
-from rayft.graph.storage.adjacency import FlatLists, Topology
+from rayft.graph.storage.adjacency import FlatAdjacency, Topology
 from rayft.graph.storage.adjacency.flat import FlatCopy
 from rayft.graph.storage.adjacency.runs import narrowed
 from rayft.graph.storage.base.copies import COPIES
@@ -73,7 +73,7 @@ class Neighbours:
             found |= self.root.has_label(nodes, label)
         return found
 
-    def flat(self) -> FlatLists | None:
+    def flat(self) -> FlatAdjacency | None:
         """The lists of all nodes by their ids, if they are at hand or worth making."""
         root = self.root
         sides = self.direction != "both" and root.flat_adjacency(self.direction, self.types)
@@ -87,14 +87,14 @@ class Neighbours:
             account.debt, account.is_copying = 0, False
         return account.copy.lists if account.copy else None
 
-    def pieces(self, nodes: IntArray) -> Iterator[tuple[int, FlatLists, IntArray]]:
+    def pieces(self, nodes: IntArray) -> Iterator[tuple[int, FlatAdjacency, IntArray]]:
         """Yield for consecutive rows of ``nodes``: the first row, lists, and their keys in them."""
         self.budget.check()
         if lists := self.flat():
             yield 0, lists, nodes
             return
         for first, counts, edges, ends in self._expanded(nodes):
-            lists = FlatLists(
+            lists = FlatAdjacency(
                 lambda rows: rows + 1, np.concatenate(([0], counts, [0])), edges, ends
             )
             yield first, lists, np.arange(len(counts))
@@ -155,7 +155,7 @@ class Neighbours:
                 neighbours.append(narrowed(ends))
         columns = np.concatenate(relationships), np.concatenate(neighbours)
         numbering = Numbering(np.concatenate(ids))
-        lists = FlatLists(
+        lists = FlatAdjacency(
             lambda some: numbering[some] + 1, np.concatenate([*counts, [0]]), *columns
         )
         COPIES.add(copy := FlatCopy(lists), numbering.size_bytes + 8 * sum(map(len, ids)))

@@ -290,7 +290,7 @@ def _dependencies(matrix: Any, sources: npt.NDArray[Any], budget: Budget) -> Flo
     scores = np.zeros(count)
     for start in range(0, len(sources), block):
         budget.progress = start / len(sources)
-        scores += _Block(matrix, against, sources[start : start + block]).dependencies(budget)
+        scores += _SearchBatch(matrix, against, sources[start : start + block]).dependencies(budget)
     return scores
 
 
@@ -360,7 +360,7 @@ def _accumulated(acyclic: Any, first: npt.NDArray[Any], budget: Budget) -> Float
     return found
 
 
-class _Block:
+class _SearchBatch:
     """Some searches side by side. Cell ``node * width + search`` is a node as one search sees it.
 
     A level is one product of matrices where many cells are in front, and goes from cell to cell

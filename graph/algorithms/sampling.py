@@ -13,7 +13,7 @@ import numpy as np
 from rayft.graph.algorithms.neighbours import Neighbours
 from rayft.graph.algorithms.projection import FloatArray
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.storage.adjacency import FlatLists
+from rayft.graph.storage.adjacency import FlatAdjacency
 from rayft.graph.storage.base.distinct import numbered, spans
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -93,7 +93,9 @@ def random_walks(graph: Neighbours, nodes: IntArray, steps: int, seed: int) -> I
     return walks.T
 
 
-def _step(lists: FlatLists, keys: IntArray, draws: FloatArray) -> tuple[IntArray, BoolArray | None]:
+def _step(
+    lists: FlatAdjacency, keys: IntArray, draws: FloatArray
+) -> tuple[IntArray, BoolArray | None]:
     """The next nodes, and which walks have one; None if all do."""
     starts, degrees = lists.of(keys)
     starts += (draws * degrees).astype(np.int64)

@@ -59,7 +59,7 @@ class EntityDiff:
         return distinct(np.concatenate(parts))
 
 
-class Change(NamedTuple):
+class DiffRow(NamedTuple):
     """One row of a diff: an entity, index or constraint in each root; None where it is not."""
 
     before: Entity | Rule | None
@@ -75,7 +75,7 @@ class Diff:
     nodes: EntityDiff
     relationships: EntityDiff
 
-    def changes(self, restrictions: Restrictions | None = None) -> Iterator[Change]:
+    def changes(self, restrictions: Restrictions | None = None) -> Iterator[DiffRow]:
         """Yield the rows of the diff: the schema by name, then nodes and relationships by id.
 
         With ``restrictions``, each side is what that user sees, and equal sides give no row.
@@ -84,11 +84,11 @@ class Diff:
         before, after = rules_of(old), rules_of(new)
         for name in sorted(before.keys() | after.keys()):
             if before.get(name) != after.get(name):
-                yield Change(before.get(name), after.get(name))
+                yield DiffRow(before.get(name), after.get(name))
         for of_nodes, ids in ((True, self.nodes.ids()), (False, self._relationships(old, new))):
             for page in _light_pages(ids, of_nodes, self.old, self.new):
                 sides = entities(old, page, of_nodes), entities(new, page, of_nodes)
-                for change in map(Change, *sides):
+                for change in map(DiffRow, *sides):
                     if old is self.old or _contents(change.before) != _contents(change.after):
                         yield change
 

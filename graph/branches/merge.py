@@ -49,7 +49,7 @@ from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["CONFLICTS_MAX", "Merge", "Winner", "drop_rule", "merge"]
+__all__ = ["CONFLICTS_MAX", "BranchMerge", "Winner", "drop_rule", "merge"]
 
 # The maximum number of conflicts to list. Further ones are only counted.
 CONFLICTS_MAX = 10_000
@@ -63,7 +63,7 @@ class Winner(NamedTuple):
 
 
 @dataclass(slots=True)
-class Merge:
+class BranchMerge:
     """A planned merge. Conflicting changes leave the parent's data unchanged."""
 
     sides: Sides
@@ -110,7 +110,7 @@ def merge(
     *,
     winner: Winner | None = None,
     restrictions: Restrictions | None = None,
-) -> Merge:
+) -> BranchMerge:
     """Plan how to apply to ``parent`` the changes that ``branch`` has made since ``base``.
 
     ``base`` is the state from which the branch began, or the branch as it was last merged. All ids
@@ -120,7 +120,7 @@ def merge(
     sides, changed = Sides(base, parent, branch), diff(base, branch, check)
     visible = VisibleChanges(sides, restrictions)
     nodes, relationships = visible.of(changed.nodes, True), visible.of(changed.relationships, False)
-    planned = Merge(sides, visible, winner, check)
+    planned = BranchMerge(sides, visible, winner, check)
     work = _Merger(planned)
     work.schema()
     left_out = work.create(nodes, relationships)
@@ -139,9 +139,9 @@ def _without(ids: IntArray, others: IntArray) -> IntArray:
 
 
 class _Merger:
-    """Fills a ``Merge``."""
+    """Fills a ``BranchMerge``."""
 
-    def __init__(self, planned: Merge) -> None:
+    def __init__(self, planned: BranchMerge) -> None:
         self._base, self._parent, self._branch = planned.sides
         self._planned, self._check, self._data = planned, planned.check, planned.data
         self._branch_wins = planned.winner is not None and planned.winner.side is Side.BRANCH

@@ -26,7 +26,7 @@ import numpy as np
 from rayft.graph.branches.conflicts import Conflict, Reason, Side
 from rayft.graph.branches.copies import copy_relationships
 from rayft.graph.branches.diff import Diff, diff, pages, rules_of
-from rayft.graph.branches.merge import Merge, Winner, drop_rule, merge
+from rayft.graph.branches.merge import BranchMerge, Winner, drop_rule, merge
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.base.property_types import first_of_other_type
 from rayft.graph.storage.index.ranges import complete
@@ -42,7 +42,7 @@ __all__ = ["check_constraints"]
 _ROUNDS_MAX: Final = 32
 
 
-def check_constraints(planned: Merge) -> None:
+def check_constraints(planned: BranchMerge) -> None:
     """Add constraint violations to a merge's conflicts. The winner, if any, resolves duplicates."""
     if not planned.constraints:
         return
@@ -65,7 +65,7 @@ def check_constraints(planned: Merge) -> None:
         planned.data = merge(parent, parent, merged, planned.check).data
 
 
-def _violations(planned: Merge, merged: Root) -> Iterator[Conflict]:
+def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
     """Yield the violations that the merge's user sees."""
     keys = {key for rule, _ in planned.constraints for key in rule.properties}
     diffs: dict[int, Diff] = {}
@@ -97,7 +97,7 @@ def _invalid_rows(rule: ConstraintInfo, columns: list[Vector]) -> list[int] | In
 
 
 def _shared_keys(
-    planned: Merge, rule: ConstraintInfo, side: Root, merged: Root, changed: IntArray
+    planned: BranchMerge, rule: ConstraintInfo, side: Root, merged: Root, changed: IntArray
 ) -> Iterator[Conflict]:
     """Yield the conflicts of a uniqueness constraint. Only ``changed`` differ from ``side``."""
     index, of_nodes = side.schema.indexes[rule.name], rule.entity == NODE
@@ -131,7 +131,7 @@ def _shared_keys(
 class _Resolution:
     """Builds the write set that resolves duplicates in ``merged``, one for each entity at most."""
 
-    def __init__(self, planned: Merge, winner: Winner, merged: Root) -> None:
+    def __init__(self, planned: BranchMerge, winner: Winner, merged: Root) -> None:
         self._planned, self._winner, self._merged = planned, winner, merged
         self._values: dict[tuple[bool, str], dict[int, Any]] = {}
         self._labels: dict[tuple[bool, str], list[int]] = {}  # True: to add

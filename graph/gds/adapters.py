@@ -21,13 +21,19 @@ from rayft.graph.gds import statistics
 from rayft.graph.gds.configuration import choice, option, refusal
 from rayft.graph.gds.invocation import WEIGHT, Invocation
 from rayft.graph.gds.parts import Array
-from rayft.graph.gds.results import NodeResult, PairResult, PathResult, Result, TraversalResult
+from rayft.graph.gds.results import (
+    AlgorithmResult,
+    NodeResult,
+    PairResult,
+    PathResult,
+    TraversalResult,
+)
 from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["GDS_ALGORITHMS", "GdsAlgorithm", "similarity_properties"]
 
 Outputs = Mapping[str, str]
-Adapter = Callable[[Invocation], Result]
+Adapter = Callable[[Invocation], AlgorithmResult]
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +44,7 @@ class GdsAlgorithm:
     entry: str
     description: str
     compute: Adapter
-    form: type[Result]
+    form: type[AlgorithmResult]
     streamed: Outputs
     statistics: Outputs
     options: tuple[Option, ...] = ()
@@ -51,7 +57,7 @@ class _Algorithms(list[GdsAlgorithm]):
     def add(
         self,
         name: str,
-        form: type[Result],
+        form: type[AlgorithmResult],
         streamed: Outputs,
         statistics: Outputs,
         *options: Option | str | tuple[str, Mapping[str, Any]],
@@ -136,7 +142,7 @@ _SIMILARITY = {
 # ----------------------------------------------------------------------------- centrality
 
 
-def _scores(run: Invocation, scores: Array, **more: Any) -> Result:
+def _scores(run: Invocation, scores: Array, **more: Any) -> AlgorithmResult:
     found = {} if run.streams else statistics.centrality_distribution(scores)
     columns = {"nodeId": run.selection.ids, "score": scores}
     return NodeResult(columns, {"centralityDistribution": found, **more}, "score")
@@ -148,7 +154,7 @@ def _convergence(columns: Columns) -> dict[str, Any]:
 
 
 @GDS_ALGORITHMS.add("degree", NodeResult, _SCORES, _CENTRALITY, _WEIGHT, _ORIENTATION)
-def _degree(run: Invocation) -> Result:
+def _degree(run: Invocation) -> AlgorithmResult:
     direction = {"NATURAL": OUT, "REVERSE": IN}.get(run.configuration["orientation"], BOTH)
     graph = run.graph(both_ways=True, positive=True)
     return _scores(run, run.compute("score", graph, direction=direction)["score"])
@@ -166,7 +172,7 @@ def _degree(run: Invocation) -> Result:
     option("sourceNodes", "any", ()),
     option("scaler", "any", "NONE"),
 )
-def _page_rank(run: Invocation) -> Result:
+def _page_rank(run: Invocation) -> AlgorithmResult:
     scaled = statistics.scaler_of(run.configuration["scaler"])
     given, sources, biases = run.configuration["sourceNodes"], None, None
     if isinstance(given, list | tuple) and given and all(type(each) is list for each in given):
@@ -184,7 +190,7 @@ def _page_rank(run: Invocation) -> Result:
 
 
 @GDS_ALGORITHMS.add("closeness", NodeResult, _SCORES, _CENTRALITY, "useWassermanFaust")
-def _closeness(run: Invocation) -> Result:
+def _closeness(run: Invocation) -> AlgorithmResult:
     return _scores(run, run.compute("score")["score"])
 
 
@@ -197,7 +203,7 @@ def _closeness(run: Invocation) -> Result:
     "samplingSize",
     option("samplingSeed", "integer"),
 )
-def _betweenness(run: Invocation) -> Result:
+def _betweenness(run: Invocation) -> AlgorithmResult:
     return _scores(run, run.compute("score", seed=run.configuration["samplingSeed"] or 0)["score"])
 
 
@@ -206,7 +212,7 @@ def _betweenness(run: Invocation) -> Result:
 
 def _groups(
     run: Invocation, groups: Array, noun: str, levels: Array | None = None, **more: Any
-) -> Result:
+) -> AlgorithmResult:
     """The result for the number of each node's community or component, as ``noun`` says."""
     order = np.argsort(groups, kind="stable")
     starts = np.flatnonzero(np.diff(groups[order], prepend=-1))
@@ -237,7 +243,7 @@ def _groups(
     option("threshold", "float", 0.0),
     size_option="minComponentSize",
 )
-def _components(run: Invocation) -> Result:
+def _components(run: Invocation) -> AlgorithmResult:
     graph, seeds, threshold = run.graph(), run.seeds(), run.configuration["threshold"]
     if threshold and run.configuration[WEIGHT] is None:
         raise refusal(f"`threshold` needs a `{WEIGHT}`.")
@@ -260,7 +266,7 @@ def _components(run: Invocation) -> Result:
 
 
 @GDS_ALGORITHMS.add("scc", NodeResult, _COMPONENTS, _COMPONENT_SIZES, _CONSECUTIVE)
-def _strong_components(run: Invocation) -> Result:
+def _strong_components(run: Invocation) -> AlgorithmResult:
     found = run.compute("component", run.graph(both_ways=True))
     return _groups(run, found["component"], "component")
 
@@ -277,7 +283,7 @@ def _strong_components(run: Invocation) -> Result:
     option("nodeWeightProperty", "string"),
     size_option="minCommunitySize",
 )
-def _label_propagation(run: Invocation) -> Result:
+def _label_propagation(run: Invocation) -> AlgorithmResult:
     weights = run.numbers("nodeWeightProperty", 1.0)
     found = run.compute("community", seeds=run.seeds(), node_weights=weights)
     return _groups(run, found["community"], "community", **_convergence(found))
@@ -303,7 +309,7 @@ def _label_propagation(run: Invocation) -> Result:
     _RANDOM_SEED,
     size_option="minCommunitySize",
 )
-def _modularity(run: Invocation) -> Result:
+def _modularity(run: Invocation) -> AlgorithmResult:
     intermediate = run.configuration["includeIntermediateCommunities"]
     if intermediate and run.configuration["consecutiveIds"]:
         raise refusal("`consecutiveIds` and `includeIntermediateCommunities` exclude each other.")
@@ -322,7 +328,7 @@ def _modularity(run: Invocation) -> Result:
     )
 
 
-def _node_values(run: Invocation, column: str, values: Array, **more: Any) -> Result:
+def _node_values(run: Invocation, column: str, values: Array, **more: Any) -> AlgorithmResult:
     columns = {"nodeId": run.selection.ids, column: values}
     return NodeResult(columns, {"nodeCount": run.selection.count, **more}, column)
 
@@ -336,7 +342,7 @@ def _node_values(run: Invocation, column: str, values: Array, **more: Any) -> Re
     description="The number of triangles through each node",
     not_honoured={"labelFilter": []},
 )
-def _triangles(run: Invocation) -> Result:
+def _triangles(run: Invocation) -> AlgorithmResult:
     found = run.compute("triangles")
     total = found["summary"]["triangles"]
     return _node_values(run, "triangleCount", found["triangles"], globalTriangleCount=total)
@@ -351,7 +357,7 @@ def _triangles(run: Invocation) -> Result:
     description="The fraction of a node's pairs of neighbours that are neighbours, too",
     not_honoured={"triangleCountProperty": None},
 )
-def _clustering(run: Invocation) -> Result:
+def _clustering(run: Invocation) -> AlgorithmResult:
     values = run.compute("coefficient")["coefficient"]
     mean = float(values.mean()) if len(values) else 0.0
     return _node_values(run, _COEFFICIENT, values, averageClusteringCoefficient=mean)
@@ -360,7 +366,7 @@ def _clustering(run: Invocation) -> Result:
 @GDS_ALGORITHMS.add(
     "kcore", NodeResult, _NODE | {"coreValue": "integer"}, {"degeneracy": "integer"}, entry="kCore"
 )
-def _cores(run: Invocation) -> Result:
+def _cores(run: Invocation) -> AlgorithmResult:
     values = run.compute("core")["core"]
     return _node_values(run, "coreValue", values, degeneracy=int(values.max(initial=0)))
 
@@ -368,7 +374,7 @@ def _cores(run: Invocation) -> Result:
 # ----------------------------------------------------------------------------- similarity
 
 
-def _pairs(run: Invocation, found: Columns, **more: Any) -> Result:
+def _pairs(run: Invocation, found: Columns, **more: Any) -> AlgorithmResult:
     values = found["similarity"]
     summary = {
         "nodesCompared": found["summary"]["compared"],
@@ -394,7 +400,7 @@ def _pairs(run: Invocation, found: Columns, **more: Any) -> Result:
     option("bottomN", "integer", 0, low=0),
     option("useComponents", "any", False),
 )
-def _node_similarity(run: Invocation) -> Result:
+def _node_similarity(run: Invocation) -> AlgorithmResult:
     given = run.configuration
     # Clients send both with their defaults, so only another value says which one is meant.
     bottom = given["bottomK"] if given["bottomK"] != _K else None
@@ -438,7 +444,7 @@ def similarity_properties(given: Any) -> dict[str, str]:
     required=("nodeProperties",),
     not_honoured={"perturbationRate": 0.0, "randomJoins": 10, "initialSampler": "UNIFORM"},
 )
-def _knn(run: Invocation) -> Result:
+def _knn(run: Invocation) -> AlgorithmResult:
     metrics = similarity_properties(run.configuration["nodeProperties"])
     properties = [(name, metric, run.features(name)) for name, metric in metrics.items()]
     found = run.compute(" ".join(_PAIRS), run.selection.nodes_alone(), properties=properties)
@@ -460,7 +466,7 @@ def _knn(run: Invocation) -> Result:
     _RANDOM_SEED,
     required=("embeddingDimension",),
 )
-def _fast_rp(run: Invocation) -> Result:
+def _fast_rp(run: Invocation) -> AlgorithmResult:
     features = [(name, run.features(name)) for name in run.configuration["featureProperties"]]
     found = run.compute("embedding", features=features or None)
     return _node_values(run, "embedding", found["embedding"])
@@ -512,7 +518,7 @@ def _source(run: Invocation) -> Array:
     entry="yens",
     required=("sourceNode", "targetNode", "k"),
 )
-def _paths(run: Invocation) -> Result:
+def _paths(run: Invocation) -> AlgorithmResult:
     given = run.configuration
     ends = {"sources": _source(run)}
     named = [name for name in ("targetNode", "targetNodes") if given.get(name) is not None]
@@ -545,22 +551,22 @@ def _paths(run: Invocation) -> Result:
 
 @GDS_ALGORITHMS.add(
     "allShortestPaths",
-    Result,
+    AlgorithmResult,
     {"sourceNodeId": "integer", "targetNodeId": "integer", "distance": "float"},
     {},
     _WEIGHT,
     entry="shortestPaths",
     description="The cost of the cheapest path between any two nodes",
 )
-def _all_pairs(run: Invocation) -> Result:
+def _all_pairs(run: Invocation) -> AlgorithmResult:
     found = run.compute("source target cost")
     ends = {"sourceNodeId": found["source"], "targetNodeId": found["target"]}
-    return Result(ends | {"distance": found["cost"]})
+    return AlgorithmResult(ends | {"distance": found["cost"]})
 
 
 @GDS_ALGORITHMS.add("bfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
 @GDS_ALGORITHMS.add("dfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
-def _traversal(run: Invocation) -> Result:
+def _traversal(run: Invocation) -> AlgorithmResult:
     graph, sources, depth = run.graph(), _source(run), run.configuration["maxDepth"]
     targets = graph.ids[run.positions("targetNodes", run.configuration["targetNodes"])]
     if run.entry == "dfs":  # GDS goes to the last neighbour first
@@ -574,17 +580,17 @@ def _traversal(run: Invocation) -> Result:
 
 @GDS_ALGORITHMS.add(
     "dag.topologicalSort",
-    Result,
+    AlgorithmResult,
     _NODE | {"maxDistanceFromSource": "float"},
     {},
     option("computeMaxDistanceFromSource", "boolean", False),
     entry="topologicalSort",
     not_honoured={WEIGHT: None},
 )
-def _topological_order(run: Invocation) -> Result:
+def _topological_order(run: Invocation) -> AlgorithmResult:
     if run.selection.undirected:
         raise refusal("A topological order needs directed relationships, but these are UNDIRECTED.")
     found = run.compute("node depth", skip_cycles=True)
     is_asked = run.configuration["computeMaxDistanceFromSource"]
     depths = found["depth"].astype(np.float64) if is_asked else np.full(len(found["node"]), None)
-    return Result({"nodeId": found["node"], "maxDistanceFromSource": depths})
+    return AlgorithmResult({"nodeId": found["node"], "maxDistanceFromSource": depths})

@@ -15,8 +15,8 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.gds.configuration import refusal
-from rayft.graph.gds.packed_projection import Projection
-from rayft.graph.storage.projections import Action, CatalogChange, StoredProjection
+from rayft.graph.gds.packed_projection import PackedProjection
+from rayft.graph.storage.projections import CatalogAction, CatalogChange, StoredProjection
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.temporal.values import epoch_nanos
 
@@ -85,9 +85,9 @@ class UserCatalog:
             )
         return found
 
-    def open(self, name: Any, owner: str | None = None) -> Projection:
+    def open(self, name: Any, owner: str | None = None) -> PackedProjection:
         """Look up a projection to read what is in it. Raises ``GraphError``."""
-        projection = Projection(self.get(name, owner), self._budget)
+        projection = PackedProjection(self.get(name, owner), self._budget)
         if not self.may_read(projection):
             raise GraphError(
                 ErrorText(
@@ -98,7 +98,7 @@ class UserCatalog:
             )
         return projection
 
-    def may_read(self, projection: Projection) -> bool:
+    def may_read(self, projection: PackedProjection) -> bool:
         """Whether the caller sees the whole graph, or the part from which a projection was made."""
         return self.visibility() in ("", projection.header["visibility"])
 
@@ -140,7 +140,10 @@ def create(execution: Execution, name: str, parts: Mapping[str, bytes]) -> None:
     catalog.check_free(name)
     identity = context.random.getrandbits(63)
     owner = catalog.identity
-    _apply(execution, CatalogChange(Action.CREATE, owner, name, identity, now_ms(context), parts))
+    _apply(
+        execution,
+        CatalogChange(CatalogAction.CREATE, owner, name, identity, now_ms(context), parts),
+    )
 
 
 def alter(
@@ -151,12 +154,14 @@ def alter(
 ) -> None:
     """Add parts to a projection, and remove others."""
     which = stored.owner, stored.name, stored.identity, now_ms(execution.context)
-    _apply(execution, CatalogChange(Action.ALTER, *which, added, tuple(removed)))
+    _apply(execution, CatalogChange(CatalogAction.ALTER, *which, added, tuple(removed)))
 
 
 def drop(execution: Execution, stored: StoredProjection) -> None:
     """Remove a projection from the catalog."""
-    _apply(execution, CatalogChange(Action.DROP, stored.owner, stored.name, stored.identity, 0))
+    _apply(
+        execution, CatalogChange(CatalogAction.DROP, stored.owner, stored.name, stored.identity, 0)
+    )
 
 
 def _apply(execution: Execution, change: CatalogChange) -> None:

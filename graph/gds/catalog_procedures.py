@@ -15,7 +15,7 @@ from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.cypher_projection import project_by_queries
 from rayft.graph.gds.declaring import CATALOG, Rows, procedure, readable_size
 from rayft.graph.gds.estimates import ESTIMATE, estimate_projection
-from rayft.graph.gds.packed_projection import Projection
+from rayft.graph.gds.packed_projection import PackedProjection
 from rayft.graph.gds.statistics import centrality_distribution
 from rayft.graph.storage.projections import StoredProjection
 from rayft.graph.values.temporal.values import date_time_of_instant
@@ -48,7 +48,7 @@ def _drop(call: Call, names: Any, fail_if_missing: bool, database: str, owner: s
 
 
 def _description(call: Call, stored: StoredProjection) -> dict[str, Any]:
-    projection = Projection(stored, call.budget)
+    projection = PackedProjection(stored, call.budget)
     names = {"graphName": stored.name, "database": call.budget.caller.database}
     if not UserCatalog(call.execution.context).may_read(projection):
         return dict.fromkeys(("degreeDistribution", *_DESCRIPTION)) | names
@@ -73,7 +73,7 @@ def _description(call: Call, stored: StoredProjection) -> dict[str, Any]:
     }
 
 
-def _schema(projection: Projection) -> dict[str, Any]:
+def _schema(projection: PackedProjection) -> dict[str, Any]:
     def described(kind: str, state: str) -> str:
         return f"{kind} (DefaultValue({_DEFAULT_VALUES.get(kind, 'null')}), {state})"
 
@@ -96,7 +96,7 @@ def _schema(projection: Projection) -> dict[str, Any]:
     return {"graphProperties": {}, "nodes": nodes, "relationships": relationships}
 
 
-def _degrees(projection: Projection) -> dict[str, Any]:
+def _degrees(projection: PackedProjection) -> dict[str, Any]:
     budget, degrees = projection.budget, np.zeros(projection.node_count, dtype=np.int64)
     used = budget.used_bytes
     for name, part in projection.types.items():

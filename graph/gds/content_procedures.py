@@ -24,7 +24,7 @@ from rayft.graph.gds.configuration import (
 from rayft.graph.gds.declaring import CATALOG, DATABASE, Rows, procedure
 from rayft.graph.gds.draft import AGGREGATIONS, aggregated
 from rayft.graph.gds.jobs import running
-from rayft.graph.gds.packed_projection import ALL, PROPERTY, TYPE, Projection, type_part
+from rayft.graph.gds.packed_projection import ALL, PROPERTY, TYPE, PackedProjection, type_part
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.results import MUTATED, check_new_type, chunks_of
 from rayft.graph.gds.writing import check_writable, write_node_property, write_relationships
@@ -40,7 +40,9 @@ _TO_UNDIRECTED = (
 )
 
 
-def _open(call: Call, name: Any, given: Any, *more: Option) -> tuple[Projection, Configuration]:
+def _open(
+    call: Call, name: Any, given: Any, *more: Option
+) -> tuple[PackedProjection, Configuration]:
     options = (*more, CONCURRENCY, WRITE_CONCURRENCY, *COMMON)
     configuration = read_configuration("this procedure", options, given)
     known = catalog_access.UserCatalog(call.execution.context)
@@ -61,7 +63,7 @@ def _with_constants(chunks: Iterator[Chunk], **constants: str) -> Iterator[Chunk
 # ----------------------------------------------------------------------------- node properties
 
 
-def _property_of(projection: Projection, key: str, labels: Any) -> tuple[Array, Array]:
+def _property_of(projection: PackedProjection, key: str, labels: Any) -> tuple[Array, Array]:
     """The positions of the nodes with some labels that have a property, and its values there."""
     values = projection.values(key)
     having, names = projection.properties[key].header["labels"], _names("nodeLabels", labels)
@@ -130,7 +132,7 @@ def _drop_node_properties(call: Call, name: Any, keys: Any, given: Any) -> Rows:
 # ----------------------------------------------------------------------------- relationships
 
 
-def _one_type(projection: Projection, name: Any) -> str:
+def _one_type(projection: PackedProjection, name: Any) -> str:
     return projection.chosen("relationship type", projection.types, (name,), wildcard=False)[0]
 
 

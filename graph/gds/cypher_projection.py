@@ -30,7 +30,7 @@ from rayft.graph.gds.configuration import (
     refusal,
     shown,
 )
-from rayft.graph.gds.draft import Draft, relationship_values, unfit_property
+from rayft.graph.gds.draft import ProjectionDraft, relationship_values, unfit_property
 from rayft.graph.gds.jobs import running
 from rayft.graph.gds.packed_projection import ALL, Relationships
 from rayft.graph.gds.parts import Array
@@ -63,7 +63,7 @@ _DATA_KEYS = frozenset([*_SIDES[0], *_SIDES[1], "relationshipType", "relationshi
 _ENTRY_BYTES = 100  # of a node in a dictionary
 
 
-class _Links:
+class _ProjectedRelationships:
     """The relationships of one type as they come: ids of their ends, and maps of properties."""
 
     def __init__(self) -> None:
@@ -100,7 +100,7 @@ class RowCollector:
         ] = {}  # the nodes that have properties, numbered as they came
         self._waiting: list[Mapping[str, Any]] = []
         self._values: dict[str, ValuesBuilder] = {}
-        self._types: dict[str, _Links] = {}
+        self._types: dict[str, _ProjectedRelationships] = {}
 
     def add_nodes(self, ids: Array) -> None:
         ids = distinct(ids)
@@ -136,11 +136,11 @@ class RowCollector:
         links.targets.append(target)
         links.waiting.append(map_of(properties, self._execution.context.root) or {})
 
-    def _links(self, type_name: Any) -> _Links:
+    def _links(self, type_name: Any) -> _ProjectedRelationships:
         if type_name is not None and not isinstance(type_name, str):
             raise refusal(f"A relationship type must be a string, not {type_name!r:.80}.")
         name = ALL if type_name in (None, "*") else type_name
-        return self._types.get(name) or self._types.setdefault(name, _Links())
+        return self._types.get(name) or self._types.setdefault(name, _ProjectedRelationships())
 
     def settle(self) -> None:
         """Convert what has been added one by one to columns. To be called after each chunk."""
@@ -154,10 +154,10 @@ class RowCollector:
             links.settle()
             self._budget.charge(count * (16 + 8 * len(links.values)))
 
-    def draft(self, undirected: Sequence[str] = (), *, strict: bool = False) -> Draft:
+    def draft(self, undirected: Sequence[str] = (), *, strict: bool = False) -> ProjectionDraft:
         """Make the projection. With ``strict``, both ends of each relationship must be nodes."""
         self.settle()
-        draft = Draft(self._execution, distinct(np.array(self._ids, dtype=np.int64)))
+        draft = ProjectionDraft(self._execution, distinct(np.array(self._ids, dtype=np.int64)))
         ids = draft.ids
         members: dict[str, list[int]] = {}
         for node, labels in self._labels.items():
@@ -175,7 +175,7 @@ class RowCollector:
         for name, builder in self._values.items():
             builder.renumber(np.searchsorted(ids, list(self._described)))
             draft.add_property(name, list(positions), builder)
-        for name, links in (self._types or {ALL: _Links()}).items():
+        for name, links in (self._types or {ALL: _ProjectedRelationships()}).items():
             self._budget.check()
             found = _between(ids, links, strict)
             found.undirected = "*" in undirected or name in undirected
@@ -186,7 +186,7 @@ class RowCollector:
         return draft
 
 
-def _between(ids: Array, links: _Links, strict: bool) -> Relationships:
+def _between(ids: Array, links: _ProjectedRelationships, strict: bool) -> Relationships:
     """The relationships whose ends are among ``ids``, between their positions there."""
     ends = [np.frombuffer(each, dtype=np.int64) for each in (links.sources, links.targets)]
     sources, targets = (_positions(ids, each) for each in ends)
@@ -223,7 +223,7 @@ def _node_ids(values: Vector, what: str) -> tuple[Array, Array, bool]:
     return ids, present, are_nodes or not present.any()
 
 
-class _Group:
+class _ProjectionBuilder:
     """The projection that one group of rows makes."""
 
     def __init__(self, execution: Execution, name: Any, given: Any) -> None:
@@ -279,36 +279,36 @@ class _Group:
         }
 
 
-class _State(AggregateState):
+class _ProjectionState(AggregateState):
     __slots__ = ("execution", "groups")
 
     def __init__(self, execution: Execution) -> None:
         super().__init__(execution.budget)
         self.execution = execution
-        self.groups: dict[int, _Group] = {}
+        self.groups: dict[int, _ProjectionBuilder] = {}
 
 
 class ProjectAggregate(Aggregate):
     """``gds.graph.project`` as an aggregating function. Without rows it makes nothing: null."""
 
     def create_in(self, execution: Any) -> AggregateState:
-        return _State(execution)
+        return _ProjectionState(execution)
 
     def update(
         self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, _State)
+        assert isinstance(state, _ProjectionState)
         left_out = [Vector.constant(None, len(groups))] * (5 - len(arguments))
         for number in distinct(groups).tolist():
             rows = np.flatnonzero(groups == number)
             name, *columns, given = (each.take(rows) for each in (*arguments, *left_out))
             if number not in state.groups:
                 first = (boxed(each.slice(0, 1))[0] for each in (name, given))
-                state.groups[number] = _Group(state.execution, *first)
+                state.groups[number] = _ProjectionBuilder(state.execution, *first)
             state.groups[number].add(*columns)
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, _State)
+        assert isinstance(state, _ProjectionState)
         made = state.groups
         return objects([made.pop(n).finish() if n in made else None for n in range(group_count)])
 

@@ -22,18 +22,18 @@ from rayft.graph.gds.packed_projection import (
     property_part,
     type_part,
 )
-from rayft.graph.gds.parts import Array, Part
+from rayft.graph.gds.parts import Array, ProjectionPart
 from rayft.graph.values.semantics import type_name
 from rayft.graph.values.vector import Vector
 
-__all__ = ["AGGREGATIONS", "Draft", "aggregated", "relationship_values", "unfit_property"]
+__all__ = ["AGGREGATIONS", "ProjectionDraft", "aggregated", "relationship_values", "unfit_property"]
 
 AGGREGATIONS = ("DEFAULT", "NONE", "SINGLE", "SUM", "MIN", "MAX", "COUNT")
 _REDUCTIONS = {"SUM": np.add, "COUNT": np.add, "MIN": np.fmin, "MAX": np.fmax}
 _FROM_DATABASE = "PERSISTENT"
 
 
-class Draft:
+class ProjectionDraft:
     """Collects the parts of a new projection, whose nodes have the ascending ``ids``."""
 
     def __init__(self, execution: Execution, ids: Array) -> None:
@@ -59,7 +59,7 @@ class Draft:
 
     def add_type(self, name: str, pages: Iterable[Relationships]) -> None:
         self._parts |= type_part(name, pages, len(self.ids), _FROM_DATABASE, self._budget)
-        self.relationship_count += Part(self._parts[TYPE + name]).header["count"]
+        self.relationship_count += ProjectionPart(self._parts[TYPE + name]).header["count"]
 
     def store(self, name: str, configuration: Mapping[str, Any], *, stored_nodes: bool) -> None:
         """Enter the projection into the catalog. ``stored_nodes``: its ids are the database's."""

@@ -16,7 +16,7 @@ from rayft.graph.gds.configuration import Configuration, option, read_configurat
 from rayft.graph.gds.declaring import Rows, readable_size
 from rayft.graph.gds.invocation import WEIGHT, job_options
 from rayft.graph.gds.native_projection import counts_of, native_configuration
-from rayft.graph.gds.packed_projection import Selection
+from rayft.graph.gds.packed_projection import ProjectionSubset
 
 __all__ = ["ESTIMATE", "estimate_projection", "estimate_run"]
 
@@ -84,7 +84,7 @@ def estimate_run(
     else:
         projection = UserCatalog(call.execution.context).open(graph, configuration["username"])
         chosen = configuration["nodeLabels"], configuration["relationshipTypes"]
-        selection = Selection(projection, *chosen)
+        selection = ProjectionSubset(projection, *chosen)
         counts = selection.count, projection.relationship_count(selection.types)
         widths = {k: (*part.shape("values"), 1)[1] for k, part in projection.properties.items()}
     node_count, count = counts

@@ -15,7 +15,7 @@ from rayft.graph.algorithms.options import read_options
 from rayft.graph.algorithms.projection import BOTH, OUT, Columns, Graph, PagedGraph
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.gds.configuration import Configuration, refusal
-from rayft.graph.gds.packed_projection import Selection
+from rayft.graph.gds.packed_projection import ProjectionSubset
 from rayft.graph.gds.parts import Array
 from rayft.graph.values.references import NodeRef
 
@@ -49,7 +49,7 @@ class Invocation:
     call: Call
     runner: Runner
     entry: str
-    selection: Selection
+    selection: ProjectionSubset
     configuration: Configuration
     passed: Mapping[str, Any]
     streams: bool

@@ -22,7 +22,7 @@ from rayft.graph.gds.declaring import CATALOG, DATABASE, Rows, procedure
 from rayft.graph.gds.estimates import ESTIMATE, estimate_run
 from rayft.graph.gds.invocation import Invocation
 from rayft.graph.gds.jobs import running
-from rayft.graph.gds.packed_projection import Selection
+from rayft.graph.gds.packed_projection import ProjectionSubset
 from rayft.graph.gds.writing import check_writable
 
 __all__ = ["mode_procedures"]
@@ -45,10 +45,10 @@ def mode_procedures(runner: Runner) -> Iterator[Procedure]:
     """The procedures of all algorithms. ``runner`` runs their jobs."""
     for algorithm in GDS_ALGORITHMS:
         for mode in algorithm.form.MODES:
-            yield from _Mode(algorithm, mode, runner).procedures()
+            yield from _AlgorithmMode(algorithm, mode, runner).procedures()
 
 
-class _Mode:
+class _AlgorithmMode:
     """One algorithm in one mode."""
 
     def __init__(self, algorithm: GdsAlgorithm, mode: str, runner: Runner) -> None:
@@ -131,7 +131,7 @@ def _shared_bytes(call: Call) -> int:
     return int(call.memo["graph"][2].size_bytes) if "graph" in call.memo else 0
 
 
-def _selection(call: Call, name: Any, configuration: Configuration) -> Selection:
+def _selection(call: Call, name: Any, configuration: Configuration) -> ProjectionSubset:
     """What a call works on. The rows of a CALL share it while they ask for the same."""
     user_catalog = catalog_access.UserCatalog(call.execution.context)
     chosen = configuration["nodeLabels"], configuration["relationshipTypes"]
@@ -140,7 +140,7 @@ def _selection(call: Call, name: Any, configuration: Configuration) -> Selection
     if kept is None or kept[0].projection.stored is not stored or kept[1] != chosen:
         call.budget.release(0 if kept is None else kept[2])
         used = call.budget.used_bytes
-        selection = Selection(user_catalog.open(name, configuration["username"]), *chosen)
+        selection = ProjectionSubset(user_catalog.open(name, configuration["username"]), *chosen)
         kept = call.memo["selection"] = selection, chosen, call.budget.used_bytes - used
-    found: Selection = kept[0]
+    found: ProjectionSubset = kept[0]
     return found

@@ -33,7 +33,7 @@ from rayft.graph.gds.configuration import (
 )
 from rayft.graph.gds.draft import (
     AGGREGATIONS,
-    Draft,
+    ProjectionDraft,
     aggregated,
     relationship_values,
     unfit_property,
@@ -172,13 +172,13 @@ def project(
     }
 
 
-def _read_nodes(execution: Execution, labels: Entries) -> Draft:
+def _read_nodes(execution: Execution, labels: Entries) -> ProjectionDraft:
     root, budget = execution.context.root, execution.budget
     found = {
         name: node_ids(root, None if entry["label"] == "*" else [entry["label"]], budget)
         for name, entry in labels.items()
     }
-    draft = Draft(execution, distinct(np.concatenate(list(found.values()))))
+    draft = ProjectionDraft(execution, distinct(np.concatenate(list(found.values()))))
     builders: dict[str, ValuesBuilder] = {}
     for label, ids in found.items():
         positions = np.searchsorted(draft.ids, ids)

@@ -29,7 +29,7 @@ from rayft.graph.cypher.operators.spilling.sorter import Sorter
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import LimitError
 from rayft.graph.gds.configuration import refusal
-from rayft.graph.gds.parts import Array, GrowingArray, Part, pack
+from rayft.graph.gds.parts import Array, GrowingArray, ProjectionPart, pack
 from rayft.graph.storage.projections import StoredProjection
 from rayft.graph.values.nested.list_tables import segments
 from rayft.graph.values.vector import Chunk, Kind, Vector
@@ -38,9 +38,9 @@ __all__ = [
     "ALL",
     "PROPERTY",
     "TYPE",
-    "Projection",
+    "PackedProjection",
+    "ProjectionSubset",
     "Relationships",
-    "Selection",
     "label_part",
     "nodes_part",
     "property_part",
@@ -147,23 +147,27 @@ def type_part(
     return {TYPE + name: pack(header, {"degrees": degrees, **arrays}, budget)}
 
 
-class Projection:
+class PackedProjection:
     """A projection of the catalog, for one statement. What it unpacks is charged to the budget."""
 
     def __init__(self, stored: StoredProjection, budget: Budget) -> None:
         self.stored = stored
         self.name = stored.name
         self.budget = budget
-        self._graph = Part(stored.parts[_GRAPH])
+        self._graph = ProjectionPart(stored.parts[_GRAPH])
         self.header = self._graph.header
         (self.node_count,) = self._graph.shape("steps")
         self.labels = self._parts(_LABEL)
         self.properties = self._parts(PROPERTY)
         self.types = self._parts(TYPE)
 
-    def _parts(self, prefix: str) -> dict[str, Part]:
+    def _parts(self, prefix: str) -> dict[str, ProjectionPart]:
         parts = self.stored.parts.items()
-        return {name[len(prefix) :]: Part(data) for name, data in parts if name.startswith(prefix)}
+        return {
+            name[len(prefix) :]: ProjectionPart(data)
+            for name, data in parts
+            if name.startswith(prefix)
+        }
 
     @cached_property
     def ids(self) -> Array:
@@ -238,13 +242,15 @@ class Projection:
         return tuple(dict.fromkeys(names))
 
 
-class Selection:
+class ProjectionSubset:
     """The nodes of a projection with some labels, and the relationships of some types among them.
 
     Raises ``GraphError`` if the projection lacks a label or type.
     """
 
-    def __init__(self, projection: Projection, labels: Sequence[str], types: Sequence[str]) -> None:
+    def __init__(
+        self, projection: PackedProjection, labels: Sequence[str], types: Sequence[str]
+    ) -> None:
         self.projection = projection
         self.labels = projection.chosen("node label", projection.labels, labels)
         self.types = projection.chosen("relationship type", projection.types, types)

@@ -24,7 +24,7 @@ import zstandard
 
 from rayft.graph.cypher.runtime.budget import Budget
 
-__all__ = ["Array", "GrowingArray", "Part", "pack"]
+__all__ = ["Array", "GrowingArray", "ProjectionPart", "pack"]
 
 Array = npt.NDArray[Any]
 
@@ -93,7 +93,7 @@ def pack(
     return b"".join([_LENGTH.pack(len(text)), text, *stored])
 
 
-class Part:
+class ProjectionPart:
     """A part whose header is read, and whose arrays are unpacked on demand."""
 
     __slots__ = ("_arrays", "header")

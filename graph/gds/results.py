@@ -18,9 +18,9 @@ from rayft.graph.algorithms.options import Option
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.gds.configuration import Configuration, option, refusal
 from rayft.graph.gds.packed_projection import (
-    Projection,
+    PackedProjection,
+    ProjectionSubset,
     Relationships,
-    Selection,
     property_part,
     type_part,
 )
@@ -32,10 +32,10 @@ from rayft.graph.values.vector import Chunk
 
 __all__ = [
     "MUTATED",
+    "AlgorithmResult",
     "NodeResult",
     "PairResult",
     "PathResult",
-    "Result",
     "TraversalResult",
     "check_new_type",
     "chunks_of",
@@ -55,7 +55,7 @@ def chunks_of(call: Call, columns: Mapping[str, Array]) -> Iterator[Chunk]:
         yield Chunk(vectors, len(first[piece]))
 
 
-def check_new_type(projection: Projection, name: str) -> None:
+def check_new_type(projection: PackedProjection, name: str) -> None:
     """Raise ``GraphError`` unless a projection can get a relationship type of this name."""
     if name in projection.types or name == "*":
         raise refusal(
@@ -65,7 +65,7 @@ def check_new_type(projection: Projection, name: str) -> None:
 
 
 @dataclass
-class Result:
+class AlgorithmResult:
     """The result of an algorithm: the ``columns`` of the mode stream, and the ``statistics``."""
 
     columns: dict[str, Array]
@@ -81,7 +81,7 @@ class Result:
         return (option(f"{mode}RelationshipType", "string"),)
 
     @staticmethod
-    def check_mutate(projection: Projection, configuration: Configuration) -> None:
+    def check_mutate(projection: PackedProjection, configuration: Configuration) -> None:
         """Raise ``GraphError`` if the projection has already what ``mutate`` would add."""
         check_new_type(projection, configuration["mutateRelationshipType"])
 
@@ -94,7 +94,7 @@ class Result:
         return write_relationships(call, configuration["writeRelationshipType"], *found)
 
     def mutate(
-        self, selection: Selection, configuration: Configuration
+        self, selection: ProjectionSubset, configuration: Configuration
     ) -> tuple[int, dict[str, bytes]]:
         """Return the number for ``WRITTEN``, and the parts to add to the projection."""
         projection = selection.projection
@@ -116,7 +116,7 @@ class Result:
 
 
 @dataclass
-class NodeResult(Result):
+class NodeResult(AlgorithmResult):
     """A value for each node. ``stored`` names the column that is written."""
 
     stored: str = ""
@@ -129,7 +129,7 @@ class NodeResult(Result):
         return (option(f"{mode}Property", "string"),)
 
     @staticmethod
-    def check_mutate(projection: Projection, configuration: Configuration) -> None:
+    def check_mutate(projection: PackedProjection, configuration: Configuration) -> None:
         if (name := configuration["mutateProperty"]) in projection.properties:
             raise refusal(
                 f"Node property `{name}` already exists in the graph `{projection.name}`. Choose "
@@ -141,21 +141,21 @@ class NodeResult(Result):
         return write_node_property(call, columns["nodeId"], key, columns[self.stored])
 
     def mutate(
-        self, selection: Selection, configuration: Configuration
+        self, selection: ProjectionSubset, configuration: Configuration
     ) -> tuple[int, dict[str, bytes]]:
         name, values = configuration["mutateProperty"], self.columns[self.stored]
         budget = selection.projection.budget
         return len(values), property_part(name, selection.labels, values, MUTATED, budget)
 
 
-class PairResult(Result):
+class PairResult(AlgorithmResult):
     """Pairs of nodes with their similarity."""
 
     MODES = _ALL_MODES
 
     @staticmethod
     def options(mode: str) -> tuple[Option, ...]:
-        return (*Result.options(mode), option(f"{mode}Property", "string"))
+        return (*AlgorithmResult.options(mode), option(f"{mode}Property", "string"))
 
     def _relationships(
         self, mode: str, configuration: Configuration
@@ -164,7 +164,7 @@ class PairResult(Result):
         return columns["node1"], columns["node2"], {key: columns["similarity"]}
 
 
-class PathResult(Result):
+class PathResult(AlgorithmResult):
     """Paths. As in GDS, the column ``path`` has virtual relationships, each with its own cost."""
 
     MODES = ("stream", "mutate", "write")
@@ -172,7 +172,7 @@ class PathResult(Result):
     @staticmethod
     def options(mode: str) -> tuple[Option, ...]:
         details = (option("writeNodeIds", "boolean", False), option("writeCosts", "boolean", False))
-        return (*Result.options(mode), *(details if mode == "write" else ()))
+        return (*AlgorithmResult.options(mode), *(details if mode == "write" else ()))
 
     def stream(self, call: Call) -> Iterator[Chunk]:
         if "path" not in call.wanted:
@@ -202,7 +202,7 @@ class PathResult(Result):
         return columns["sourceNode"], columns["targetNode"], properties
 
 
-class TraversalResult(Result):
+class TraversalResult(AlgorithmResult):
     """The nodes of a search in the order of their visit, in the column ``nodeIds``."""
 
     MODES = ("stream", "stats", "mutate")

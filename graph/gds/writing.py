@@ -14,7 +14,7 @@ import numpy as np
 from rayft.graph.algorithms.node_values import as_vector, is_present, pieces
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.gds.configuration import refusal
-from rayft.graph.gds.packed_projection import Projection
+from rayft.graph.gds.packed_projection import PackedProjection
 from rayft.graph.gds.parts import Array
 from rayft.graph.storage.entity_changes import NewNode
 from rayft.graph.storage.store import Root
@@ -29,7 +29,7 @@ __all__ = [
 ]
 
 
-def check_writable(projection: Projection) -> None:
+def check_writable(projection: PackedProjection) -> None:
     """Raise ``GraphError`` if the nodes of a projection are not those of the database."""
     if not projection.header["stored_nodes"]:
         raise refusal(

@@ -7,7 +7,7 @@ from functools import partial
 
 import numpy as np
 
-from rayft.graph.privileges import Case, Rule
+from rayft.graph.privileges import AccessRule, Case
 from rayft.graph.property_conditions import PropertyCondition
 from rayft.graph.restricted.value_tests import value_test
 from rayft.graph.storage.store import Root
@@ -34,7 +34,7 @@ class ValueJudge:
     relationships that the transaction has created.
     """
 
-    def __init__(self, rule: Rule, of_nodes: bool, judged: Root, root: Root) -> None:
+    def __init__(self, rule: AccessRule, of_nodes: bool, judged: Root, root: Root) -> None:
         self._rule = rule
         self._of_nodes = of_nodes
         self._judged = judged

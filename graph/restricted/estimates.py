@@ -39,10 +39,10 @@ def counts_of(root: GraphReads) -> Root:
         return cast(Root, root)
     # An overlay with changes has already raised on the access to ``restrictions``.
     view = root.base if isinstance(root, Overlay) else root
-    return cast(Root, _Estimates(cast("RestrictedRoot", view)))
+    return cast(Root, _ViewEstimates(cast("RestrictedRoot", view)))
 
 
-class _Estimates:
+class _ViewEstimates:
     """The counts of a view, from samples. The view keeps them until it is changed."""
 
     __slots__ = ("_root", "_view")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from rayft.graph.privileges import Action, Restrictions, Rule
+from rayft.graph.privileges import AccessRule, GraphAction, Restrictions
 from rayft.graph.storage.schema import NODE, RANGE, UNIQUE, ConstraintInfo, IndexInfo
 
 __all__ = ["ReadRules", "read_rules"]
@@ -16,13 +16,13 @@ class ReadRules:
     __slots__ = ("_keys", "condition_keys", "hides_keys", "nodes", "relationships")
 
     def __init__(self, restrictions: Restrictions) -> None:
-        self.nodes = restrictions.rule(Action.TRAVERSE, of_nodes=True)
-        self.relationships = restrictions.rule(Action.TRAVERSE, of_nodes=False)
-        self._keys: dict[tuple[bool, str | None], Rule | None] = {}
+        self.nodes = restrictions.rule(GraphAction.TRAVERSE, of_nodes=True)
+        self.relationships = restrictions.rule(GraphAction.TRAVERSE, of_nodes=False)
+        self._keys: dict[tuple[bool, str | None], AccessRule | None] = {}
         given = (*restrictions.privileges, *(each for each, _ in restrictions.conditional))
         for of_nodes, found in ((True, self.nodes), (False, self.relationships)):
             for key in {None, *(each.key for each in given)}:
-                rule = restrictions.rule(Action.READ, of_nodes=of_nodes, key=key)
+                rule = restrictions.rule(GraphAction.READ, of_nodes=of_nodes, key=key)
                 self._keys[of_nodes, key] = None if _implies(found, rule) else rule
         # For relationships and for nodes: whether one that is visible can have a hidden property.
         self.hides_keys = tuple(
@@ -38,7 +38,7 @@ class ReadRules:
         rules = (rule for place, rule in self._keys.items() if rule and place[0] is of_nodes)
         return any(key in rule.condition_keys for rule in rules)
 
-    def key(self, key: str, of_nodes: bool) -> Rule | None:
+    def key(self, key: str, of_nodes: bool) -> AccessRule | None:
         """The rule for reading a property; None if it is readable on every visible entity."""
         keys = self._keys
         return keys.get((of_nodes, key), keys[of_nodes, None])
@@ -75,7 +75,7 @@ class ReadRules:
         return rule.allows_none or name in rule.denied
 
 
-def _implies(first: Rule, second: Rule) -> bool:
+def _implies(first: AccessRule, second: AccessRule) -> bool:
     """Whether ``second`` allows all that ``first`` does."""
     if not _has_denials_of(first, second):
         return False
@@ -84,7 +84,7 @@ def _implies(first: Rule, second: Rule) -> bool:
     )
 
 
-def _has_denials_of(first: Rule, second: Rule) -> bool:
+def _has_denials_of(first: AccessRule, second: AccessRule) -> bool:
     return second.denied <= first.denied and second.denied_if <= first.denied_if
 
 

@@ -16,7 +16,7 @@ from functools import partial
 
 import numpy as np
 
-from rayft.graph.privileges import Rule
+from rayft.graph.privileges import AccessRule
 from rayft.graph.restricted.by_value import ValueJudge
 from rayft.graph.restricted.rules import ReadRules
 from rayft.graph.storage.base.distinct import distinct
@@ -149,7 +149,7 @@ class Visibility:
 
     # ----------------------------------------------------------------- many ids
 
-    def allowed(self, rule: Rule, ids: IntArray, of_nodes: bool) -> BoolArray:
+    def allowed(self, rule: AccessRule, ids: IntArray, of_nodes: bool) -> BoolArray:
         """Return a mask of the entities that a rule allows, ignoring the transaction's writes."""
         if rule.allows_all or rule.allows_none:
             return np.full(len(ids), rule.allows_all)
@@ -169,7 +169,7 @@ class Visibility:
         mask = ~self._has_any(ids, rule.denied)
         return mask if rule.granted is None else mask & self._has_any(ids, rule.granted)
 
-    def _judge(self, rule: Rule, of_nodes: bool) -> ValueJudge:
+    def _judge(self, rule: AccessRule, of_nodes: bool) -> ValueJudge:
         if (judge := self._judges.get(id(rule))) is None:
             judge = self._judges[id(rule)] = ValueJudge(rule, of_nodes, self.judged, self.root)
         return judge
@@ -180,7 +180,9 @@ class Visibility:
             found |= root.has_label(ids, label)
         return found
 
-    def _or_own(self, rule: Rule, ids: IntArray, of_nodes: bool, key: str | None) -> BoolArray:
+    def _or_own(
+        self, rule: AccessRule, ids: IntArray, of_nodes: bool, key: str | None
+    ) -> BoolArray:
         mask, own = self.allowed(rule, ids, of_nodes), self._own.get((of_nodes, key))
         return mask if own is None or not len(ids) else mask | own.mask(ids)
 
@@ -246,13 +248,13 @@ class Visibility:
         own = self._own.get((of_nodes, key)) if self._own else None
         return test if own is None else partial(_either, test, own.__contains__)
 
-    def _has_type(self, rule: Rule, relationship: int) -> bool:
+    def _has_type(self, rule: AccessRule, relationship: int) -> bool:
         if rule.condition_keys:
             return self._judge(rule, False).allows(relationship)
         entry = self.root.relationship_entry(relationship)
         return entry is not None and rule.allows(entry[:1])
 
-    def _label_test(self, rule: Rule) -> Test:
+    def _label_test(self, rule: AccessRule) -> Test:
         if rule.condition_keys:
             return self._judge(rule, True).allows
         test = self._tests.get(id(rule))
@@ -261,7 +263,7 @@ class Visibility:
         return test
 
 
-def _label_test(rule: Rule, root: Root) -> Test:
+def _label_test(rule: AccessRule, root: Root) -> Test:
     if len(rule.denied) + len(rule.granted or ()) > _TESTED_LABELS_MAX:
         return lambda node: rule.allows(root.labels_of(node))
     denied = [root.label_test(label) for label in rule.denied]

@@ -19,7 +19,7 @@ from rayft.graph.errors import (
     ErrorText,
     GraphError,
 )
-from rayft.graph.privileges import LOCK_KEY, Action, Restrictions
+from rayft.graph.privileges import LOCK_KEY, GraphAction, Restrictions
 from rayft.graph.restricted.rules import read_rules
 from rayft.graph.restricted.visibility import Visibility
 from rayft.graph.storage import entity_changes as e
@@ -47,10 +47,10 @@ def forbidden(what: str, privilege: str) -> GraphError:
     )
 
 
-class _Change(NamedTuple):
+class _WriteStep(NamedTuple):
     """A step of a write set, in one form for single entities and for columns."""
 
-    action: Action
+    action: GraphAction
     of_nodes: bool
     ids: IntArray
     names: tuple[str, ...] = ()  # the labels or the type that it creates, sets or removes
@@ -65,16 +65,16 @@ def _ids(*ids: int) -> IntArray:
 
 def _creation(
     ids: IntArray, names: tuple[str, ...], values: dict[str, Any], ends: IntArray = _NO_IDS
-) -> _Change:
+) -> _WriteStep:
     keys = tuple([key for key, value in values.items() if not _is_null(value)])
-    return _Change(Action.CREATE, ends is _NO_IDS, ids, names, keys, values, ends)
+    return _WriteStep(GraphAction.CREATE, ends is _NO_IDS, ids, names, keys, values, ends)
 
 
 def _is_null(value: Any) -> bool:
     return value is None or (isinstance(value, Vector) and bool(value.null_mask().all()))
 
 
-_CHANGES: dict[type, Callable[[Any], _Change]] = {
+_CHANGES: dict[type, Callable[[Any], _WriteStep]] = {
     e.NewNode: lambda s: _creation(_ids(s.id), s.labels, s.properties),
     w.CreateNodes: lambda s: _creation(s.ids, s.labels, s.properties),
     e.NewRelationship: lambda s: _creation(
@@ -83,22 +83,26 @@ _CHANGES: dict[type, Callable[[Any], _Change]] = {
     w.CreateRelationships: lambda s: _creation(
         s.ids, (s.type,), s.properties, np.concatenate((s.sources, s.targets))
     ),
-    e.NodeValue: lambda s: _Change(Action.SET_PROPERTY, True, _ids(s.id), (), (s.key,), s.value),
-    w.SetNodeProperty: lambda s: _Change(Action.SET_PROPERTY, True, s.ids, (), (s.key,), s.values),
-    e.RelationshipValue: lambda s: _Change(
-        Action.SET_PROPERTY, False, _ids(s.id), (), (s.key,), s.value
+    e.NodeValue: lambda s: _WriteStep(
+        GraphAction.SET_PROPERTY, True, _ids(s.id), (), (s.key,), s.value
     ),
-    w.SetRelationshipProperty: lambda s: _Change(
-        Action.SET_PROPERTY, False, s.ids, (), (s.key,), s.values
+    w.SetNodeProperty: lambda s: _WriteStep(
+        GraphAction.SET_PROPERTY, True, s.ids, (), (s.key,), s.values
     ),
-    e.LabelAdded: lambda s: _Change(Action.SET_LABEL, True, _ids(s.id), (s.label,)),
-    w.AddLabel: lambda s: _Change(Action.SET_LABEL, True, s.ids, (s.label,)),
-    e.LabelRemoved: lambda s: _Change(Action.REMOVE_LABEL, True, _ids(s.id), (s.label,)),
-    w.RemoveLabel: lambda s: _Change(Action.REMOVE_LABEL, True, s.ids, (s.label,)),
-    e.NodeDeleted: lambda s: _Change(Action.DELETE, True, _ids(s.id)),
-    w.DeleteNodes: lambda s: _Change(Action.DELETE, True, s.ids),
-    e.RelationshipDeleted: lambda s: _Change(Action.DELETE, False, _ids(s.id)),
-    w.DeleteRelationships: lambda s: _Change(Action.DELETE, False, s.ids),
+    e.RelationshipValue: lambda s: _WriteStep(
+        GraphAction.SET_PROPERTY, False, _ids(s.id), (), (s.key,), s.value
+    ),
+    w.SetRelationshipProperty: lambda s: _WriteStep(
+        GraphAction.SET_PROPERTY, False, s.ids, (), (s.key,), s.values
+    ),
+    e.LabelAdded: lambda s: _WriteStep(GraphAction.SET_LABEL, True, _ids(s.id), (s.label,)),
+    w.AddLabel: lambda s: _WriteStep(GraphAction.SET_LABEL, True, s.ids, (s.label,)),
+    e.LabelRemoved: lambda s: _WriteStep(GraphAction.REMOVE_LABEL, True, _ids(s.id), (s.label,)),
+    w.RemoveLabel: lambda s: _WriteStep(GraphAction.REMOVE_LABEL, True, s.ids, (s.label,)),
+    e.NodeDeleted: lambda s: _WriteStep(GraphAction.DELETE, True, _ids(s.id)),
+    w.DeleteNodes: lambda s: _WriteStep(GraphAction.DELETE, True, s.ids),
+    e.RelationshipDeleted: lambda s: _WriteStep(GraphAction.DELETE, False, _ids(s.id)),
+    w.DeleteRelationships: lambda s: _WriteStep(GraphAction.DELETE, False, s.ids),
 }
 
 
@@ -147,33 +151,33 @@ class CheckedWrites:
         """Like ``Root.check``."""
         self._root.check(write_set)
 
-    def _keep_labels(self, changes: list[_Change]) -> None:
+    def _keep_labels(self, changes: list[_WriteStep]) -> None:
         """Ensure that the entities in ``changes`` are checked by original labels and values."""
         actions = {change.action for change in changes if change.of_nodes}
-        if actions - {Action.CREATE, Action.SET_PROPERTY} or len(actions) > 1:
+        if actions - {GraphAction.CREATE, GraphAction.SET_PROPERTY} or len(actions) > 1:
             self._visible.keep_labels()
         tested = self._visible.rules.condition_keys
         for change in changes if tested else ():
-            if change.action is Action.SET_PROPERTY and change.keys[0] in tested:
+            if change.action is GraphAction.SET_PROPERTY and change.keys[0] in tested:
                 self._visible.keep_labels()
         for change in changes:
-            if change.of_nodes and change.action is Action.CREATE:
+            if change.of_nodes and change.action is GraphAction.CREATE:
                 self._visible.note_new_nodes(change.ids, change.names)
 
     # ----------------------------------------------------------------- privileges
 
-    def _check_privileges(self, change: _Change, changes: list[_Change]) -> None:
+    def _check_privileges(self, change: _WriteStep, changes: list[_WriteStep]) -> None:
         action, of_nodes = change.action, change.of_nodes
         rule_for = self._restrictions.rule
-        if action is Action.CREATE:
+        if action is GraphAction.CREATE:
             self._check_creation(change)
-        elif action in (Action.SET_LABEL, Action.REMOVE_LABEL):
+        elif action in (GraphAction.SET_LABEL, GraphAction.REMOVE_LABEL):
             (label,) = change.names
             if not rule_for(action, of_nodes=True).allows(change.names):
                 # A write that leaves the node unchanged needs no privilege.
                 had = self._visible.judged.has_label(change.ids, label)
-                if (had != (action is Action.SET_LABEL)).any():
-                    verb = "Setting" if action is Action.SET_LABEL else "Removing"
+                if (had != (action is GraphAction.SET_LABEL)).any():
+                    verb = "Setting" if action is GraphAction.SET_LABEL else "Removing"
                     raise forbidden(f"{verb} the label `{label}`", action.value)
         else:
             key = change.keys[0] if change.keys else None
@@ -185,7 +189,7 @@ class CheckedWrites:
                     raise forbidden(f"{verb} {_entity(of_nodes, names)}", action.value)
 
     def _names_of(
-        self, ids: IntArray, of_nodes: bool, changes: list[_Change]
+        self, ids: IntArray, of_nodes: bool, changes: list[_WriteStep]
     ) -> Iterable[tuple[str, ...]]:
         """The labels or types by which entities are judged, also those that ``changes`` create."""
         if of_nodes or not len(ids):
@@ -194,45 +198,45 @@ class CheckedWrites:
         first = numbers[numbers >= 0][:1].tolist()
         found: list[tuple[str, ...]] = [(self._root.type_name(number),) for number in first]
         for change in changes:
-            if change.action is Action.CREATE and not change.of_nodes:
+            if change.action is GraphAction.CREATE and not change.of_nodes:
                 found += [change.names] * bool(np.isin(change.ids, ids).any())
         return found
 
-    def _check_creation(self, change: _Change) -> None:
+    def _check_creation(self, change: _WriteStep) -> None:
         of_nodes, names, rule_for = change.of_nodes, change.names, self._restrictions.rule
-        rule = rule_for(Action.CREATE, of_nodes=of_nodes)
+        rule = rule_for(GraphAction.CREATE, of_nodes=of_nodes)
         if not rule.allows(names):
-            raise forbidden(f"Creating {_entity(of_nodes, names)}", Action.CREATE.value)
+            raise forbidden(f"Creating {_entity(of_nodes, names)}", GraphAction.CREATE.value)
         for label in names if of_nodes else ():
             # Without this check, one granted label would let a user assign all others.
-            setting = rule_for(Action.SET_LABEL, of_nodes=True)
+            setting = rule_for(GraphAction.SET_LABEL, of_nodes=True)
             if label in setting.denied or not (rule.allows((label,)) or setting.allows((label,))):
-                raise forbidden(f"Setting the label `{label}`", Action.SET_LABEL.value)
+                raise forbidden(f"Setting the label `{label}`", GraphAction.SET_LABEL.value)
         for key in change.keys:
-            if not rule_for(Action.SET_PROPERTY, of_nodes=of_nodes, key=key).allows(names):
+            if not rule_for(GraphAction.SET_PROPERTY, of_nodes=of_nodes, key=key).allows(names):
                 what = f"Setting the property `{key}` of {_entity(of_nodes, names)}"
-                raise forbidden(what, Action.SET_PROPERTY.value)
+                raise forbidden(what, GraphAction.SET_PROPERTY.value)
 
-    def _check_names(self, change: _Change) -> None:
+    def _check_names(self, change: _WriteStep) -> None:
         """Refuse a label, type or key that is new to the graph, unless the user may add one."""
         root, may = self._root, self._restrictions
         if not (may.new_labels if change.of_nodes else may.new_types):
             known = root.label_id if change.of_nodes else root.type_id
-            for name in () if change.action is Action.REMOVE_LABEL else change.names:
+            for name in () if change.action is GraphAction.REMOVE_LABEL else change.names:
                 if known(name) is None:
                     what = "node label" if change.of_nodes else "relationship type"
                     raise forbidden(f"Using the new {what} `{name}`", f"CREATE NEW {what.upper()}")
         # A key becomes known even if its value is null.
-        keys = change.values if change.action is Action.CREATE else change.keys
+        keys = change.values if change.action is GraphAction.CREATE else change.keys
         for key in () if may.new_keys else keys:
             if root.key_id(key) is None and not (key == LOCK_KEY and _is_null(change.values)):
                 raise forbidden(f"Using the new property name `{key}`", "CREATE NEW PROPERTY NAME")
 
     # ----------------------------------------------------------------- what is hidden
 
-    def _check_visible(self, change: _Change) -> None:
+    def _check_visible(self, change: _WriteStep) -> None:
         """Reject a change to a hidden entity, with the error for a nonexistent one."""
-        root, creates = self._root, change.action is Action.CREATE
+        root, creates = self._root, change.action is GraphAction.CREATE
         ids, of_nodes = (change.ends, True) if creates else (change.ids, change.of_nodes)
         if not len(ids):
             return
@@ -244,7 +248,7 @@ class CheckedWrites:
                 raise ConflictError(
                     f"{what} {hidden} does not exist any more; retry the transaction"
                 )
-        if of_nodes and change.action is Action.DELETE and self._visible.hides_relationships():
+        if of_nodes and change.action is GraphAction.DELETE and self._visible.hides_relationships():
             rows, relationships, _ = root.expand(ids, "both")
             for row in rows[~self._visible.relationships(relationships)][:1].tolist():
                 raise ConnectedNodeError(
@@ -252,25 +256,27 @@ class CheckedWrites:
                     " This user cannot see all of them, so somebody who can must delete them first."
                 )
 
-    def _check_readable(self, change: _Change) -> None:
+    def _check_readable(self, change: _WriteStep) -> None:
         """Refuse to set a hidden property of an existing entity, if the user may not."""
-        if self._restrictions.sets_hidden or change.action is not Action.SET_PROPERTY:
+        if self._restrictions.sets_hidden or change.action is not GraphAction.SET_PROPERTY:
             return
         (key,), ids, root = change.keys, change.ids, self._root
         hidden = ids[~self._visible.keys(ids, key, change.of_nodes)]
         alive = root.nodes_alive if change.of_nodes else root.relationships_alive
         if self._visible.rules.may_reveal(key, change.of_nodes) and alive(ids).any():
             what = f"In a branch, setting the property `{key}`, which decides what may be read,"
-            raise forbidden(what, Action.READ.value)
+            raise forbidden(what, GraphAction.READ.value)
         if alive(hidden).any():
-            raise forbidden(f"In a branch, setting the hidden property `{key}`", Action.READ.value)
+            raise forbidden(
+                f"In a branch, setting the hidden property `{key}`", GraphAction.READ.value
+            )
 
-    def _hidden_removals(self, changes: list[_Change]) -> int:
+    def _hidden_removals(self, changes: list[_WriteStep]) -> int:
         """Count the hidden values that ``changes`` remove, which the summary must not reveal."""
         count = 0
         earlier: dict[tuple[bool, str], list[IntArray]] = {}
         for change in changes:
-            if change.action is not Action.SET_PROPERTY:
+            if change.action is not GraphAction.SET_PROPERTY:
                 continue
             (key,), ids, of_nodes = change.keys, change.ids, change.of_nodes
             if self._visible.rules.key(key, of_nodes) is None:
@@ -285,10 +291,10 @@ class CheckedWrites:
             before.append(ids)
         return count
 
-    def _note_own(self, change: _Change) -> None:
+    def _note_own(self, change: _WriteStep) -> None:
         visible, of_nodes = self._visible, change.of_nodes
         found = visible.rules.nodes if of_nodes else visible.rules.relationships
-        creates = change.action is Action.CREATE
+        creates = change.action is GraphAction.CREATE
         if creates and not found.allows(change.names):
             visible.note_own(change.ids, of_nodes, None)
         for key in change.keys:

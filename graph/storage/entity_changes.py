@@ -27,11 +27,11 @@ __all__ = [
 ]
 
 
-class _Change(Struct, array_like=True, gc=False, tag_field="kind"):
+class _TaggedChange(Struct, array_like=True, gc=False, tag_field="kind"):
     """The tags and the order of the fields are those of the log (``writes/packed_changes.py``)."""
 
 
-class NewNode(_Change, tag=1):
+class NewNode(_TaggedChange, tag=1):
     """A node to create. A property whose value is None is absent."""
 
     id: int
@@ -39,7 +39,7 @@ class NewNode(_Change, tag=1):
     properties: dict[str, Any]
 
 
-class NewRelationship(_Change, tag=2):
+class NewRelationship(_TaggedChange, tag=2):
     """A relationship to create. A property whose value is None is absent."""
 
     id: int
@@ -49,7 +49,7 @@ class NewRelationship(_Change, tag=2):
     properties: dict[str, Any]
 
 
-class NodeValue(_Change, tag=3):
+class NodeValue(_TaggedChange, tag=3):
     """The new value of a node's property; None removes the property."""
 
     id: int
@@ -57,7 +57,7 @@ class NodeValue(_Change, tag=3):
     value: Any
 
 
-class RelationshipValue(_Change, tag=4):
+class RelationshipValue(_TaggedChange, tag=4):
     """The new value of a relationship's property; None removes the property."""
 
     id: int
@@ -65,21 +65,21 @@ class RelationshipValue(_Change, tag=4):
     value: Any
 
 
-class LabelAdded(_Change, tag=5):
+class LabelAdded(_TaggedChange, tag=5):
     id: int
     label: str
 
 
-class LabelRemoved(_Change, tag=6):
+class LabelRemoved(_TaggedChange, tag=6):
     id: int
     label: str
 
 
-class NodeDeleted(_Change, tag=7):
+class NodeDeleted(_TaggedChange, tag=7):
     id: int
 
 
-class RelationshipDeleted(_Change, tag=8):
+class RelationshipDeleted(_TaggedChange, tag=8):
     id: int
 
 

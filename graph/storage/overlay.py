@@ -44,7 +44,7 @@ class NeedsRootError(Exception):
     """An overlay cannot perform an operation, and must be replaced by a real root."""
 
 
-class _Entities(Struct):
+class _EntityOverlay(Struct):
     """An overlay's changes to nodes, or to relationships."""
 
     created: dict[int, Any] = {}  # of a relationship: its type, source and target
@@ -85,7 +85,7 @@ class Overlay:
         self.write_set = WriteSet([], [], allows_nested=allows_nested)
         self.counters = Counters()
         self._changed = False
-        self._nodes, self._relationships = _Entities(), _Entities()
+        self._nodes, self._relationships = _EntityOverlay(), _EntityOverlay()
         self._labels: dict[int, dict[str, bool]] = {}  # by node: added, or removed
         # Nodes that have gained or lost a relationship, each with those that it has gained.
         self._rewired: dict[int, list[int]] = {}
@@ -161,7 +161,7 @@ class Overlay:
         return self._properties(self._relationships, read, relationship)
 
     def _properties(
-        self, entities: _Entities, stored: Callable[[int], dict[str, Any]], owner: int
+        self, entities: _EntityOverlay, stored: Callable[[int], dict[str, Any]], owner: int
     ) -> dict[str, Any]:
         changed = entities.values.get(owner)
         if changed is None:
@@ -373,7 +373,7 @@ class Overlay:
             self._enter(self._root.schema.on_type(type_name), new)
         return new
 
-    def _note_created(self, entities: _Entities, owner: int) -> None:
+    def _note_created(self, entities: _EntityOverlay, owner: int) -> None:
         """Record a newly created entity with the stored properties of the write set's last step."""
         self._changed = True
         step: Any = self.write_set.steps[-1]
@@ -465,7 +465,7 @@ class Overlay:
         self.write_set.delete_node(node)
         self.counters.nodes_deleted += 1
 
-    def _note_deleted(self, entities: _Entities, owner: int) -> None:
+    def _note_deleted(self, entities: _EntityOverlay, owner: int) -> None:
         self._changed = True
         entities.deleted.add(owner)
         entities.values[owner] = {}
@@ -487,7 +487,7 @@ for _name in set(dir(Root)) - set(dir(Overlay)):
     setattr(Overlay, _name, _of_root(_name))
 
 
-def _value(entities: _Entities, stored: Callable[[int], Any], key: str, owner: int) -> Any:
+def _value(entities: _EntityOverlay, stored: Callable[[int], Any], key: str, owner: int) -> Any:
     changed = entities.values.get(owner)
     if changed is None:
         return stored(owner)
@@ -497,7 +497,7 @@ def _value(entities: _Entities, stored: Callable[[int], Any], key: str, owner: i
     return stored(owner)
 
 
-def _refuse_deleted(entities: _Entities, owner: int) -> None:
+def _refuse_deleted(entities: _EntityOverlay, owner: int) -> None:
     if owner in entities.deleted:
         raise NeedsRootError
 

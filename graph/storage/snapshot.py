@@ -326,7 +326,7 @@ def read_snapshot(
     Raises ``CorruptionError`` that names the section, for an unknown version, damage, a missing
     section or bytes after the end.
     """
-    source = _Source(image)
+    source = _PieceReader(image)
     magic, version, _ = _HEADER.unpack(source.take(_HEADER.size, "header"))
     if magic != _MAGIC:
         raise CorruptionError("these bytes are not a snapshot image")
@@ -335,7 +335,7 @@ def read_snapshot(
             f"snapshot of version {version}, but this server reads versions up to {VERSION}; "
             "upgrade it"
         )
-    loader = _Loader(version)
+    loader = _SnapshotLoader(version)
     count = 0
     while True:
         tag, raw = _read_section(source, count)
@@ -359,12 +359,12 @@ def read_snapshot(
 
 def described(description: bytes) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
     """Decode the output of ``describe``: an empty root with names, its indexes and constraints."""
-    loader = _Loader(_DESCRIPTION_VERSION)
+    loader = _SnapshotLoader(_DESCRIPTION_VERSION)
     loader.load(_Tag.META, ByteReader(description, 0, len(description)))
     return loader.root, loader.indexes, loader.constraints
 
 
-def _read_section(source: _Source, number: int) -> tuple[_Tag, bytes]:
+def _read_section(source: _PieceReader, number: int) -> tuple[_Tag, bytes]:
     tag, goes_on, raw = _read_frame(source, number)
     parts = [raw]
     total = len(raw)
@@ -377,7 +377,7 @@ def _read_section(source: _Source, number: int) -> tuple[_Tag, bytes]:
     return tag, b"".join(parts)
 
 
-def _read_frame(source: _Source, number: int) -> tuple[_Tag, bool, bytes]:
+def _read_frame(source: _PieceReader, number: int) -> tuple[_Tag, bool, bytes]:
     """Read a frame, and return its tag, whether its section continues, and its contents."""
     place = f"section {number}"
     head = source.take(_SECTION.size, place)
@@ -410,7 +410,7 @@ def _unpacked(stored: bytes, flags: int, length: int) -> bytes:
     return stored
 
 
-class _Source:
+class _PieceReader:
     """Reads exact numbers of bytes from an iterable of pieces of any size."""
 
     def __init__(self, image: Iterable[bytes]) -> None:
@@ -431,7 +431,7 @@ class _Source:
         return bool(self._buffer) or any(self._pieces)
 
 
-class _Loader:
+class _SnapshotLoader:
     """Builds a root from a snapshot image, section by section."""
 
     def __init__(self, version: int) -> None:

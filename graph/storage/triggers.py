@@ -25,7 +25,6 @@ __all__ = [
     "Alter",
     "Backlog",
     "Define",
-    "Definition",
     "Dequeue",
     "Drop",
     "Enqueue",
@@ -34,6 +33,7 @@ __all__ = [
     "Pause",
     "Trigger",
     "TriggerChange",
+    "TriggerDefinition",
     "Triggers",
     "decode_change",
     "encode_change",
@@ -45,7 +45,7 @@ _PAGE_FIRINGS: Final = 100
 _FIRING_BYTES: Final = 128
 
 
-class Definition(Struct, frozen=True, array_like=True):
+class TriggerDefinition(Struct, frozen=True, array_like=True):
     """A trigger as its user defined it."""
 
     statement: str
@@ -100,7 +100,7 @@ class Trigger(Struct, frozen=True, array_like=True):
     """A trigger and its state."""
 
     name: str
-    definition: Definition
+    definition: TriggerDefinition
     paused: bool = False  # the trigger does not fire, but its backlog is still processed
     backlog: Backlog = Backlog()
     dequeued: int = 0  # the number of firings that have left the backlog
@@ -108,37 +108,37 @@ class Trigger(Struct, frozen=True, array_like=True):
     last_error: str = ""
 
 
-class _Change(Struct, frozen=True, array_like=True):
+class _TriggerChangeBase(Struct, frozen=True, array_like=True):
     name: str
 
 
-class Define(_Change, frozen=True, tag=1):
-    definition: Definition
+class Define(_TriggerChangeBase, frozen=True, tag=1):
+    definition: TriggerDefinition
 
 
-class Drop(_Change, frozen=True, tag=2):
+class Drop(_TriggerChangeBase, frozen=True, tag=2):
     pass
 
 
-class Pause(_Change, frozen=True, tag=3):
+class Pause(_TriggerChangeBase, frozen=True, tag=3):
     paused: bool
 
 
-class Enqueue(_Change, frozen=True, tag=4):
+class Enqueue(_TriggerChangeBase, frozen=True, tag=4):
     firing: Firing
 
 
-class Dequeue(_Change, frozen=True, tag=5):
+class Dequeue(_TriggerChangeBase, frozen=True, tag=5):
     """Takes the first firing out of a backlog. ``number`` firings must have left it before."""
 
     number: int
 
 
-class Fail(_Change, frozen=True, tag=6):
+class Fail(_TriggerChangeBase, frozen=True, tag=6):
     error: str
 
 
-class Alter(_Change, frozen=True, tag=7):
+class Alter(_TriggerChangeBase, frozen=True, tag=7):
     owner: str | None = None
     discards_backlog: bool = False
     discards_errors: bool = False

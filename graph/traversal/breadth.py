@@ -21,7 +21,7 @@ from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.network import Network, SubgraphNetwork
 from rayft.graph.traversal.numbering import NodeNumbers
 from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
-from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.traversal.tree import ParentLinks, SearchTree
 from rayft.graph.values.vector import IntArray
 
 __all__ = [
@@ -186,7 +186,7 @@ def _flattened(levels: Sequence[Level]) -> IntArray:
     return np.concatenate(arrays)
 
 
-def _links(levels: list[Level], all_steps: list[_Steps] | None) -> Links:
+def _links(levels: list[Level], all_steps: list[_Steps] | None) -> ParentLinks:
     assert all_steps is not None, "the search keeps no paths"
     parents: list[Level] = [np.full(len(levels[0]), -1)]
     relationships = parents.copy()
@@ -203,7 +203,7 @@ def _links(levels: list[Level], all_steps: list[_Steps] | None) -> Links:
             parents.append(steps[0] + first)
             relationships.append(steps[1])
         first += len(before)
-    return Links(_flattened(parents), _flattened(relationships).take)
+    return ParentLinks(_flattened(parents), _flattened(relationships).take)
 
 
 def growing_trees(
@@ -273,11 +273,11 @@ def _with_all_starts(
     if not added:
         return tree
 
-    def links() -> Links:
+    def links() -> ParentLinks:
         parents, relationships_at = tree.links
         moved = np.append(present, np.arange(len(starts), len(parents) + added))
         parents = np.append(np.full(len(starts), -1), moved[parents[len(present) :]])
-        return Links(parents, lambda places: relationships_at(places - added))
+        return ParentLinks(parents, lambda places: relationships_at(places - added))
 
     nodes = np.append(starts, tree.nodes[len(present) :])
     depths = np.append(np.zeros(added, dtype=np.int64), tree.depths)

@@ -20,7 +20,7 @@ from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network, SubgraphNetwork
 from rayft.graph.traversal.relaxation import Relaxation
 from rayft.graph.traversal.subgraph import weighted_searches_per_call
-from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.traversal.tree import ParentLinks, SearchTree
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
@@ -227,8 +227,8 @@ class _Dijkstra:
         nodes = np.sort(np.array(self._settled, dtype=np.int64))
         costs, before, relationships = zip(*[self._labels[n] for n in nodes.tolist()], strict=True)
 
-        def links() -> Links:
+        def links() -> ParentLinks:
             ids = np.array(relationships, dtype=np.int64)
-            return Links(np.where(ids < 0, -1, nodes.searchsorted(before)), ids.take)
+            return ParentLinks(np.where(ids < 0, -1, nodes.searchsorted(before)), ids.take)
 
         return SearchTree(self._network.budget, nodes, links, costs=np.array(costs))

@@ -16,7 +16,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import SubgraphNetwork
 from rayft.graph.traversal.subgraph import Positions, Subgraph
-from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.traversal.tree import ParentLinks, SearchTree
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["scipy_breadth_first", "scipy_depth_first", "scipy_dijkstra", "scipy_dijkstra_block"]
@@ -90,12 +90,12 @@ def _announce(network: SubgraphNetwork) -> None:
     network.budget.expect(32 * len(network.subgraph.nodes))
 
 
-def _links(subgraph: Subgraph, reached: IntArray, before: Positions) -> Links:
+def _links(subgraph: Subgraph, reached: IntArray, before: Positions) -> ParentLinks:
     places = np.empty(len(before), dtype=np.int64)
     places[reached] = np.arange(len(reached))
     parents = before.take(reached)
     parents = np.where(parents < 0, -1, places.take(parents, mode="clip"))
-    return Links(parents, lambda wanted: _entries_to(subgraph, before, reached.take(wanted)))
+    return ParentLinks(parents, lambda wanted: _entries_to(subgraph, before, reached.take(wanted)))
 
 
 def _entries_to(subgraph: Subgraph, before: Positions, nodes: IntArray) -> IntArray:

@@ -8,7 +8,7 @@ import numpy as np
 
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network
-from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.traversal.tree import ParentLinks, SearchTree
 
 __all__ = ["depth_first_trees"]
 
@@ -41,5 +41,5 @@ def depth_first_trees(
         known = table.shape[1]
         if visits and (not stack or len(seen) >= _GROWTH * known or len(visits) >= _VISITS_MAX):
             table, visits = np.concatenate((table, np.array(visits).T), axis=1), []
-            links = Links(table[1], table[2].take)
+            links = ParentLinks(table[1], table[2].take)
             yield SearchTree(network.budget, table[0], links, depths=table[3]), known

@@ -48,7 +48,7 @@ def detours_never_pay(fold: Fold, wanted: str) -> bool:
     return fold.operator != "+" or not (terms < 0 if wanted == "min" else terms > 0).any()
 
 
-class _Search(NamedTuple):
+class _ExtremeWalkSearch(NamedTuple):
     """Walks that have come to the positions ``seeds``, and may take ``steps_max`` more steps.
 
     Each began at the start with the place in ``origins``, and has taken one of ``entries``, if any.
@@ -94,15 +94,17 @@ def _turned(fold: Fold, paths: PathSet) -> Fold:
 
 def _searches(
     paths: PathSet, subgraph: Subgraph, starts: IntArray, goals: BoolArray
-) -> Iterator[_Search]:
+) -> Iterator[_ExtremeWalkSearch]:
     if not paths.minimum:
-        yield _Search(subgraph, np.arange(len(starts)), None, starts, 0, goals)
+        yield _ExtremeWalkSearch(subgraph, np.arange(len(starts)), None, starts, 0, goals)
     if paths.maximum == 0:
         return
     origins, taken = subgraph.entries_of(starts)
     entries = subgraph.relationships.take(taken).astype(np.int64)
     seeds = subgraph.targets.take(taken).astype(np.int64)
-    search = _Search(subgraph, origins, entries, seeds, paths.maximum and paths.maximum - 1, goals)
+    search = _ExtremeWalkSearch(
+        subgraph, origins, entries, seeds, paths.maximum and paths.maximum - 1, goals
+    )
     if paths.unique == "nothing" or not (paths.undirected or paths.unique == "nodes"):
         yield search
         return
@@ -116,11 +118,13 @@ def _searches(
     ids = paths.subgraph.relationships
     for at in np.arange(len(entries))[:, None]:
         others = subgraph.where(ids != ids[entries[at]])
-        yield _Search(others, origins[at], entries[at], seeds[at], search.steps_max, is_source)
+        yield _ExtremeWalkSearch(
+            others, origins[at], entries[at], seeds[at], search.steps_max, is_source
+        )
 
 
 def _best(
-    search: _Search, fold: Fold, wanted: str, positions: IntArray, budget: SearchBudget
+    search: _ExtremeWalkSearch, fold: Fold, wanted: str, positions: IntArray, budget: SearchBudget
 ) -> Numbers:
     values, subgraph = fold.first.take(search.origins), search.subgraph
     if search.entries is not None:
@@ -145,7 +149,7 @@ def _best(
 
 
 def _relaxed(
-    search: _Search, fold: Fold, wanted: str, budget: SearchBudget
+    search: _ExtremeWalkSearch, fold: Fold, wanted: str, budget: SearchBudget
 ) -> tuple[Numbers, BoolArray]:
     """The best value of each position, and whether it has one."""
     subgraph, heads, values, terms = search.subgraph, search.seeds, fold.first, fold.terms

@@ -36,7 +36,7 @@ _PROBES_MAX = 65_536
 Found = tuple[IntArray, Walks]
 
 
-class _Side(Frontiers):
+class _SearchSide(Frontiers):
     """The searches from one end of all rows, with the steps by which they reached each node."""
 
     __slots__ = ("_every", "levels", "of_row")
@@ -198,8 +198,8 @@ class ManySearches:
                 for owners, walks in side.back(some, Walks.of_length_zero(nodes), depth):
                     yield self._rows[owners], walks if backwards else walks.turned()
 
-    def _side(self, nodes: IntArray, *, backwards: bool) -> _Side:
-        return _Side(self._stepper, self._rows, nodes, backwards=backwards, every=self._every)
+    def _side(self, nodes: IntArray, *, backwards: bool) -> _SearchSide:
+        return _SearchSide(self._stepper, self._rows, nodes, backwards=backwards, every=self._every)
 
     def _affords(self, entries: int, going: IntArray) -> bool:
         self._entries_left -= entries
@@ -210,7 +210,7 @@ class ManySearches:
         return True
 
     def _meetings(
-        self, ahead: _Side, back: _Side, going: IntArray
+        self, ahead: _SearchSide, back: _SearchSide, going: IntArray
     ) -> Iterator[tuple[IntArray, IntArray]]:
         """Rows with the nodes that both of their frontiers have. The smaller one is looked up."""
         fewer = ahead.sizes(going) <= back.sizes(going)

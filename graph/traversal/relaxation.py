@@ -20,7 +20,7 @@ from rayft.graph.traversal.limits import ARRAY_STEP_WORK, HeldMemory
 from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.numbering import NodeNumbers
 from rayft.graph.traversal.subgraph import NO_IDS, FloatArray
-from rayft.graph.traversal.tree import Links, SearchTree
+from rayft.graph.traversal.tree import ParentLinks, SearchTree
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["PathTest", "Relaxation", "grown"]
@@ -140,7 +140,7 @@ class Relaxation:
     def labels(self) -> SearchTree:
         """The tree of all labels, in which a node may have several places."""
         labels, costs = self._labels[:, : self._count], self._costs[: self._count]
-        links = Links(labels[_PARENT], labels[_RELATIONSHIP].take)
+        links = ParentLinks(labels[_PARENT], labels[_RELATIONSHIP].take)
         budget = self._network.budget
         return SearchTree(budget, labels[_NODE], links, depths=labels[_DEPTH], costs=costs)
 
@@ -158,5 +158,5 @@ class Relaxation:
         places[labels[_NUMBER]] = np.arange(len(best))
         before = labels[_PARENT]
         parents = np.where(before < 0, -1, places.take(self._labels[_NUMBER].take(before)))
-        links = Links(parents, labels[_RELATIONSHIP].take)
+        links = ParentLinks(parents, labels[_RELATIONSHIP].take)
         return SearchTree(self._network.budget, labels[_NODE], links, costs=self._costs.take(best))

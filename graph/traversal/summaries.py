@@ -31,7 +31,7 @@ from rayft.graph.traversal.unfolding import StateGraph, unfolded
 from rayft.graph.traversal.waves import propagate_in_waves, waves_of
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["Request", "Summary", "counted_steps", "steps_on_paths", "summarise"]
+__all__ = ["Summary", "SummaryRequest", "counted_steps", "steps_on_paths", "summarise"]
 
 # No partial result below this bound has overflowed, even if floats have estimated it.
 _SAFE_MAGNITUDE = 2.0**62
@@ -39,7 +39,7 @@ _SAFE_MAGNITUDE = 2.0**62
 _TOO_MANY = -1
 
 
-class Request(NamedTuple):
+class SummaryRequest(NamedTuple):
     """What is asked of some paths.
 
     Each of ``measures`` has what is wanted of a fold: ``min``, ``max``, ``sum``, or ``each`` value
@@ -66,7 +66,7 @@ class Summary(NamedTuple):
     trails: Sequence[tuple[int, ...]] = ()
 
 
-def summarise(paths: PathSet, request: Request) -> list[Summary]:
+def summarise(paths: PathSet, request: SummaryRequest) -> list[Summary]:
     """The rows in one or more parts. Raises ``MustListError`` if no method applies."""
     if not request.by_source and _is_tree(paths) and all(f.is_length for f, _ in request.measures):
         return [_of_tree(paths, request)]
@@ -88,7 +88,7 @@ def _is_tree(paths: PathSet) -> bool:
     return bool((np.bincount(np.append(targets, paths.sources), minlength=count) == 1).all())
 
 
-def _of_tree(paths: PathSet, request: Request) -> Summary:
+def _of_tree(paths: PathSet, request: SummaryRequest) -> Summary:
     if request.measures or paths.minimum > 1:
         hops = least_hops(paths.subgraph, paths.sources, paths.budget).astype(np.int64)
     else:
@@ -100,7 +100,7 @@ def _of_tree(paths: PathSet, request: Request) -> Summary:
     return Summary(positions, [lengths] * len(request.measures), np.ones_like(lengths), trails)
 
 
-def _propagated(paths: PathSet, request: Request) -> Summary:
+def _propagated(paths: PathSet, request: SummaryRequest) -> Summary:
     graph = unfolded(paths, [fold for fold, wanted in request.measures if wanted == "each"])
     flow = _Flow(graph, paths, by_source=request.by_source)
     columns = [flow.measured(fold, wanted) for fold, wanted in request.measures]

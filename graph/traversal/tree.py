@@ -15,7 +15,7 @@ from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Links", "PathArrays", "SearchTree"]
+__all__ = ["ParentLinks", "PathArrays", "SearchTree"]
 
 # Up to this many paths are followed one by one, in plain Python.
 _FEW_PATHS = 24
@@ -45,7 +45,7 @@ class PathArrays(NamedTuple):
         return found
 
 
-class Links(NamedTuple):
+class ParentLinks(NamedTuple):
     """For each place of a tree, the place before it (-1 at a start), and the step from there."""
 
     parents: IntArray
@@ -61,7 +61,7 @@ class SearchTree:
         self,
         budget: SearchBudget,
         nodes: IntArray,
-        links: Links | Callable[[], Links],
+        links: ParentLinks | Callable[[], ParentLinks],
         *,
         depths: IntArray | None = None,
         costs: FloatArray | None = None,
@@ -71,8 +71,8 @@ class SearchTree:
         self.nodes, self._links, self._depths, self._costs = nodes, links, depths, costs
 
     @property
-    def links(self) -> Links:
-        if not isinstance(self._links, Links):
+    def links(self) -> ParentLinks:
+        if not isinstance(self._links, ParentLinks):
             self._links = self._links()
         return self._links
 
@@ -103,9 +103,11 @@ class SearchTree:
         """Translate a tree of a subgraph's positions and entries into ids."""
         given = self._links
 
-        def links() -> Links:
-            parents, entries_at = given if isinstance(given, Links) else given()
-            return Links(parents, lambda places: subgraph.relationships.take(entries_at(places)))
+        def links() -> ParentLinks:
+            parents, entries_at = given if isinstance(given, ParentLinks) else given()
+            return ParentLinks(
+                parents, lambda places: subgraph.relationships.take(entries_at(places))
+            )
 
         nodes = subgraph.nodes.take(self.nodes)
         return SearchTree(self._budget, nodes, links, depths=self._depths, costs=self._costs)

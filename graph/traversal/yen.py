@@ -34,20 +34,20 @@ __all__ = ["cheapest_simple_paths"]
 _STEP_BYTES = 400
 
 
-class _Path(NamedTuple):
+class _CandidatePath(NamedTuple):
     nodes: list[int]
     steps: list[int]  # entries of the subgraph
 
 
-class _Branch(NamedTuple):
+class _Deviation(NamedTuple):
     """The paths that follow ``path`` for ``length`` steps, and then take no ``banned`` step."""
 
-    path: _Path
+    path: _CandidatePath
     length: int
     banned: tuple[int, ...]
 
 
-class _Tree(NamedTuple):
+class _ShortestPathTree(NamedTuple):
     """For each node, its cost to the target and the next node on the way."""
 
     costs: FloatArray
@@ -77,19 +77,19 @@ class _YenSearch:
         self._held.add(32 * len(subgraph.nodes))
         self._tree = self._tree_without([])
         # Entries are (cost or lower bound, sequence number, branch, its cheapest path if known).
-        self._queue: list[tuple[float, int, _Branch, _Path | None]] = []
+        self._queue: list[tuple[float, int, _Deviation, _CandidatePath | None]] = []
         self._numbers = count()
 
-    def costs(self, path: _Path) -> list[float]:
+    def costs(self, path: _CandidatePath) -> list[float]:
         """The cost up to each node of a path."""
         return list(accumulate(self._weights[path.steps].tolist(), initial=0.0))
 
-    def paths(self, source: int) -> Iterator[_Path]:
+    def paths(self, source: int) -> Iterator[_CandidatePath]:
         """Yield all paths from ``source``, the cheapest first."""
         if source == self._target:
-            yield _Path([source], [])
+            yield _CandidatePath([source], [])
             return
-        self._push(0.0, _Branch(_Path([source], []), 0, ()), None)
+        self._push(0.0, _Deviation(_CandidatePath([source], []), 0, ()), None)
         while self._queue:
             self._budget.check()
             _, _, branch, path = heapq.heappop(self._queue)
@@ -100,11 +100,11 @@ class _YenSearch:
                 self._held.add(_STEP_BYTES * len(path.nodes))
                 self._push(self.costs(path)[-1], branch, path)
 
-    def _push(self, cost: float, branch: _Branch, path: _Path | None) -> None:
+    def _push(self, cost: float, branch: _Deviation, path: _CandidatePath | None) -> None:
         # Of equal costs the latest comes first, so that ties are not all searched in advance.
         heapq.heappush(self._queue, (cost, -next(self._numbers), branch, path))
 
-    def _divide(self, branch: _Branch, path: _Path) -> None:
+    def _divide(self, branch: _Deviation, path: _CandidatePath) -> None:
         """Queue the branches that hold all other paths of ``branch`` than ``path``."""
         costs = self.costs(path)
         visited = np.zeros(len(self._tree.costs), dtype=np.bool_)
@@ -113,13 +113,13 @@ class _YenSearch:
             self._budget.check()
             visited[path.nodes[length]] = True
             earlier = branch.banned if length == branch.length else ()
-            part = _Branch(path, length, (*earlier, path.steps[length]))
+            part = _Deviation(path, length, (*earlier, path.steps[length]))
             rest, _ = self._first_step(part, visited, self._tree)
             if rest < np.inf:
                 self._push(costs[length] + rest, part, None)
 
     def _first_step(
-        self, branch: _Branch, visited: npt.NDArray[np.bool_], tree: _Tree
+        self, branch: _Deviation, visited: npt.NDArray[np.bool_], tree: _ShortestPathTree
     ) -> tuple[float, int]:
         """The least cost from where a branch begins to the target, and the step that has it."""
         node = branch.path.nodes[branch.length]
@@ -134,7 +134,7 @@ class _YenSearch:
         best = int(np.where(costs == costs.min(), tree.costs[neighbours], np.inf).argmin())
         return float(costs[best]), low + best
 
-    def _cheapest(self, branch: _Branch) -> _Path | None:
+    def _cheapest(self, branch: _Deviation) -> _CandidatePath | None:
         """The cheapest path of a branch, or None if the branch is empty."""
         shared = branch.path.nodes[: branch.length + 1]
         path = self._along(branch, self._tree)
@@ -142,7 +142,7 @@ class _YenSearch:
             path = self._along(branch, self._tree_without(shared))
         return path
 
-    def _along(self, branch: _Branch, tree: _Tree) -> _Path | None:
+    def _along(self, branch: _Deviation, tree: _ShortestPathTree) -> _CandidatePath | None:
         """Take the best first step of a branch, and follow ``tree`` from there."""
         nodes, steps = branch.path.nodes[: branch.length + 1], branch.path.steps[: branch.length]
         visited = np.zeros(len(tree.costs), dtype=np.bool_)
@@ -156,12 +156,12 @@ class _YenSearch:
             nodes.append(node)
             steps.append(step)
             if node == self._target:
-                return _Path(nodes, steps)
+                return _CandidatePath(nodes, steps)
             low, high = self._subgraph.offsets[node : node + 2].tolist()
             leads_on = self._subgraph.targets[low:high] == tree.following[node]
             step = low + int(np.where(leads_on, self._weights[low:high], np.inf).argmin())
 
-    def _tree_without(self, nodes: list[int]) -> _Tree:
+    def _tree_without(self, nodes: list[int]) -> _ShortestPathTree:
         """Search backwards from the target, through all nodes but these."""
         network, size = self._against, len(self._subgraph.nodes)
         if nodes:
@@ -171,4 +171,4 @@ class _YenSearch:
         tree = CheapestPaths(network).tree(self._target)
         costs, following = np.full(size, np.inf), np.full(size, -1)
         costs[tree.nodes], following[tree.nodes] = tree.costs, tree.nodes[tree.links.parents]
-        return _Tree(costs, following)
+        return _ShortestPathTree(costs, following)

@@ -71,7 +71,7 @@ class Translation:
 
 
 @dataclass(slots=True)
-class _Group:
+class _RegexGroup:
     """A group whose end has not been read yet, or the whole pattern."""
 
     flags: frozenset[str]
@@ -92,7 +92,7 @@ class _Translator:
         self.pattern = pattern
         self.at = 0
         self.pieces: list[str] = []
-        self.groups = [_Group(frozenset(), 0, 0)]
+        self.groups = [_RegexGroup(frozenset(), 0, 0)]
         # For a following quantifier: the index of its operand's first piece, and the size before
         # it.
         self.operand = 0, 0
@@ -209,7 +209,7 @@ class _Translator:
     def open_group(self, text: str, flags: frozenset[str]) -> None:
         if text.startswith("(?P="):  # a backreference
             self.ways = inf
-        self.groups.append(_Group(flags, len(self.pieces), self.size))
+        self.groups.append(_RegexGroup(flags, len(self.pieces), self.size))
         self.pieces.append(text)
         self.size += 1
         self.previous = ""

@@ -14,7 +14,7 @@ from grouped import grouped_cluster
 from running import free_ports, new_place
 
 import rayft
-from rayft.actors.tools.client.query_runner import Options, Session
+from rayft.actors.tools.client.query_runner import QueryOptions, TransactionSession
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -78,9 +78,9 @@ def test_the_forms_of_the_handle(shop):
 
 
 def test_one_state_is_read_in_parts(shop):
-    session, found = Session(shop._runner, Options(read=True, snapshot=True)), []
+    session, found = TransactionSession(shop._runner, QueryOptions(read=True, snapshot=True)), []
     for number in range(2):
-        options = Options(read=True, part=(session.snapshot, number, 2))
+        options = QueryOptions(read=True, part=(session.snapshot, number, 2))
         found += [row[0] for row in shop._runner.run("MATCH (n:Item) RETURN n.i", {}, options)]
     session.end(commit=False)
     assert sorted(found) == list(range(1, 11))

@@ -316,7 +316,7 @@ def test_a_socket_out_of_reach_is_not_waited_for(root, monkeypatch):
     """Its server is in another container, with a temporary folder of its own."""
     monkeypatch.setattr("rayft.actors.tools.client.shared.TAKE_OVER_SECONDS_MIN", 0.0)
     monkeypatch.setattr("rayft.actors.tools.client.shared.OPEN_SECONDS_MAX", 1e6)
-    server = sharing.Sharing(root)
+    server = sharing.DirectorySharing(root)
     try:
         server._path = str(root / "elsewhere" / "socket")
         server.announce({})

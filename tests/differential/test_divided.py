@@ -109,7 +109,7 @@ def check_order(seed):
 
 
 def test_a_read_that_is_divided_unasked_keeps_the_order_of_its_rows(monkeypatch):
-    monkeypatch.setattr(choice._Trial, "judge", lambda *_: None)
+    monkeypatch.setattr(choice._SpeedupTrial, "judge", lambda *_: None)
     assert sum(map(check_order, range(30))) > 60
     monkeypatch.setattr(choice, "is_repeatable", lambda _: True)
     with pytest.raises(Difference):

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.database.gateway.http.origins import Origins
+from rayft.actors.database.gateway.http.origins import OriginPolicy
 from tests.gateway.running import GatewayProcess
 
 QUERY = "/db/neo4j/query/v2"
@@ -292,5 +292,7 @@ def test_users(tmp_path_factory: pytest.TempPathFactory) -> None:
     ],
 )
 def test_whose_pages_may_ask(origin: str, host: str, login: bool, may: bool) -> None:
-    origins = Origins(login=login, advertised="advertised:7687", allowed=["http://named.example"])
+    origins = OriginPolicy(
+        login=login, advertised="advertised:7687", allowed=["http://named.example"]
+    )
     assert (origins.refusal(origin, host) == "") is may

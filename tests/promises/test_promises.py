@@ -25,7 +25,7 @@ from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.readers.board import Board
 from rayft.actors.database.rpc.requests import Request
-from rayft.actors.database.state_machine.reading import Reading
+from rayft.actors.database.state_machine.reading import PendingReads
 from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import Engine, QueryLimits
@@ -149,7 +149,7 @@ def _without_majority(server):
 
     posting = Board.posting
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Reading, "_confirm", refuse)
+        patch.setattr(PendingReads, "_confirm", refuse)
         patch.setattr(Board, "posting", lambda b: (p := posting(b)) and p._replace(lease_until=0))
         yield
 

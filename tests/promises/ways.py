@@ -25,7 +25,7 @@ from rayft.actors.database.parts import helper
 from rayft.actors.database.parts.exchange import Exchange
 from rayft.actors.database.parts.threads import NO_THREADS
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
-from rayft.actors.database.state_machine.commit.runs import Runner
+from rayft.actors.database.state_machine.commit.runs import WriteRunner
 from rayft.actors.database.state_machine.commit.triggers import Firer
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.launch.in_process.direct_reads import DirectReads
@@ -140,7 +140,7 @@ def large_search(client, value):
 
 
 def alone(client, value):
-    client.count(Runner, "run", lambda *call: call[-1].before_rows is not None)
+    client.count(WriteRunner, "run", lambda *call: call[-1].before_rows is not None)
     return client.run(WRITE.format(value))
 
 
@@ -155,7 +155,7 @@ def chained(client, value):
             submit(writer, waiting, **options)
 
     client.generate_code()
-    client.count(Runner, "chain", is_result=lambda write: write and len(write.results) == 2)
+    client.count(WriteRunner, "chain", is_result=lambda write: write and len(write.results) == 2)
     client.patch.setattr(Writer, "submit", submit_both)
     with ThreadPoolExecutor(1) as thread:
         first = thread.submit(client.run, WRITE.format("username()"), "ada", None)
@@ -171,12 +171,12 @@ def chained(client, value):
 
 def long_write(client, value):
     client.patch.setattr(LongWrites, "expects_long", lambda *_: True)
-    client.count(Runner, "run", lambda *call: call[-1].before_rows is None)
+    client.count(WriteRunner, "run", lambda *call: call[-1].before_rows is None)
     return client.run(WRITE.format(value))
 
 
 def batches(client, value):
-    client.count(Runner, "run", lambda _, context, *__: context.on_reply is not None)
+    client.count(WriteRunner, "run", lambda _, context, *__: context.on_reply is not None)
     call = f"CALL (n) {{ SET n.value = {value} }} IN TRANSACTIONS"
     return client.run(f"MATCH (n:Item) {call} WITH n MATCH (m:Item) RETURN m.value")
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from rayft.actors.database.rpc.message_order import Sender
+from rayft.actors.database.rpc.message_order import OrderedSender
 
 if TYPE_CHECKING:
     from tests.simulation.process import Process
@@ -29,7 +29,7 @@ class SimulatedChannel:
         self._home = home
         self._key = key
         self._process = process
-        self._sender = Sender(self._call, stream)
+        self._sender = OrderedSender(self._call, stream)
         self._opened = 0  # channels so far
         self._lost_from: dict[int, int] = {}  # of a broken channel: the first number that was lost
         self._last = 0

@@ -15,7 +15,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.rpc.peer_messages import FreshnessTold
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import opened
@@ -104,7 +104,7 @@ def _truncates_conflicts_alone(
         stored.put(entry.index, entry.term)
 
 
-def _committed(database: Database, *, leads: bool) -> Root:
+def _committed(database: ServerDatabase, *, leads: bool) -> Root:
     """A database's committed graph. The server is left as it is: a closed database stays so."""
     if database.is_open:
         return database.view() if leads else database.head

@@ -15,7 +15,7 @@ from rayft.actors.base.errors import DirectoryRefused, DiskFailure, ServerRemove
 from rayft.actors.database.storage.data_directory import (
     FORMAT_VERSION,
     DataDirectory,
-    Identity,
+    ServerIdentity,
     _checked,
 )
 from rayft.graph.errors import CorruptionError
@@ -51,7 +51,7 @@ class _Path:
 class _Directory(DataDirectory):
     """A data directory on a simulated disk, where nobody else can be: it needs no lock."""
 
-    def __init__(self, disk: SimulatedDisk, identity: Identity) -> None:
+    def __init__(self, disk: SimulatedDisk, identity: ServerIdentity) -> None:
         super().__init__(disk, -1, identity)  # type: ignore[arg-type]
 
 
@@ -95,7 +95,7 @@ class Host:
             raise DirectoryRefused("no identity, but a log")
         else:
             directory = f"{self.world.random.getrandbits(64):016x}"
-            before = Identity(FORMAT_VERSION, self.id, "", 0, directory)
+            before = ServerIdentity(FORMAT_VERSION, self.id, "", 0, directory)
         identity = replace(before, format=FORMAT_VERSION, incarnation=before.incarnation + 1)
         directory = _Directory(self.disk, identity)
         directory._write()

@@ -29,7 +29,7 @@ import pytest
 
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.execution.context import UNBOUND
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.conflicts import ConflictLog
 from rayft.actors.database.execution.isolation.sent_rows import SentRows
@@ -299,13 +299,13 @@ def blocks_not_verified(patch: Patch) -> None:
 
 
 def changed_graph_not_written(patch: Patch) -> None:
-    set_changed = Database.set_changed
+    set_changed = ServerDatabase.set_changed
 
-    def set_changed_(self: Database) -> None:
+    def set_changed_(self: ServerDatabase) -> None:
         if self.record.number not in self._databases.stored:
             set_changed(self)
 
-    patch.setattr(Database, "set_changed", set_changed_)
+    patch.setattr(ServerDatabase, "set_changed", set_changed_)
 
 
 def skipped_blocks_keep_foreign_places(patch: Patch) -> None:
@@ -461,7 +461,7 @@ def one_view_for_all_databases(patch: Patch) -> None:
     committed_view = Replica.committed_view
     newest: dict[Replica, Any] = {}
 
-    def committed_view_(self: Replica, database: Database) -> Any:
+    def committed_view_(self: Replica, database: ServerDatabase) -> Any:
         view = committed_view(self, database)
         if database.record.number > 0 and not self.leading_term:
             if self not in newest or newest[self].index != view.index:
@@ -475,7 +475,7 @@ def one_view_for_all_databases(patch: Patch) -> None:
 def followers_write_to_newest_database(patch: Patch) -> None:
     numbered = Replica._numbered
 
-    def numbered_(self: Replica, number: int) -> Database:
+    def numbered_(self: Replica, number: int) -> ServerDatabase:
         return list(self.databases)[-1] if number else numbered(self, number)
 
     patch.setattr(Replica, "_numbered", numbered_)
@@ -516,10 +516,10 @@ def set_iterated_in_apply(patch: Patch) -> None:
 
 def adjacency_before_properties(patch: Patch) -> None:
     """The view takes over the properties of relationships one change later than the rest."""
-    view = Database.view
-    shown: dict[Database, tuple[Root, Root]] = {}  # what is committed, what is shown of it
+    view = ServerDatabase.view
+    shown: dict[ServerDatabase, tuple[Root, Root]] = {}  # what is committed, what is shown of it
 
-    def view_(self: Database) -> Root:
+    def view_(self: ServerDatabase) -> Root:
         committed = view(self)
         before = shown.get(self)
         if before is None or before[0] is not committed:
@@ -530,7 +530,7 @@ def adjacency_before_properties(patch: Patch) -> None:
             shown[self] = before = (committed, half)
         return before[1]
 
-    patch.setattr(Database, "view", view_)
+    patch.setattr(ServerDatabase, "view", view_)
 
 
 def conflicts_not_looked_for(patch: Patch) -> None:

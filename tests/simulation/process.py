@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from neo4j.time import DateTime
 
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.errors import DiskFailure, Diverged, Restart
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.codec import encode_replies
@@ -25,7 +25,7 @@ from rayft.actors.database.rpc.pulse import Beat
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import KeepCatalog, RaftInfo, Request
 from rayft.actors.database.server.administration_server import GatewayMet, PeerMet
-from rayft.actors.database.server.assembly import Assembly, Surroundings
+from rayft.actors.database.server.assembly import Assembly, ServerEnvironment
 from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.state_machine.events import ReadRequest
@@ -203,10 +203,10 @@ class Process:
             group=self.world.group,
         )
 
-    def _surroundings(self) -> Surroundings:
+    def _surroundings(self) -> ServerEnvironment:
         swarm, random = self.world.swarm, self.random
         read_us = swarm.think_us if swarm.long_writes else swarm.task_us  # others write meanwhile
-        return Surroundings(
+        return ServerEnvironment(
             run_reads=lambda task: self.after(random.randint(0, read_us), task),
             thread_time=lambda: 0.0,
             fail=self.fail,
@@ -422,7 +422,7 @@ class Process:
         elif known is None or known.incarnation < life:
             self.links.peers[server_id] = other
             peers = tuple(other.assembly.sender.known_directories.items())
-            place = Place(address_of(server_id), directory)
+            place = ServerLocation(address_of(server_id), directory)
             witness = other.assembly.is_witness
             self.mailbox.post(PeerMet(server_id, life, place, peers, peer_format, witness=witness))
 

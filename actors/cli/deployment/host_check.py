@@ -115,7 +115,7 @@ def compare_files(launch: Launch, coordination: Coordination) -> list[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class _Seen:
+class _ProbeResult:
     """The result of probing a host: its facts, or the reason for the failure."""
 
     member: Member
@@ -131,16 +131,16 @@ def _ports(coordination: Coordination, chosen: str | None, member: Member) -> li
 
 def _look(
     launch: Launch, member: Member, directory: str, ports: Sequence[tuple[str, int]]
-) -> _Seen:
+) -> _ProbeResult:
     shell = Shell(member.host, launch.user, launch.key)
 
     def run(command: str, program: str) -> str:
         return shell.run(command, given=program, seconds=PROBE_SECONDS_MAX)
 
     try:
-        return _Seen(member, HostFacts.ask(run, [member.host], directory, ports))
+        return _ProbeResult(member, HostFacts.ask(run, [member.host], directory, ports))
     except (RayftError, subprocess.TimeoutExpired) as error:
-        return _Seen(member, None, str(error))
+        return _ProbeResult(member, None, str(error))
 
 
 def compare_hosts(
@@ -217,7 +217,7 @@ def _command(file: str) -> None:
         click.echo(problem)
     directory = flags.get("durability_directory", "rayft_data")
 
-    def look(member: Member) -> _Seen:
+    def look(member: Member) -> _ProbeResult:
         ports = _ports(coordination, flags.get("channel_port"), member)
         return _look(launch, member, directory, ports)
 
@@ -228,7 +228,7 @@ def _command(file: str) -> None:
     click.echo("all is well")
 
 
-def _tell(seen: Sequence[_Seen], *, installs: bool) -> bool:
+def _tell(seen: Sequence[_ProbeResult], *, installs: bool) -> bool:
     """Print each host with its problems, and return whether any of them is fatal."""
     there = [(s.member, s.facts) for s in seen if s.facts is not None]
     problems = compare_hosts(there, installs=installs)

@@ -16,9 +16,9 @@ from typing import Any, Final
 import click
 
 from rayft.actors.cli.command_client import (
-    Address,
+    CommandOutcomeUnknown,
     Failed,
-    Unknown,
+    ServerAddress,
     connected,
     database_option,
     served,
@@ -41,7 +41,7 @@ def shell(arguments: Sequence[str]) -> int:
 
 
 @click.command(context_settings={"max_content_width": 100})
-@click.argument("uri", type=Address(routed=True, opens=True), required=False)
+@click.argument("uri", type=ServerAddress(routed=True, opens=True), required=False)
 @database_option
 @click.option(
     "-c",
@@ -162,7 +162,7 @@ def _run_script(session: ShellSession, name: str, lines: Iterable[str], fail_at_
                 session.run(statement)
             except EndOfShell:
                 break
-            except (Failed, Unknown) as error:
+            except (Failed, CommandOutcomeUnknown) as error:
                 click.echo(_placed(error.message, name, statement), err=True)
                 status = max(status, error.exit_code)
                 if not fail_at_end:

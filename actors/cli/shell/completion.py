@@ -16,7 +16,7 @@ from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.graph.cypher.syntax.literals import cypher_name
 
-__all__ = ["Schema", "read_schema", "suggestions"]
+__all__ = ["SchemaNames", "read_schema", "suggestions"]
 
 _KEYWORDS: Final = """
     MATCH OPTIONAL WHERE RETURN WITH UNWIND CREATE MERGE SET REMOVE DELETE DETACH CALL YIELD UNION
@@ -37,7 +37,7 @@ _INSIDE: Final = re.compile(r"""(?:[^'"]|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")*""
 
 
 @dataclass(frozen=True, slots=True)
-class Schema:
+class SchemaNames:
     """Names that exist in the database."""
 
     labels: Sequence[str] = ()
@@ -63,7 +63,7 @@ _SYSTEM_QUERIES: Final[Mapping[str, str]] = {
 }
 
 
-def read_schema(driver: neo4j.Driver, database: str | None) -> Schema:
+def read_schema(driver: neo4j.Driver, database: str | None) -> SchemaNames:
     """Read the names for completion from the database. Those that fail stay empty."""
     found: dict[str, Sequence[str]] = {}
     for where, queries in ((database, _QUERIES), ("system", _SYSTEM_QUERIES)):
@@ -73,11 +73,11 @@ def read_schema(driver: neo4j.Driver, database: str | None) -> Schema:
                     found[name] = [row[0] for row in session.run(query)]
         except (DriverError, Neo4jError):
             pass
-    return Schema(**found)
+    return SchemaNames(**found)
 
 
 def suggestions(
-    text: str, schema: Schema, parameters: Iterable[str], commands: Iterable[str]
+    text: str, schema: SchemaNames, parameters: Iterable[str], commands: Iterable[str]
 ) -> tuple[int, list[str]]:
     """How many characters before the cursor are replaced, and by what.
 

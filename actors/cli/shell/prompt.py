@@ -18,8 +18,8 @@ from prompt_toolkit.lexers import PygmentsLexer
 from prompt_toolkit.patch_stdout import patch_stdout
 from pygments.lexers.graph import CypherLexer
 
-from rayft.actors.cli.command_client import Failed, Unknown
-from rayft.actors.cli.shell.completion import Schema, read_schema, suggestions
+from rayft.actors.cli.command_client import CommandOutcomeUnknown, Failed
+from rayft.actors.cli.shell.completion import SchemaNames, read_schema, suggestions
 from rayft.actors.cli.shell.session import COMMANDS, EndOfShell, ShellSession
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.scripts import ScriptReader, split_script
@@ -32,7 +32,7 @@ _HABITS: Final = {"exit": ":exit", "quit": ":exit", "bye": ":exit", "help": ":he
 
 def converse(session: ShellSession) -> None:
     """Ask for statements and run them, until the person leaves."""
-    names = _Names(session)
+    names = _NameCompleter(session)
     prompt: PromptSession[str] = PromptSession(
         history=_history(),
         lexer=PygmentsLexer(CypherLexer),
@@ -72,7 +72,7 @@ def _run(session: ShellSession, text: str) -> None:
     for statement in (*reader.feed(text), *reader.finish()):
         try:
             session.run(statement)
-        except (Failed, Unknown) as error:
+        except (Failed, CommandOutcomeUnknown) as error:
             click.secho(error.message, fg="red", err=True)
             return
         except KeyboardInterrupt:
@@ -134,12 +134,12 @@ class _DiscreetHistory(FileHistory):
             super().store_string(string)
 
 
-class _Names(Completer):
+class _NameCompleter(Completer):
     """Completes names from the schema, which a background thread reads."""
 
     def __init__(self, session: ShellSession) -> None:
         self._session = session
-        self._schema = Schema()
+        self._schema = SchemaNames()
 
     def refresh(self) -> None:
         threading.Thread(target=self._read, daemon=True).start()

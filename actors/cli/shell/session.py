@@ -20,7 +20,7 @@ from uuid import uuid4
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.cli.command_client import Failed, Unknown
+from rayft.actors.cli.command_client import CommandOutcomeUnknown, Failed
 from rayft.actors.cli.shell.interruption import Interrupted, Interruption
 from rayft.actors.cli.shell.output import FORMATS
 from rayft.actors.tools.client.display.running import indicator
@@ -201,19 +201,19 @@ class ShellSession:
             self._rollback()
             self._spoilt = True
 
-    def _failure(self, error: Exception) -> Failed | Unknown:
+    def _failure(self, error: Exception) -> Failed | CommandOutcomeUnknown:
         self._spoil()
         if isinstance(error, Interrupted):
             return Failed("The query was ended by Ctrl-C.")
         if isinstance(error, Neo4jError):
             message = error.message or str(error)
             if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
-                return Unknown(message)
+                return CommandOutcomeUnknown(message)
             return Failed(message)
         if self._session is not None:
             self._session.close()
             self._session = None
-        return Unknown(
+        return CommandOutcomeUnknown(
             f"the connection was lost ({error}). It is unknown whether the statement was done."
         )
 
@@ -321,7 +321,7 @@ class ShellSession:
                 for statement in split_script(script_pieces(file)):
                     try:
                         self.run(statement)
-                    except (Failed, Unknown) as error:
+                    except (Failed, CommandOutcomeUnknown) as error:
                         where = f"{path}:{statement.line}"
                         raise type(error)(f"{where}: {error.message}") from None
         except (OSError, UnicodeDecodeError) as error:

@@ -33,7 +33,7 @@ from rayft.actors.tools.transfer.export_files import (
     replacing,
     write_graph,
 )
-from rayft.actors.tools.transfer.exporter import GraphReader, one_state
+from rayft.actors.tools.transfer.exporter import ExportReader, one_state
 from rayft.actors.tools.transfer.row_files import write_rows
 
 __all__ = ["export"]
@@ -121,11 +121,11 @@ def _reading(address: str, database: str | None) -> Iterator[Transaction]:
 @contextmanager
 def _graph_reader(
     driver: neo4j.Driver, address: str, database: str | None
-) -> Iterator[GraphReader]:
+) -> Iterator[ExportReader]:
     """Read a Rayft as ``Database.export`` does. The driver lacks vectors before its version 6."""
     is_rayft = "Rayft" in driver.get_server_info().agent
     with _reading(address, database) if is_rayft else one_state(driver, database) as transaction:
-        yield GraphReader(transaction)
+        yield ExportReader(transaction)
 
 
 def _write_result(
@@ -137,7 +137,7 @@ def _write_result(
         return write_rows(path, form, result.keys(), map(Record.values, result), raw=raw)
 
 
-def _write_graph(reader: GraphReader, form: str, path: Path, raw: bool) -> str:
+def _write_graph(reader: ExportReader, form: str, path: Path, raw: bool) -> str:
     with rows_bar(reader.nodes + reader.relationships) as progress:
         notes = write_graph(reader, form, path, raw, progress)
     for note in notes:

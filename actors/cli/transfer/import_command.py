@@ -42,11 +42,21 @@ from rayft.actors.cli.transfer.rows_bar import rows_bar
 from rayft.actors.tools.client.cluster_address import ClusterAddress
 from rayft.actors.tools.transfer.cluster import Cluster, ImportStopped, stores_nested
 from rayft.actors.tools.transfer.databases.source_graph import SourceGraph, count_graph
-from rayft.actors.tools.transfer.databases.source_schema import Schema, missing_schema, read_schema
+from rayft.actors.tools.transfer.databases.source_schema import (
+    SourceSchema,
+    missing_schema,
+    read_schema,
+)
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.importer import SHOWN_MAX, Importer, Report, check
-from rayft.actors.tools.transfer.mapping.options import ID_TYPES, Options
-from rayft.actors.tools.transfer.plan import SKIPPED_MAX, Plan, carried_out, goes_on, import_rows
+from rayft.actors.tools.transfer.importer import SHOWN_MAX, Importer, ImportReport, check
+from rayft.actors.tools.transfer.mapping.options import ID_TYPES, MappingOptions
+from rayft.actors.tools.transfer.plan import (
+    SKIPPED_MAX,
+    ImportPlan,
+    carried_out,
+    goes_on,
+    import_rows,
+)
 from rayft.actors.tools.transfer.refresh.run import RefreshOptions, refresh_plan
 from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX
 from rayft.actors.tools.transfer.script_runner import check_script
@@ -75,12 +85,12 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     return click.option(flag, *name, metavar=metavar, multiple=True, help=text)
 
 
-class _Command(click.Command):
+class _ImportCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         return super().parse_args(ctx, translated(args))
 
 
-@click.command(cls=_Command, context_settings={"max_content_width": 100})
+@click.command(cls=_ImportCommand, context_settings={"max_content_width": 100})
 @click.argument("files", nargs=-1, type=FileOrAddress())
 @click.option(
     "--nodes",
@@ -291,21 +301,23 @@ def _failures() -> Iterator[None]:
         raise Failed(str(getattr(error, "message", None) or error)) from None
 
 
-def _options(flags: dict[str, Any]) -> Options:
-    given = {field.name: flags[field.name] for field in fields(Options)}
+def _options(flags: dict[str, Any]) -> MappingOptions:
+    given = {field.name: flags[field.name] for field in fields(MappingOptions)}
     try:
-        return Options(**{name: value for name, value in given.items() if value}).checked()
+        return MappingOptions(**{name: value for name, value in given.items() if value}).checked()
     except ValueError as error:
         raise click.UsageError(str(error)) from None
 
 
 def _source_address(
-    files: tuple[Any, ...], flags: dict[str, Any], options: Options
+    files: tuple[Any, ...], flags: dict[str, Any], options: MappingOptions
 ) -> ClusterAddress | None:
     """Return the database to copy, if the arguments name one."""
     addresses = [given for given in files if isinstance(given, ClusterAddress)]
     of_files = ("nodes", "relationships", "mapping", "save_mapping")
-    if addresses and (len(files) > 1 or options != Options() or any(map(flags.get, of_files))):
+    if addresses and (
+        len(files) > 1 or options != MappingOptions() or any(map(flags.get, of_files))
+    ):
         raise click.UsageError("A database is copied by itself, without files and their flags.")
     may_log_in = any(isinstance(given, SourceAddress) for given in files) or any(
         map(flags.get, of_files)
@@ -329,7 +341,7 @@ def _cluster(
     return None
 
 
-def _print_late_notes(plan: Plan) -> None:
+def _print_late_notes(plan: ImportPlan) -> None:
     for note in plan.late_notes():
         click.echo(f"note: {note}", err=True)
 
@@ -339,7 +351,7 @@ def _print_warnings(cluster: Cluster) -> None:
         click.echo(line, err=True)
 
 
-def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
+def _run(cluster: Cluster, plan: ImportPlan, flags: dict[str, Any]) -> None:
     ask = (lambda plan: None) if flags["yes"] else confirm
     tolerance = flags["bad_tolerance"]
     with carried_out(cluster, plan, rows_bar, skipped_max=tolerance, confirm=ask) as report:
@@ -359,7 +371,7 @@ def _check_refresh(flags: dict[str, Any], *, copies: bool) -> None:
         raise click.UsageError("--refresh takes no --append, --save-mapping or --bad-tolerance.")
 
 
-def _refresh(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
+def _refresh(cluster: Cluster, plan: ImportPlan, flags: dict[str, Any]) -> None:
     options = RefreshOptions(
         flags["check_only"],
         flags["max_removed"],
@@ -384,7 +396,7 @@ def _copy(
     nested: bool,
 ) -> None:
     """Copy a running database. Without a cluster, which only a check allows, just read it."""
-    existing = _check_target(cluster, source, flags) if cluster else Schema()
+    existing = _check_target(cluster, source, flags) if cluster else SourceSchema()
     graph, wanted = read_source(stack, source, flags, nested)
     schema = missing_schema(wanted, existing, nested)
     if schema.problems:
@@ -403,7 +415,7 @@ def _copies_rest() -> bool:
     return has_terminal() and click.confirm("Copy all the rest?", err=True)
 
 
-def _check_target(cluster: Cluster, source: ClusterAddress, flags: dict[str, Any]) -> Schema:
+def _check_target(cluster: Cluster, source: ClusterAddress, flags: dict[str, Any]) -> SourceSchema:
     """Return the cluster's schema. Raises ``Failed`` if the copy should not go there."""
     try:
         cluster.run(f"EXPLAIN CALL {CREATE_ROWS}(null) YIELD first RETURN first", {})
@@ -424,7 +436,7 @@ def _check_target(cluster: Cluster, source: ClusterAddress, flags: dict[str, Any
 
 
 def _write_copy(
-    cluster: Cluster, graph: SourceGraph, schema: Schema, source: str, skipped_max: int
+    cluster: Cluster, graph: SourceGraph, schema: SourceSchema, source: str, skipped_max: int
 ) -> None:
     name = graph.digest.hexdigest()[:24]
     if unfinished(cluster).keys() - {name}:
@@ -468,7 +480,7 @@ def _create_all(cluster: Cluster, statements: Sequence[str]) -> int:
     return refused
 
 
-def _finish(report: Report) -> None:
+def _finish(report: ImportReport) -> None:
     """Print what became of the rows. Raises ``Exit`` if something was left out."""
     for line in report.summary():
         click.echo(line)

@@ -10,19 +10,19 @@ from typing import Any
 import click
 
 from rayft.actors.cli.command_client import Failed
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.files import Files, Location, find_files
 from rayft.actors.tools.transfer.mapping.description import describe
 from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
-from rayft.actors.tools.transfer.mapping.options import Choice, Options, Question
+from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions, Question
 from rayft.actors.tools.transfer.mapping.proposal import Proposal
-from rayft.actors.tools.transfer.plan import Plan, propose_for, saved_proposal
+from rayft.actors.tools.transfer.plan import ImportPlan, propose_for, saved_proposal
 from rayft.actors.tools.transfer.sources.external import ExternalSources
 
 __all__ = ["confirm", "has_terminal", "make_plan", "open_files", "save_plan"]
 
 
-def save_plan(plan: Plan, path: Path) -> None:
+def save_plan(plan: ImportPlan, path: Path) -> None:
     plan.save(path)
     click.echo(f"Wrote {path}. To import by it: rayft import --mapping {path}")
 
@@ -30,7 +30,7 @@ def save_plan(plan: Plan, path: Path) -> None:
 def open_files(
     paths: Sequence[Location],
     flags: dict[str, Any],
-    options: Options,
+    options: MappingOptions,
     nested: bool,
     external: ExternalSources,
 ) -> tuple[Files, MappingFile | None]:
@@ -49,19 +49,19 @@ def open_files(
 def make_plan(
     files: Files,
     saved: MappingFile | None,
-    options: Options,
-    database: Database | None,
+    options: MappingOptions,
+    database: ImportTarget | None,
     *,
     append: bool,
     refreshes: bool,
-) -> Plan:
+) -> ImportPlan:
     """Settle the mappings, and show them. Raises ``FileProblem`` if nobody can be asked."""
     if saved:
         proposal = saved_proposal(files, saved)
         options = options.of_files(saved.options)
     else:
         proposal, options = _settled(files, options, database, refreshes)
-    plan = Plan.of(files, proposal, options, append=append)
+    plan = ImportPlan.of(files, proposal, options, append=append)
     # Neo4j's headers have said everything, and an export may have hundreds of files.
     for table in plan.tables:
         if not any(":" in name for name in table.table.header) or proposal.is_guessed:
@@ -73,15 +73,15 @@ def make_plan(
     return plan
 
 
-def confirm(plan: Plan) -> None:
+def confirm(plan: ImportPlan) -> None:
     """On a terminal, ask whether a guessed mapping is right. Raises ``Failed`` if it is not."""
     if plan.is_guessed and has_terminal() and not click.confirm("Import so?", True, err=True):
         raise Failed("nothing was imported. --save-mapping FILE writes this mapping for editing")
 
 
 def _settled(
-    files: Files, options: Options, database: Database | None, refreshes: bool
-) -> tuple[Proposal, Options]:
+    files: Files, options: MappingOptions, database: ImportTarget | None, refreshes: bool
+) -> tuple[Proposal, MappingOptions]:
     answers: list[Choice] = []
     while True:
         proposal = propose_for(files, options, database, refreshes=refreshes)

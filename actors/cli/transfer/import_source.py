@@ -22,7 +22,7 @@ from rayft.actors.cli.transfer.rows_bar import rows_bar
 from rayft.actors.launch.flags import flags
 from rayft.actors.tools.client.cluster_address import SCHEMES, ClusterAddress
 from rayft.actors.tools.transfer.databases.source_graph import SourceGraph
-from rayft.actors.tools.transfer.databases.source_schema import Schema, read_schema
+from rayft.actors.tools.transfer.databases.source_schema import SourceSchema, read_schema
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.sources.address import (
     PASSWORD_VARIABLE,
@@ -91,7 +91,7 @@ def source_login(given: dict[str, Any]) -> SourceLogin:
 
 def read_source(
     stack: ExitStack, address: ClusterAddress, given: dict[str, Any], nested: bool
-) -> tuple[SourceGraph, Schema]:
+) -> tuple[SourceGraph, SourceSchema]:
     """Read a database. The graph's files last as long as ``stack``.
 
     ``nested`` says whether the target stores nested values. The schema's ``problems`` include those

@@ -18,9 +18,9 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from rayft.actors.database.auth.roles import Privilege, RoleChange
+from rayft.actors.database.auth.roles import RoleChange, RolePrivilege
 from rayft.actors.database.auth.users import UserChange, Users, user_id
-from rayft.actors.database.databases.directory import SEPARATOR, Directory, DirectoryChange
+from rayft.actors.database.databases.directory import SEPARATOR, DatabaseDirectory, DirectoryChange
 from rayft.graph.cypher.syntax.privileges import DEFINITIONS, Qualifier
 
 __all__ = ["moved_homes", "renamed", "replaced"]
@@ -54,7 +54,7 @@ def replaced(change: UserChange, users: Users, unique: str) -> UserChange:
     return replace(change, roles=roles, retired=(name,) if unique and not before.id else ())
 
 
-def _about(users: Users, *names: str) -> Iterator[tuple[str, list[Privilege]]]:
+def _about(users: Users, *names: str) -> Iterator[tuple[str, list[RolePrivilege]]]:
     """Yield the name of each role that has privileges about these users, with those privileges."""
     for name, role in users.roles.items():
         named = (each for each in role.privileges if each.name in names)
@@ -62,7 +62,7 @@ def _about(users: Users, *names: str) -> Iterator[tuple[str, list[Privilege]]]:
             yield name, held
 
 
-def moved_homes(users: Users, directory: Directory, change: DirectoryChange) -> Users:
+def moved_homes(users: Users, directory: DatabaseDirectory, change: DirectoryChange) -> Users:
     """The users after a change of ``directory``; the same object if it concerns nobody's home.
 
     Each server works this out as it applies the change, so another rule needs another format.

@@ -17,13 +17,13 @@ from typing import Final
 
 from msgspec import structs
 
-from rayft.actors.database.auth.roles import Privilege
+from rayft.actors.database.auth.roles import RolePrivilege
 from rayft.graph.cypher.syntax.privileges import (
     DEFINITIONS,
     NODE,
     RELATIONSHIP,
     PrivilegeAction,
-    Scope,
+    PrivilegeScope,
     included_in,
 )
 
@@ -32,7 +32,7 @@ __all__ = ["NO_DEFAULT_DATABASE", "is_access", "may_manage", "translated"]
 _P: Final = PrivilegeAction
 
 # In Memgraph a role may use the default database until that is revoked. This records that it was.
-NO_DEFAULT_DATABASE: Final = Privilege(_P.MEMGRAPH, denied=True, key="DATABASE")
+NO_DEFAULT_DATABASE: Final = RolePrivilege(_P.MEMGRAPH, denied=True, key="DATABASE")
 
 # The actions allowed by each privilege that needs no permission on labels.
 _ALONE: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
@@ -70,31 +70,31 @@ _ON_LABELS: Final = (
 )
 
 
-def is_access(privilege: Privilege) -> bool:
+def is_access(privilege: RolePrivilege) -> bool:
     """Whether a grant or denial is about using a database at all."""
     return _P.ACCESS in included_in(privilege.action)
 
 
-def may_manage(held: Iterable[Privilege]) -> bool:
+def may_manage(held: Iterable[RolePrivilege]) -> bool:
     """Whether AUTH counts for a user with these privileges: it needs the default database."""
     return not any(one == NO_DEFAULT_DATABASE or (one.denied and is_access(one)) for one in held)
 
 
 def translated(
-    roles: Iterable[Sequence[Privilege]], own: Iterable[Privilege], *, manages: bool
-) -> Iterator[Privilege]:
+    roles: Iterable[Sequence[RolePrivilege]], own: Iterable[RolePrivilege], *, manages: bool
+) -> Iterator[RolePrivilege]:
     """The privileges that some roles have in one database, with ours in the place of Memgraph's.
 
     ``own`` are those that the user has without a role; they are one of ``roles``, too.
     ``manages`` is what ``may_manage`` says of all privileges of these roles.
     """
-    theirs: list[Privilege] = []
+    theirs: list[RolePrivilege] = []
     is_mixed = False
     for held in roles:
         has_access = any(is_access(one) and not one.denied for one in held)
         for one in held:
             if one.action is not _P.MEMGRAPH:
-                is_mixed |= not one.denied and DEFINITIONS[one.action].scope is Scope.GRAPH
+                is_mixed |= not one.denied and DEFINITIONS[one.action].scope is PrivilegeScope.GRAPH
                 yield one
             elif one.denied or (manages if one.key == "AUTH" else has_access):
                 theirs.append(one)
@@ -108,7 +108,9 @@ def translated(
     yield from _of_elements(edges, RELATIONSHIP, clauses, is_mixed)
 
 
-def _narrowing(own: Iterable[Privilege], counted: set[Privilege]) -> Iterator[Privilege]:
+def _narrowing(
+    own: Iterable[RolePrivilege], counted: set[RolePrivilege]
+) -> Iterator[RolePrivilege]:
     """A user's own grants on labels, for a database that only a role has opened.
 
     They take the place of the rules for ``*`` there too, but allow nothing that those do not.
@@ -124,7 +126,7 @@ def _narrowing(own: Iterable[Privilege], counted: set[Privilege]) -> Iterator[Pr
             yield one if is_covered else structs.replace(one, key="")
 
 
-def _updates_what_it_reads(rules: list[Privilege]) -> bool:
+def _updates_what_it_reads(rules: list[RolePrivilege]) -> bool:
     """Whether UPDATE covers each node that READ covers. Memgraph asks it of a relationship's ends.
 
     Our privileges to create and delete relationships cannot tell one end from another.
@@ -135,23 +137,23 @@ def _updates_what_it_reads(rules: list[Privilege]) -> bool:
     return {one.name for one in updates} == named and not any(one.denied for one in updates)
 
 
-def _of_clauses(granted: set[str], denied: set[str]) -> Iterator[Privilege]:
+def _of_clauses(granted: set[str], denied: set[str]) -> Iterator[RolePrivilege]:
     for word in (granted | denied) & _ALONE.keys():
-        yield from (Privilege(action, word in denied) for action in _ALONE[word])
+        yield from (RolePrivilege(action, word in denied) for action in _ALONE[word])
     for word in denied:
-        yield from (Privilege(action, denied=True) for action in _ONLY_DENIED.get(word, ()))
+        yield from (RolePrivilege(action, denied=True) for action in _ONLY_DENIED.get(word, ()))
     for words, actions in _TOGETHER:
-        yield from map(Privilege, actions if words <= granted else ())
+        yield from map(RolePrivilege, actions if words <= granted else ())
     if granted & {"CREATE", "SET"}:
-        yield Privilege(_P.NAME_MANAGEMENT)
+        yield RolePrivilege(_P.NAME_MANAGEMENT)
     for action, clause, _ in (*_ON_ELEMENTS, *_ON_LABELS):
         for element in (NODE, RELATIONSHIP) if clause in denied else ():
-            yield Privilege(action, denied=True, element=element)
+            yield RolePrivilege(action, denied=True, element=element)
 
 
 def _of_elements(
-    rules: list[Privilege], element: str, clauses: set[str], is_mixed: bool
-) -> Iterator[Privilege]:
+    rules: list[RolePrivilege], element: str, clauses: set[str], is_mixed: bool
+) -> Iterator[RolePrivilege]:
     """Join the permissions on nodes or on relationships with the clauses that are granted.
 
     The rules for a name take the place of those for ``*``, so they may allow more or less. But a
@@ -168,7 +170,7 @@ def _of_elements(
         if "" in allowed:
             refused |= names - allowed
         for name in allowed | refused:
-            yield Privilege(action, name in refused, element=element, name=name)
+            yield RolePrivilege(action, name in refused, element=element, name=name)
     for action, clause, permissions in _ON_LABELS if element == NODE and not names else ():
         if clause in clauses and all(("", key) in granted for key in permissions):
-            yield Privilege(action, element=NODE)
+            yield RolePrivilege(action, element=NODE)

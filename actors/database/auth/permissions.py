@@ -18,16 +18,16 @@ from rayft.actors.database.auth.roles import (
     HOME_DATABASE,
     OWNER,
     RESTRICTED_OWNER,
-    Privilege,
-    Role,
+    RolePrivilege,
+    UserRole,
 )
 from rayft.graph import privileges as graph
 from rayft.graph.cypher.syntax.privileges import (
     DEFINITIONS,
     NODE,
     PrivilegeAction,
+    PrivilegeScope,
     Qualifier,
-    Scope,
     included_in,
 )
 from rayft.graph.property_conditions import PropertyCondition
@@ -42,7 +42,7 @@ _NO_NAMES: Final[frozenset[str]] = frozenset()
 class Allowed:
     """A user's permissions in one database and on the DBMS."""
 
-    def __init__(self, privileges: Iterable[Privilege], *, is_branch: bool = False) -> None:
+    def __init__(self, privileges: Iterable[RolePrivilege], *, is_branch: bool = False) -> None:
         self._is_branch = is_branch
         self.privileges = frozenset(privileges)
         self._granted: dict[PrivilegeAction, set[str]] = {}
@@ -76,7 +76,9 @@ class Allowed:
     @cached_property
     def restrictions(self) -> graph.Restrictions | None:
         """The limits on the user's reads and writes in the graph; None if there are none."""
-        on_graph = [p for p in self.privileges if DEFINITIONS[p.action].scope is Scope.GRAPH]
+        on_graph = [
+            p for p in self.privileges if DEFINITIONS[p.action].scope is PrivilegeScope.GRAPH
+        ]
         return graph.restrictions_of(
             (each for p in on_graph if not p.condition for each in _in_graph(p)),
             new_labels=self.allows(_P.CREATE_LABEL),
@@ -114,7 +116,8 @@ class Allowed:
         """Whether the user may delete every node and every relationship."""
         limited = self.restrictions
         return limited is None or all(
-            limited.rule(graph.Action.DELETE, of_nodes=each).allows_all for each in (True, False)
+            limited.rule(graph.GraphAction.DELETE, of_nodes=each).allows_all
+            for each in (True, False)
         )
 
     @property
@@ -130,11 +133,14 @@ class Permissions:
     """
 
     def __init__(
-        self, roles: Sequence[Role], home_dropped: bool = False, own: Sequence[Privilege] = ()
+        self,
+        roles: Sequence[UserRole],
+        home_dropped: bool = False,
+        own: Sequence[RolePrivilege] = (),
     ) -> None:
         self._home_dropped = home_dropped
         self._own = own
-        self._roles = [*roles, Role(own)]
+        self._roles = [*roles, UserRole(own)]
         self._places = {place for role in self._roles for place in role.by_database}
         self._allowed: dict[tuple[int, bool], Allowed] = {}
         self.has_home_privileges = HOME_DATABASE in self._places
@@ -200,7 +206,7 @@ def _pattern(text: str) -> re.Pattern[str]:
     return re.compile(translate(text.replace("[", "[[]")), re.IGNORECASE)
 
 
-def _in_graph(privilege: Privilege) -> frozenset[graph.Privilege]:
+def _in_graph(privilege: RolePrivilege) -> frozenset[graph.Privilege]:
     """Convert a privilege on a graph to those that the engine enforces."""
     definition = DEFINITIONS[privilege.action]
     names = (privilege.name,) if privilege.name else None

@@ -22,17 +22,17 @@ from rayft.actors.database.auth.roles import (
     FIRST_ROLES,
     HOME_DATABASE,
     PUBLIC,
-    Privilege,
-    Role,
     RoleChange,
+    RolePrivilege,
+    UserRole,
 )
 from rayft.actors.database.auth.saved_access import decode_access, denials_of
 from rayft.actors.database.auth.user_changes import ROLES_BYTES_MAX
 from rayft.actors.database.auth.users import USERS_MAX, User, UserChange, Users, name_problem
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
     DirectoryChange,
     not_found,
 )
@@ -74,7 +74,7 @@ class AccessReport(Struct):
 def decide_access(
     request: AccessRequest,
     users: Users,
-    directory: Directory,
+    directory: DatabaseDirectory,
     cluster_id: str,
     *,
     names_successors: bool = False,
@@ -97,7 +97,7 @@ def decide_access(
             pairs.append((record, target))
         elif name:
             raise not_found(name)
-    merge = _Merge(users, is_same_cluster=request.cluster_id == cluster_id)
+    merge = _AccessMerge(users, is_same_cluster=request.cluster_id == cluster_id)
     if request.with_users:
         merge.add_users(saved, {record.number: target.number for record, target in pairs})
         for record, target in (*pairs, *_copies(request, pairs, directory)):
@@ -118,7 +118,7 @@ def decide_access(
 
 
 def _copies(
-    request: AccessRequest, pairs: Sequence[_Pair], directory: Directory
+    request: AccessRequest, pairs: Sequence[_Pair], directory: DatabaseDirectory
 ) -> Iterator[_Pair]:
     """Other databases that hold the backup's graphs, possibly restored before the roles."""
     by_uuid: dict[str, list[DatabaseRecord]] = {}
@@ -130,7 +130,7 @@ def _copies(
             yield from ((record, one) for record in by_uuid.get(one.uuid, ()))
 
 
-class _Merge:
+class _AccessMerge:
     """Collects what a backup adds to the users and roles of a cluster."""
 
     def __init__(self, present: Users, *, is_same_cluster: bool) -> None:
@@ -153,7 +153,7 @@ class _Merge:
     # ----------------------------------------------------------------- denials
 
     def originals(
-        self, record: DatabaseRecord, target: DatabaseRecord, directory: Directory
+        self, record: DatabaseRecord, target: DatabaseRecord, directory: DatabaseDirectory
     ) -> list[DatabaseRecord]:
         """The other databases of this cluster that a backup's graph may have come from."""
         numbered = directory.numbered(record.number) or record  # a dropped one leaves privileges
@@ -178,11 +178,11 @@ class _Merge:
                 holders = [name] if source is self._present else self._roles_called(name)
                 self.report.absent += [] if holders else [name]
                 for holder in holders:
-                    held = self._present.roles.get(holder, Role()).privileges
+                    held = self._present.roles.get(holder, UserRole()).privileges
                     if self._give(holder, _moved(denials, held, target)):
                         self.report.denied.append(holder)
         for user in (one for one in source if one.privileges):
-            if denials := denials_of(Role(user.privileges), (record.number, EVERY_DATABASE)):
+            if denials := denials_of(UserRole(user.privileges), (record.number, EVERY_DATABASE)):
                 if (own := self._user_for(user)) is None:
                     self.report.absent.append(user.name)
                 elif self._extend(own, (), _moved(denials, own.privileges, target)):
@@ -199,11 +199,11 @@ class _Merge:
         found = self._by_identity.get(saved.identity) or namesake
         return found and self._users.get(found.name, found)
 
-    def _give(self, name: str, privileges: Iterable[Privilege]) -> bool:
+    def _give(self, name: str, privileges: Iterable[RolePrivilege]) -> bool:
         """Add privileges to a role, and return whether it lacked any."""
         change, held = (
             self._roles.get(name, RoleChange(name)),
-            self._present.roles.get(name, Role()),
+            self._present.roles.get(name, UserRole()),
         )
         lacking = (one for one in privileges if one not in held.privileges)
         added = tuple(dict.fromkeys((*change.added, *lacking)))
@@ -212,7 +212,9 @@ class _Merge:
         self._roles[name] = structs.replace(change, added=added)
         return True
 
-    def _extend(self, user: User, roles: Iterable[str], privileges: Iterable[Privilege]) -> bool:
+    def _extend(
+        self, user: User, roles: Iterable[str], privileges: Iterable[RolePrivilege]
+    ) -> bool:
         """Add roles and privileges to a user, and return whether the user lacked any."""
         self._users[user.name] = replace(
             user,
@@ -267,7 +269,9 @@ class _Merge:
             if set(succeeds) != set(user.succeeds):
                 self._users[user.name] = replace(user, succeeds=succeeds)
 
-    def _restrict_namesake(self, user: User, roles: list[str], privileges: list[Privilege]) -> None:
+    def _restrict_namesake(
+        self, user: User, roles: list[str], privileges: list[RolePrivilege]
+    ) -> None:
         """Add only denials, because a user of the same name may be another person."""
         withheld = [
             name for name in roles if name not in user.roles and not self._only_denies(name)
@@ -280,7 +284,7 @@ class _Merge:
 
     def _only_denies(self, name: str) -> bool:
         """Whether a role has denials and no grants, with those that the backup adds."""
-        held = self._present.roles.get(name, Role()).privileges
+        held = self._present.roles.get(name, UserRole()).privileges
         added = self._roles.get(name, RoleChange(name)).added
         return {one.denied for one in (*held, *added)} == {True}
 
@@ -300,15 +304,17 @@ class _Merge:
 
 
 def _moved(
-    denials: Iterable[Privilege], held: Iterable[Privilege], target: DatabaseRecord
-) -> Iterator[Privilege]:
+    denials: Iterable[RolePrivilege], held: Iterable[RolePrivilege], target: DatabaseRecord
+) -> Iterator[RolePrivilege]:
     """Denials for another database, without those that their holder has on all databases."""
     for denial in denials:
         if structs.replace(denial, database=EVERY_DATABASE) not in held:
             yield structs.replace(denial, database=target.number)
 
 
-def _renumbered(privileges: Iterable[Privilege], numbers: Mapping[int, int]) -> Iterator[Privilege]:
+def _renumbered(
+    privileges: Iterable[RolePrivilege], numbers: Mapping[int, int]
+) -> Iterator[RolePrivilege]:
     """Privileges with this cluster's numbers, without those on databases that it lacks."""
     for one in privileges:
         if one.database < 0 or one.database in numbers:

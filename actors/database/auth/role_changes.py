@@ -22,19 +22,19 @@ from rayft.actors.database.auth.roles import (
     EVERY_DATABASE,
     HOME_DATABASE,
     PUBLIC,
-    Privilege,
-    Role,
     RoleChange,
+    RolePrivilege,
+    UserRole,
 )
 from rayft.actors.database.auth.users import User, UserChange, Users, name_problem
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE, Directory
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseDirectory
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.privileges import (
     DEFINITIONS,
     NEVER_DENIED,
     PrivilegeAction,
+    PrivilegeScope,
     Qualifier,
-    Scope,
 )
 from rayft.graph.errors import GraphError
 
@@ -97,7 +97,7 @@ class ChangePrivileges:
 
 
 RoleRequest: TypeAlias = CreateRole | RenameRole | DropRole | ChangePrivileges
-_Privileges: TypeAlias = tuple[Privilege, ...]
+_Privileges: TypeAlias = tuple[RolePrivilege, ...]
 
 
 def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
@@ -105,7 +105,7 @@ def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError
     return GraphError(f"{what}. Nothing was changed.", code=code)
 
 
-def role_named(users: Users, name: str) -> Role:
+def role_named(users: Users, name: str) -> UserRole:
     """The role with a name. Raises ``GraphError`` if there is none."""
     role = users.roles.get(name)
     if role is None:
@@ -113,7 +113,7 @@ def role_named(users: Users, name: str) -> Role:
     return role
 
 
-def _create(change: CreateRole, users: Users, directory: Directory) -> UserChange | None:
+def _create(change: CreateRole, users: Users, directory: DatabaseDirectory) -> UserChange | None:
     exists = change.name in users.roles
     if exists and change.if_absent:
         return None
@@ -131,7 +131,7 @@ def _create(change: CreateRole, users: Users, directory: Directory) -> UserChang
     return UserChange(_members(users, change.name), roles=(created,), dropped_roles=(change.name,))
 
 
-def _rename(change: RenameRole, users: Users, directory: Directory) -> UserChange | None:
+def _rename(change: RenameRole, users: Users, directory: DatabaseDirectory) -> UserChange | None:
     if change.if_there and change.name not in users.roles:
         return None
     role = role_named(users, change.name)
@@ -147,7 +147,7 @@ def _rename(change: RenameRole, users: Users, directory: Directory) -> UserChang
     )
 
 
-def _drop(change: DropRole, users: Users, directory: Directory) -> UserChange | None:
+def _drop(change: DropRole, users: Users, directory: DatabaseDirectory) -> UserChange | None:
     if change.if_there and change.name not in users.roles:
         return None
     role_named(users, change.name)
@@ -186,13 +186,13 @@ def _members(users: Users, role: str, *instead: str) -> tuple[User, ...]:
 
 
 def _change_privileges(
-    change: ChangePrivileges, users: Users, directory: Directory
+    change: ChangePrivileges, users: Users, directory: DatabaseDirectory
 ) -> UserChange | None:
     named = _privileges_of(change, directory)
     roles, changed_users = [], []
     for name in dict.fromkeys(change.grantees):
         user = _user_meant(change, users, name)
-        held: Collection[Privilege] = (
+        held: Collection[RolePrivilege] = (
             role_named(users, name).privileges if user is None else set(user.privileges)
         )
         given, taken = ((), named) if change.verb.startswith("REVOKE") else (named, ())
@@ -210,7 +210,7 @@ def _change_privileges(
         if difference == RoleChange(name):
             continue
         if user is not None:
-            own = Role(user.privileges).changed(difference).privileges
+            own = UserRole(user.privileges).changed(difference).privileges
             changed_users.append(replace(user, privileges=_living(own, directory)))
         elif name in BUILT_IN:
             raise _built_in(name)
@@ -220,7 +220,7 @@ def _change_privileges(
 
 
 def _access_as_in_memgraph(
-    change: ChangePrivileges, named: _Privileges, held: Collection[Privilege], default: int
+    change: ChangePrivileges, named: _Privileges, held: Collection[RolePrivilege], default: int
 ) -> tuple[_Privileges, _Privileges]:
     """The privileges that GRANT, DENY or REVOKE DATABASE adds, and those that it removes.
 
@@ -229,7 +229,7 @@ def _access_as_in_memgraph(
     if change.verb == "DENY" or not named:
         return named, ()
     grants = [one for one in held if one.action is PrivilegeAction.ACCESS and not one.denied]
-    narrows = change.verb == "GRANT" and Privilege(PrivilegeAction.ACCESS) in grants
+    narrows = change.verb == "GRANT" and RolePrivilege(PrivilegeAction.ACCESS) in grants
     replaced = tuple(o for o in grants if o not in named) if narrows or not change.databases else ()
     names_default = any(one.database in (default, EVERY_DATABASE) for one in named)
     if change.verb == "GRANT" and names_default:
@@ -242,7 +242,7 @@ def _access_as_in_memgraph(
 
 
 def _rules_as_in_memgraph(
-    change: ChangePrivileges, named: _Privileges, held: Collection[Privilege], default: int
+    change: ChangePrivileges, named: _Privileges, held: Collection[RolePrivilege], default: int
 ) -> tuple[_Privileges, _Privileges]:
     """The privileges that a statement about Memgraph's clauses or labels adds and removes."""
     subjects = {_subject(change, one) for one in named}
@@ -257,11 +257,11 @@ def _rules_as_in_memgraph(
     given = tuple(one for one in named if not (one.denied and one.key in NEVER_DENIED))
     has_places = NO_DEFAULT_DATABASE in held or any(map(is_access, held))
     if change.verb.startswith("GRANT") and not has_places:
-        given += (Privilege(PrivilegeAction.ACCESS, database=default),)
+        given += (RolePrivilege(PrivilegeAction.ACCESS, database=default),)
     return given, tuple(one for one in replaced if one not in given)
 
 
-def _subject(change: ChangePrivileges, one: Privilege) -> tuple[object, ...]:
+def _subject(change: ChangePrivileges, one: RolePrivilege) -> tuple[object, ...]:
     """The key by which a statement matches the privileges that it replaces or revokes.
 
     The database is no part of it, because a restore may have moved a denial to one.
@@ -274,14 +274,14 @@ def _subject(change: ChangePrivileges, one: Privilege) -> tuple[object, ...]:
     return one.element, one.name, one.label_set, one.key, is_revoked_denial
 
 
-def _granted_singly(named: _Privileges, held: Collection[Privilege]) -> _Privileges:
+def _granted_singly(named: _Privileges, held: Collection[RolePrivilege]) -> _Privileges:
     """The permissions that each name of a list has by its own rule, as format 6 stored a list."""
     singles = [structs.replace(one, label_set="") for one in named if not one.denied]
     incomplete = {one.key for one in singles if one not in held}
     return tuple(one for one in singles if one.key not in incomplete)
 
 
-def _check_no_other_rule_grants(named: _Privileges, held: Iterable[Privilege]) -> None:
+def _check_no_other_rule_grants(named: _Privileges, held: Iterable[RolePrivilege]) -> None:
     """Refuse a REVOKE that matches no rule, and would silently leave the permission granted."""
     revoked = {(one.element, one.name, one.key) for one in named}
     for one in held:
@@ -293,7 +293,7 @@ def _check_no_other_rule_grants(named: _Privileges, held: Iterable[Privilege]) -
 
 
 def _check_opens_nothing_else(
-    name: str, user: User | None, users: Users, directory: Directory
+    name: str, user: User | None, users: Users, directory: DatabaseDirectory
 ) -> None:
     """Refuse the default database with a first grant, if other grants would begin to hold there."""
     default = directory.default
@@ -301,7 +301,9 @@ def _check_opens_nothing_else(
     def waits_for_access(allowed: Allowed) -> bool:
         scopes = {DEFINITIONS[one.action].scope for one in allowed.privileges if not one.denied}
         is_decided = any(map(is_access, allowed.privileges))
-        return not (is_decided or scopes.isdisjoint((Scope.GRAPH, Scope.DATABASE)))
+        return not (
+            is_decided or scopes.isdisjoint((PrivilegeScope.GRAPH, PrivilegeScope.DATABASE))
+        )
 
     members = [user] if user else [one for one in users if name in (PUBLIC, *one.roles)]
     holders = {(users.permissions(one), one.home in ("", *default.names)) for one in members}
@@ -331,7 +333,9 @@ def _user_meant(change: ChangePrivileges, users: Users, name: str) -> User | Non
     return user
 
 
-def _privileges_of(change: ChangePrivileges, directory: Directory) -> tuple[Privilege, ...]:
+def _privileges_of(
+    change: ChangePrivileges, directory: DatabaseDirectory
+) -> tuple[RolePrivilege, ...]:
     """The single privileges that a statement names."""
     action = PrivilegeAction(change.action)
     if "" in (*change.names, *change.keys):
@@ -349,14 +353,14 @@ def _privileges_of(change: ChangePrivileges, directory: Directory) -> tuple[Priv
     ]
     if prod(map(len, parts[1:])) * len(change.grantees) > AT_ONCE_MAX:
         raise refused(f"One statement can name {AT_ONCE_MAX} privileges at most. Divide it")
-    return tuple(dict.fromkeys(Privilege(action, *values) for values in product(*parts)))
+    return tuple(dict.fromkeys(RolePrivilege(action, *values) for values in product(*parts)))
 
 
 def _digest(names: Iterable[str]) -> str:
     return blake2b(json.dumps(sorted(set(names))).encode(), digest_size=8).hexdigest()
 
 
-def _numbers(change: ChangePrivileges, directory: Directory) -> list[int]:
+def _numbers(change: ChangePrivileges, directory: DatabaseDirectory) -> list[int]:
     if not change.databases:
         return [HOME_DATABASE if change.home else EVERY_DATABASE]
     numbers = []
@@ -378,15 +382,17 @@ def _numbers(change: ChangePrivileges, directory: Directory) -> list[int]:
     return numbers
 
 
-def _living(privileges: Iterable[Privilege], directory: Directory) -> tuple[Privilege, ...]:
+def _living(
+    privileges: Iterable[RolePrivilege], directory: DatabaseDirectory
+) -> tuple[RolePrivilege, ...]:
     return tuple(each for each in privileges if not _is_dropped(each.database, directory))
 
 
-def _is_dropped(number: int, directory: Directory) -> bool:
+def _is_dropped(number: int, directory: DatabaseDirectory) -> bool:
     return number >= 0 and directory.numbered(number) is None
 
 
-def without_dropped_databases(users: Users, directory: Directory) -> UserChange:
+def without_dropped_databases(users: Users, directory: DatabaseDirectory) -> UserChange:
     """The change that removes all privileges on databases that no longer exist."""
     roles = []
     for name, role in users.roles.items():
@@ -399,7 +405,9 @@ def without_dropped_databases(users: Users, directory: Directory) -> UserChange:
     return UserChange(tuple(changed), roles=tuple(roles))
 
 
-DECIDERS: Final[Mapping[type[Any], Callable[[Any, Users, Directory], UserChange | None]]] = {
+DECIDERS: Final[
+    Mapping[type[Any], Callable[[Any, Users, DatabaseDirectory], UserChange | None]]
+] = {
     CreateRole: _create,
     RenameRole: _rename,
     DropRole: _drop,

@@ -19,8 +19,8 @@ from rayft.graph.cypher.syntax.privileges import (
     NODE,
     RELATIONSHIP,
     PrivilegeAction,
+    PrivilegeScope,
     Qualifier,
-    Scope,
 )
 from rayft.graph.property_conditions import ROLES, USERNAME, PropertyCondition
 
@@ -32,9 +32,9 @@ __all__ = [
     "OWNER",
     "PUBLIC",
     "RESTRICTED_OWNER",
-    "Privilege",
-    "Role",
     "RoleChange",
+    "RolePrivilege",
+    "UserRole",
     "decode_privileges",
     "encode_privileges",
 ]
@@ -45,7 +45,7 @@ EVERY_DATABASE: Final = -2
 HOME_DATABASE: Final = -3
 
 
-class Privilege(Struct, frozen=True, array_like=True, gc=False):
+class RolePrivilege(Struct, frozen=True, array_like=True, gc=False):
     """One grant or denial. An empty ``name`` or ``key`` stands for all.
 
     Fields are stored by position: append new ones.
@@ -67,44 +67,44 @@ class RoleChange(Struct, frozen=True, array_like=True, gc=False):
     """One log entry's additions to and removals from a role. A missing role is created."""
 
     name: str
-    added: tuple[Privilege, ...] = ()
-    removed: tuple[Privilege, ...] = ()
+    added: tuple[RolePrivilege, ...] = ()
+    removed: tuple[RolePrivilege, ...] = ()
     former_names: tuple[str, ...] = ()  # to add
 
 
-def encode_privileges(privileges: Iterable[Privilege]) -> str:
+def encode_privileges(privileges: Iterable[RolePrivilege]) -> str:
     """Encode privileges as JSON."""
     return json.encode(tuple(privileges)).decode()
 
 
-def decode_privileges(text: str) -> tuple[Privilege, ...]:
+def decode_privileges(text: str) -> tuple[RolePrivilege, ...]:
     """Decode what ``encode_privileges`` wrote. Raises ``ValueError`` if it is damaged."""
     try:
-        return json.decode(text, type=tuple[Privilege, ...])
+        return json.decode(text, type=tuple[RolePrivilege, ...])
     except MsgspecError as error:
         raise ValueError(f"a list of privileges is damaged: {error}") from error
 
 
-class Role:
+class UserRole:
     """The privileges of one role, in the order in which they were given. It never changes.
 
     A token that has one of the ``former_names`` gets the role's denials (``identities.py``).
     """
 
     def __init__(
-        self, privileges: Iterable[Privilege] = (), former_names: Iterable[str] = ()
+        self, privileges: Iterable[RolePrivilege] = (), former_names: Iterable[str] = ()
     ) -> None:
         self.former_names = tuple(dict.fromkeys(former_names))
-        self.privileges: Mapping[Privilege, None] = dict.fromkeys(privileges)
+        self.privileges: Mapping[RolePrivilege, None] = dict.fromkeys(privileges)
 
     @cached_property
     def encoded(self) -> str:
         return encode_privileges(self.privileges)
 
     @cached_property
-    def by_database(self) -> Mapping[int, list[Privilege]]:
+    def by_database(self) -> Mapping[int, list[RolePrivilege]]:
         """The privileges by the number of their database, ``EVERY_DATABASE`` or the home's."""
-        found: dict[int, list[Privilege]] = {}
+        found: dict[int, list[RolePrivilege]] = {}
         for privilege in self.privileges:
             found.setdefault(privilege.database, []).append(privilege)
         return found
@@ -120,34 +120,34 @@ class Role:
         """Which of ``username()`` and ``roles()`` the conditions of the privileges use."""
         return frozenset(each.operand for each in self.conditions) & {USERNAME, ROLES}
 
-    def for_user(self, name: str, roles: Sequence[str]) -> Role:
+    def for_user(self, name: str, roles: Sequence[str]) -> UserRole:
         """The role with one user's values in place of ``username()`` and ``roles()``."""
 
-        def resolved(privilege: Privilege) -> Privilege:
+        def resolved(privilege: RolePrivilege) -> RolePrivilege:
             if not privilege.condition:
                 return privilege
             condition = PropertyCondition.decode(privilege.condition).for_user(name, roles)
             return structs.replace(privilege, condition=condition.encode())
 
-        return Role(map(resolved, self.privileges)) if self.personal_operands else self
+        return UserRole(map(resolved, self.privileges)) if self.personal_operands else self
 
-    def changed(self, change: RoleChange) -> Role:
+    def changed(self, change: RoleChange) -> UserRole:
         """The role after a change."""
         privileges = dict(self.privileges)
         for privilege in change.removed:
             privileges.pop(privilege, None)
-        return Role([*privileges, *change.added], (*self.former_names, *change.former_names))
+        return UserRole([*privileges, *change.added], (*self.former_names, *change.former_names))
 
 
-def _granted(*actions: PrivilegeAction) -> Role:
+def _granted(*actions: PrivilegeAction) -> UserRole:
     """A role with these privileges on all databases."""
     privileges = []
     for action in actions:
         definition = DEFINITIONS[action]
         assert definition.qualifier is not Qualifier.LABELS, "that would be for nodes alone"
-        elements = (NODE, RELATIONSHIP) if definition.scope is Scope.GRAPH else ("",)
-        privileges += [Privilege(action, element=element) for element in elements]
-    return Role(privileges)
+        elements = (NODE, RELATIONSHIP) if definition.scope is PrivilegeScope.GRAPH else ("",)
+        privileges += [RolePrivilege(action, element=element) for element in elements]
+    return UserRole(privileges)
 
 
 _P: Final = PrivilegeAction
@@ -166,7 +166,7 @@ _ADMIN: Final = (
 )
 
 # Neo4j has roles of these names. Unlike there, an editor may use new labels, types and keys.
-BUILT_IN: Final[Mapping[str, Role]] = {
+BUILT_IN: Final[Mapping[str, UserRole]] = {
     "admin": _granted(*_ADMIN),
     "architect": _granted(*_ARCHITECT),
     "editor": _granted(*_EDITOR),
@@ -181,7 +181,7 @@ RESTRICTED_OWNER: Final = _granted(
     _P.CREATE, _P.DELETE, _P.SET_PROPERTY, _P.NAME_MANAGEMENT, _P.INDEX_MANAGEMENT
 )
 # The roles of a new cluster. Unlike Neo4j's, PUBLIC opens no database and no file.
-FIRST_ROLES: Final[Mapping[str, Role]] = {
+FIRST_ROLES: Final[Mapping[str, UserRole]] = {
     PUBLIC: _granted(_P.EXECUTE_PROCEDURE, _P.EXECUTE_FUNCTION),
     **BUILT_IN,
 }

@@ -13,10 +13,10 @@ from dataclasses import replace
 
 from rayft.actors.database.auth.memgraph_privileges import NO_DEFAULT_DATABASE
 from rayft.actors.database.auth.passwords import blank_hashes
-from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE, Privilege, Role
+from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE, RolePrivilege, UserRole
 from rayft.actors.database.auth.users import User, Users
 from rayft.actors.database.databases.directory import DatabaseRecord
-from rayft.graph.cypher.syntax.privileges import DEFINITIONS, Scope
+from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeScope
 
 __all__ = ["decode_access", "denials_of", "denials_on", "encode_access"]
 
@@ -40,11 +40,15 @@ def decode_access(text: str) -> Users:
         raise ValueError(f"the users and roles are damaged: {error!r}") from error
 
 
-def denials_of(role: Role, places: Iterable[int]) -> list[Privilege]:
+def denials_of(role: UserRole, places: Iterable[int]) -> list[RolePrivilege]:
     """A role's denials on the databases with these numbers, without those on the DBMS."""
     held = (one for place in places for one in role.by_database.get(place, ()) if one.denied)
     held = (one for one in held if one != NO_DEFAULT_DATABASE)  # which denies nothing
-    return [one for one in held if DEFINITIONS[one.action].scope in (Scope.DATABASE, Scope.GRAPH)]
+    return [
+        one
+        for one in held
+        if DEFINITIONS[one.action].scope in (PrivilegeScope.DATABASE, PrivilegeScope.GRAPH)
+    ]
 
 
 def denials_on(users: Users, databases: Collection[DatabaseRecord]) -> Users:
@@ -56,13 +60,15 @@ def denials_on(users: Users, databases: Collection[DatabaseRecord]) -> Users:
     places = {EVERY_DATABASE, HOME_DATABASE, *(record.number for record in databases)}
     names = {name for record in databases for name in record.names}
 
-    def denials(role: Role) -> tuple[Privilege, ...]:
+    def denials(role: UserRole) -> tuple[RolePrivilege, ...]:
         return tuple(denials_of(role, filter(places.__contains__, role.by_database)))
 
-    roles = {name: Role(found) for name, role in users.roles.items() if (found := denials(role))}
+    roles = {
+        name: UserRole(found) for name, role in users.roles.items() if (found := denials(role))
+    }
     kept = []
     for user in users:
-        own = denials(Role(user.privileges)) if user.privileges else ()
+        own = denials(UserRole(user.privileges)) if user.privileges else ()
         if own or user.home in names:
             password = blank_hashes(user.password.encode()).decode()
             kept.append(replace(user, password=password, privileges=own))

@@ -19,7 +19,7 @@ from rayft.actors.database.auth.passwords import is_hash
 from rayft.actors.database.auth.role_changes import RoleRequest, refused, role_named
 from rayft.actors.database.auth.roles import PUBLIC
 from rayft.actors.database.auth.users import USERS_MAX, User, UserChange, Users, name_problem
-from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 
 __all__ = [
@@ -198,7 +198,11 @@ _PRIVILEGES: Mapping[type[Any], PrivilegeAction] = {
 
 
 def decide(
-    change: Change, users: Users, directory: Directory, asker: User | None = None, unique: str = ""
+    change: Change,
+    users: Users,
+    directory: DatabaseDirectory,
+    asker: User | None = None,
+    unique: str = "",
 ) -> UserChange | None:
     """Decide a change that ``asker`` requests; ``None`` if it changes nothing.
 
@@ -226,7 +230,7 @@ def decide(
 
 
 def _decided(
-    change: Change, users: Users, directory: Directory, asker: User | None, unique: str
+    change: Change, users: Users, directory: DatabaseDirectory, asker: User | None, unique: str
 ) -> UserChange | None:
     if isinstance(change, RoleRequest):
         return role_changes.DECIDERS[type(change)](change, users, directory)
@@ -242,7 +246,7 @@ def _decided(
 
 
 def _with_room(
-    change: Change, users: Users, directory: Directory, asker: User | None, unique: str
+    change: Change, users: Users, directory: DatabaseDirectory, asker: User | None, unique: str
 ) -> UserChange:
     """Decide a change together with the removal of all privileges on dropped databases."""
     removal = role_changes.without_dropped_databases(users, directory)

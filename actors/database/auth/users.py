@@ -28,9 +28,9 @@ from rayft.actors.database.auth.permissions import Permissions
 from rayft.actors.database.auth.roles import (
     FIRST_ROLES,
     PUBLIC,
-    Privilege,
-    Role,
     RoleChange,
+    RolePrivilege,
+    UserRole,
     decode_privileges,
     encode_privileges,
 )
@@ -75,7 +75,7 @@ class User:
     suspended: bool = False
     change_required: bool = False  # nothing may be done before the password is changed
     home: str = ""  # the name or alias of the home database, which need not exist; empty: default
-    privileges: tuple[Privilege, ...] = ()  # the user's own, from Memgraph's statements
+    privileges: tuple[RolePrivilege, ...] = ()  # the user's own, from Memgraph's statements
     id: str = ""  # empty for a user from before format 5 who has not been renamed since
     home_dropped: bool = False  # grants ON HOME do not hold until the home is set again
     # The identities of users of other clusters who had this name when their data came here.
@@ -165,7 +165,7 @@ class Users:
     def __init__(
         self,
         users: Iterable[User] = (),
-        roles: Mapping[str, Role] = FIRST_ROLES,
+        roles: Mapping[str, UserRole] = FIRST_ROLES,
         retired: frozenset[str] = frozenset(),
     ) -> None:
         # The names that users without an id have given up, and that still stand for those users.
@@ -236,12 +236,12 @@ class Users:
         return {user.identity: user for user in self}
 
     @cached_property
-    def _former_denials(self) -> Mapping[str, list[Role]]:
+    def _former_denials(self) -> Mapping[str, list[UserRole]]:
         """Map each former role name to the denials of the roles that had it."""
-        found: dict[str, list[Role]] = {}
+        found: dict[str, list[UserRole]] = {}
         for role in self.roles.values():
             if role.former_names:
-                denials = Role(each for each in role.privileges if each.denied)
+                denials = UserRole(each for each in role.privileges if each.denied)
                 for name in role.former_names:
                     found.setdefault(name, []).append(denials)
         return found
@@ -299,7 +299,7 @@ class Users:
         """Whether a user may lose a right by getting this role."""
         if ROLES in self._personal_operands:
             return True
-        held = self.roles.get(role, Role()).privileges
+        held = self.roles.get(role, UserRole()).privileges
         return self.has_label_rules or any(each.denied for each in held)
 
     @cached_property
@@ -321,7 +321,7 @@ class Users:
         for name in change.dropped_roles:
             roles.pop(name, None)
         for role in change.roles:
-            roles[role.name] = roles.get(role.name, Role()).changed(role)
+            roles[role.name] = roles.get(role.name, UserRole()).changed(role)
         return Users(users.values(), roles, self.retired.union(change.retired))
 
     def records(self) -> list[dict[str, Any]]:
@@ -352,8 +352,10 @@ class Users:
         return Users(map(User.of, stored), {**FIRST_ROLES, **own}, frozenset(retired))
 
 
-def _role_of(record: Mapping[str, Any]) -> Role:
-    return Role(decode_privileges(record["privileges"]), map(str, record.get("former_names", ())))
+def _role_of(record: Mapping[str, Any]) -> UserRole:
+    return UserRole(
+        decode_privileges(record["privileges"]), map(str, record.get("former_names", ()))
+    )
 
 
 def unique_text(cluster_id: str, random_text: str) -> str:

@@ -25,8 +25,8 @@ from rayft.actors.database.databases.changes import (
 from rayft.actors.database.databases.directory import (
     SEPARATOR,
     SYSTEM_DATABASE,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
     DirectoryChange,
     not_found,
 )
@@ -40,7 +40,7 @@ _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}")
 
 
 def find_branch(
-    change: BranchChange, directory: Directory, home: str
+    change: BranchChange, directory: DatabaseDirectory, home: str
 ) -> tuple[DatabaseRecord, str]:
     """The parent that a statement is about, and the full name of its branch, which may not exist.
 
@@ -55,7 +55,7 @@ def find_branch(
     return parents[0], f"{parents[0].name}{SEPARATOR}{short}"
 
 
-def _parent(name: str, directory: Directory) -> DatabaseRecord:
+def _parent(name: str, directory: DatabaseDirectory) -> DatabaseRecord:
     if name.lower() == SYSTEM_DATABASE:
         raise refused("The database 'system' has no graph to branch", codes.UNSUPPORTED_COMMAND)
     parent = directory.named(name)
@@ -70,7 +70,7 @@ def decide_branch(
     change: BranchChange,
     parent: DatabaseRecord,
     name: str,
-    directory: Directory,
+    directory: DatabaseDirectory,
     given: Circumstances,
 ) -> DirectoryChange | None:
     """Work out what a statement does to the directory; None if it does nothing.
@@ -102,7 +102,7 @@ def _create(
     change: CreateBranch,
     parent: DatabaseRecord,
     name: str,
-    directory: Directory,
+    directory: DatabaseDirectory,
     given: Circumstances,
 ) -> DirectoryChange | None:
     found = directory.named(name)
@@ -130,7 +130,7 @@ def _create(
 
 
 def _check_new(
-    parent: DatabaseRecord, short: str, directory: Directory, given: Circumstances
+    parent: DatabaseRecord, short: str, directory: DatabaseDirectory, given: Circumstances
 ) -> None:
     if not _NAME.fullmatch(short):
         raise refused(
@@ -146,7 +146,7 @@ def _check_new(
         )
 
 
-def expired(directory: Directory, now_ms: int) -> DirectoryChange | None:
+def expired(directory: DatabaseDirectory, now_ms: int) -> DirectoryChange | None:
     """The change that drops the branches whose time is over; None if there is none."""
     over = tuple(record.number for record in directory.branches if 0 < record.expires_ms <= now_ms)
     return DirectoryChange(dropped=over) if over else None

@@ -20,8 +20,8 @@ from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     SEPARATOR,
     SYSTEM_DATABASE,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
     DirectoryChange,
     not_found,
 )
@@ -88,16 +88,18 @@ class IfTaken(Enum):
     REPLACE = "replace"  # OR REPLACE
 
 
-class _Change(Struct, frozen=True, omit_defaults=True, tag=True):
+class _DatabaseChange(Struct, frozen=True, omit_defaults=True, tag=True):
     name: str
 
 
-class CreateDatabase(_Change, frozen=True):
+class CreateDatabase(_DatabaseChange, frozen=True):
     if_taken: IfTaken = IfTaken.FAIL
     language: int = 5
     memory_bytes_max: int = 0
     capture: str = "OFF"
-    guarded: bool = False  # it was not sent to ``system``, so ``Directory.inherited`` refuses it
+    guarded: bool = (
+        False  # it was not sent to ``system``, so ``DatabaseDirectory.inherited`` refuses it
+    )
     past_seconds: int = 0
     past_bytes_max: int = 0
     nested_properties: bool | None = None
@@ -108,53 +110,53 @@ class CreateDatabase(_Change, frozen=True):
     branches: tuple[str, ...] = ()  # as in ``DropDatabase``
 
 
-class AlterDatabase(_Change, frozen=True):
+class AlterDatabase(_DatabaseChange, frozen=True):
     """Set those fields of a database's record that are not None. START and STOP are this, too."""
 
     online: bool | None = None
     read_only: bool | None = None
     language: int | None = None
     memory_bytes_max: int | None = None
-    fallback: bool | None = None  # of the default database: see ``Directory.inherited``
+    fallback: bool | None = None  # of the default database: see ``DatabaseDirectory.inherited``
     past_seconds: int | None = None
     past_bytes_max: int | None = None
     nested_properties: bool | UnsetType | None = UNSET  # here, None removes the option
     dialect: str | UnsetType | None = UNSET  # and here
 
 
-class ResetDatabase(_Change, frozen=True):
+class ResetDatabase(_DatabaseChange, frozen=True):
     to: str  # a position in its past (``positions.py``)
 
 
-class ErasePast(_Change, frozen=True):
+class ErasePast(_DatabaseChange, frozen=True):
     pass
 
 
-class RenameDatabase(_Change, frozen=True):
+class RenameDatabase(_DatabaseChange, frozen=True):
     new_name: str
 
 
-class DropDatabase(_Change, frozen=True):
+class DropDatabase(_DatabaseChange, frozen=True):
     if_exists: bool = False
     with_aliases: bool = False
     branches: tuple[str, ...] = ()  # some of those that it has in a further group
 
 
-class CreateAlias(_Change, frozen=True):
+class CreateAlias(_DatabaseChange, frozen=True):
     target: str
     if_taken: IfTaken = IfTaken.FAIL
 
 
-class AlterAlias(_Change, frozen=True):
+class AlterAlias(_DatabaseChange, frozen=True):
     target: str
     if_exists: bool = False
 
 
-class DropAlias(_Change, frozen=True):
+class DropAlias(_DatabaseChange, frozen=True):
     if_exists: bool = False
 
 
-class BranchChange(_Change, frozen=True):
+class BranchChange(_DatabaseChange, frozen=True):
     """A statement about the branch ``name``, on which ``branches.py`` decides."""
 
     parent: str = ""  # if the statement names one
@@ -233,7 +235,7 @@ def decode_change(data: bytes) -> Change:
 
 
 def decide(
-    change: DatabaseChange, directory: Directory, given: Circumstances
+    change: DatabaseChange, directory: DatabaseDirectory, given: Circumstances
 ) -> DirectoryChange | None:
     """Work out what a statement does to the directory; None if it does nothing.
 
@@ -252,7 +254,9 @@ def decide(
     return with_renamed_branches(decided, directory)
 
 
-def with_renamed_branches(decided: DirectoryChange, directory: Directory) -> DirectoryChange:
+def with_renamed_branches(
+    decided: DirectoryChange, directory: DatabaseDirectory
+) -> DirectoryChange:
     """Complete a change of databases by the branches that repeat their names."""
     renamed = [
         structs.replace(
@@ -268,7 +272,7 @@ def with_renamed_branches(decided: DirectoryChange, directory: Directory) -> Dir
 
 
 def _decide(
-    change: DatabaseChange, directory: Directory, given: Circumstances
+    change: DatabaseChange, directory: DatabaseDirectory, given: Circumstances
 ) -> DirectoryChange | None:
     name = change.name.lower()
     if name == SYSTEM_DATABASE:
@@ -306,7 +310,7 @@ def _create(
     name: str,
     change: CreateDatabase,
     found: DatabaseRecord | None,
-    directory: Directory,
+    directory: DatabaseDirectory,
     given: Circumstances,
 ) -> DirectoryChange | None:
     if found is None:
@@ -337,7 +341,7 @@ def _create(
 
 
 def _group_for(
-    change: CreateDatabase, replaced: DatabaseRecord | None, directory: Directory
+    change: CreateDatabase, replaced: DatabaseRecord | None, directory: DatabaseDirectory
 ) -> int:
     """The group of a new database: the named one, or that with the fewest databases."""
     catalog = directory.catalog
@@ -370,7 +374,7 @@ def no_group(number: int) -> GraphError:
     return refused(f"There is no group {number}. SHOW GROUPS lists the groups")
 
 
-def new_number(directory: Directory) -> int:
+def new_number(directory: DatabaseDirectory) -> int:
     """The number for a new database or branch. Raises ``GraphError`` if none is left."""
     if directory.catalog.version and directory.next_number not in numbers_of(directory.group):
         raise refused(
@@ -381,7 +385,7 @@ def new_number(directory: Directory) -> int:
     return directory.next_number
 
 
-def check_room(directory: Directory, given: Circumstances) -> None:
+def check_room(directory: DatabaseDirectory, given: Circumstances) -> None:
     """Raise ``GraphError`` if the cluster may not have another database or branch."""
     if len(directory) >= given.databases_max:
         raise refused(
@@ -392,7 +396,7 @@ def check_room(directory: Directory, given: Circumstances) -> None:
 
 
 def _alter(
-    change: AlterDatabase, found: DatabaseRecord, directory: Directory
+    change: AlterDatabase, found: DatabaseRecord, directory: DatabaseDirectory
 ) -> DirectoryChange | None:
     if change.fallback is not None and found.name != DEFAULT_DATABASE:
         raise refused(f"Only the database '{DEFAULT_DATABASE}' has the option fallback")
@@ -423,7 +427,7 @@ def _change_alias(
     name: str,
     change: CreateAlias | AlterAlias | DropAlias,
     holder: DatabaseRecord | None,
-    directory: Directory,
+    directory: DatabaseDirectory,
     given: Circumstances,
 ) -> DirectoryChange | None:
     is_alias = holder is not None and holder.name != name
@@ -452,7 +456,7 @@ def _change_alias(
     return DirectoryChange(tuple(stored))
 
 
-def _target(name: str, directory: Directory) -> DatabaseRecord:
+def _target(name: str, directory: DatabaseDirectory) -> DatabaseRecord:
     if name == SYSTEM_DATABASE:
         raise refused("The database 'system' cannot have an alias", codes.UNSUPPORTED_COMMAND)
     target = directory.named(name)
@@ -475,7 +479,7 @@ def _checked_name(name: str) -> str:
     return name
 
 
-def _check_new_alias(name: str, directory: Directory, given: Circumstances) -> None:
+def _check_new_alias(name: str, directory: DatabaseDirectory, given: Circumstances) -> None:
     usable = name.isprintable() and name == name.strip() and not set(name) & set("@`")
     if not (usable and 1 <= len(name) <= _ALIAS_CHARS_MAX):
         raise refused(

@@ -27,8 +27,8 @@ __all__ = [
     "SEPARATOR",
     "SYSTEM",
     "SYSTEM_DATABASE",
+    "DatabaseDirectory",
     "DatabaseRecord",
-    "Directory",
     "DirectoryChange",
     "decode_records",
     "encode_page",
@@ -104,9 +104,9 @@ class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
 
     stored: tuple[DatabaseRecord, ...] = ()  # new or altered
     dropped: tuple[int, ...] = ()
-    inherited: bool | None = None  # a new value for ``Directory.inherited``
+    inherited: bool | None = None  # a new value for ``DatabaseDirectory.inherited``
     as_of: int = 0  # if a new branch begins in its parent's past, the log index of that state
-    catalog: Catalog | None = None  # a new value for ``Directory.catalog``
+    catalog: Catalog | None = None  # a new value for ``DatabaseDirectory.catalog``
 
     def stored_fields(self) -> tuple[Any, ...]:
         """The fields as they are written, with the catalog only if it changes."""
@@ -125,7 +125,7 @@ class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
             raise ValueError(f"a change of databases is damaged: {error}") from error
 
 
-class _Stored(Struct):
+class _StoredDirectory(Struct):
     records: list[DatabaseRecord]
     next_number: int
     inherited: bool
@@ -133,7 +133,7 @@ class _Stored(Struct):
     group: int = FIRST_GROUP
 
 
-class Directory:
+class DatabaseDirectory:
     """The databases of a cluster, by number and by name. Any thread may read it.
 
     ``inherited`` says that the default database had data when the cluster was upgraded to several
@@ -224,12 +224,14 @@ class Directory:
     def branches_of(self, parent: DatabaseRecord) -> list[DatabaseRecord]:
         return [record for record in self.branches if record.parent == parent.number]
 
-    def without_branches(self) -> Directory:
+    def without_branches(self) -> DatabaseDirectory:
         return self.with_records(record for record in self if not record.is_branch)
 
-    def with_records(self, records: Iterable[DatabaseRecord]) -> Directory:
+    def with_records(self, records: Iterable[DatabaseRecord]) -> DatabaseDirectory:
         """A directory like this one with other records, which come by ascending number."""
-        return Directory(records, self.next_number, self.inherited, self.catalog, self.group)
+        return DatabaseDirectory(
+            records, self.next_number, self.inherited, self.catalog, self.group
+        )
 
     def named(self, name: str) -> DatabaseRecord | None:
         """The database with a name or alias, in any case. ``alias@name`` finds a branch, too."""
@@ -249,10 +251,12 @@ class Directory:
         part = self._by_number.get(number // _PARTS)
         return part.get(number) if part else None
 
-    def changed(self, change: DirectoryChange) -> Directory:
+    def changed(self, change: DirectoryChange) -> DatabaseDirectory:
         """The directory after a change."""
         inherited = self.inherited if change.inherited is None else change.inherited
-        new = Directory((), self.next_number, inherited, change.catalog or self.catalog, self.group)
+        new = DatabaseDirectory(
+            (), self.next_number, inherited, change.catalog or self.catalog, self.group
+        )
         new._by_number, new._by_name = self._by_number.copy(), self._by_name.copy()
         for number in (*change.dropped, *(record.number for record in change.stored)):
             if (before := self.numbered(number)) is not None:
@@ -284,32 +288,32 @@ class Directory:
         return {"records": records, **self._head()}
 
     @staticmethod
-    def of(fields: Mapping[str, Any]) -> Directory:
+    def of(fields: Mapping[str, Any]) -> DatabaseDirectory:
         """The directory that had these ``fields``. Raises ``ValueError`` if they are damaged."""
         try:
-            stored = convert(fields, _Stored, str_keys=True)
+            stored = convert(fields, _StoredDirectory, str_keys=True)
         except MsgspecError as error:
             raise ValueError(f"the directory of databases is damaged: {error}") from error
-        return Directory(*structs.astuple(stored))
+        return DatabaseDirectory(*structs.astuple(stored))
 
     def pages(self) -> list[Mapping[Any, Any]]:
         """The directory for a checkpoint. A page of records is one object until it changes."""
         return [self._head(), *self._by_number.values()]
 
     @staticmethod
-    def of_pages(pages: Sequence[Mapping[Any, Any]]) -> Directory:
+    def of_pages(pages: Sequence[Mapping[Any, Any]]) -> DatabaseDirectory:
         """The directory that had these ``pages``. Raises ``ValueError`` if they are damaged."""
         records = [record for page in pages[1:] for record in page.values()]
-        return Directory.of({**pages[0], "records": records})
+        return DatabaseDirectory.of({**pages[0], "records": records})
 
     def encode(self) -> str:
         """The directory as JSON, for a backup."""
         return json.encode(self.fields()).decode()
 
     @staticmethod
-    def decode(text: str) -> Directory:
+    def decode(text: str) -> DatabaseDirectory:
         """The directory that ``encode`` wrote. Raises ``ValueError`` if the text is damaged."""
-        return Directory.of(json.decode(text))
+        return DatabaseDirectory.of(json.decode(text))
 
 
 def _put(
@@ -338,7 +342,7 @@ def not_found(name: str) -> GraphError:
 
 
 def encode_page(page: object) -> bytes:
-    """Encode one of ``Directory.pages``, or another value, for a checkpoint."""
+    """Encode one of ``DatabaseDirectory.pages``, or another value, for a checkpoint."""
     if isinstance(page, dict) and all(isinstance(one, DatabaseRecord) for one in page.values()):
         page = {number: record.stored_fields() for number, record in page.items()}
     return json.encode(page)

@@ -16,7 +16,7 @@ from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import MODES, OFF
 
-__all__ = ["Options", "read_options"]
+__all__ = ["DatabaseOptions", "read_options"]
 
 _SIZE: Final = re.compile(r"\s*([0-9]{1,18}(?:\.[0-9]{1,6})?)\s*(?:([kmgt])(?:i?b)?|b)?\s*")
 _UNITS: Final = {None: 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}
@@ -31,7 +31,7 @@ _PAST_SECONDS_MAX: Final = 100 * 365 * 86_400
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class DatabaseOptions:
     """The options that a statement sets. None stands for one that it leaves alone."""
 
     capture: str | None = None
@@ -44,9 +44,9 @@ class Options:
     group: int | None = None
 
 
-def read_options(given: Iterable[tuple[str, Any]]) -> Options:
+def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
     """Check options by their names; the value None removes one. Raises ``GraphError``."""
-    options = Options()
+    options = DatabaseOptions()
     for key, value in given:
         match key.lower():
             case "txlogenrichment":

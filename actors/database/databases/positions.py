@@ -17,7 +17,7 @@ from rayft.actors.database.databases.directory import SEPARATOR
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
-__all__ = ["Position", "datetime_of", "past_name", "position_of", "split_position"]
+__all__ = ["PastPosition", "datetime_of", "past_name", "position_of", "split_position"]
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND: Final = timedelta(milliseconds=1)
@@ -26,7 +26,7 @@ _ZONE_NAME: Final = re.compile(r"\[[^\[\]]*\]\Z")
 _CHARS_MAX: Final = 100
 
 
-class Position(NamedTuple):
+class PastPosition(NamedTuple):
     """A log index, or a moment in milliseconds since 1970. ``text`` is how the client wrote it."""
 
     value: int
@@ -34,8 +34,8 @@ class Position(NamedTuple):
     text: str
 
     @staticmethod
-    def at_index(index: int) -> Position:
-        return Position(index, True, bookmark_of(index))
+    def at_index(index: int) -> PastPosition:
+        return PastPosition(index, True, bookmark_of(index))
 
     def in_database(self, name: str) -> str:
         """The name of the state that a database had at this position."""
@@ -46,11 +46,11 @@ class Position(NamedTuple):
         return (index if self.is_index else time_ms) <= self.value
 
 
-def position_of(given: object, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> Position:
+def position_of(given: object, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> PastPosition:
     """Read a bookmark, or a moment with a time zone. Raises ``GraphError`` with ``code``."""
     text = given.isoformat() if isinstance(given, datetime | DateTime) else str(given).strip()
     if (index := index_of(text.lower())) is not None:
-        return Position(index, True, text.lower())
+        return PastPosition(index, True, text.lower())
     try:
         moment = datetime.fromisoformat(_ZONE_NAME.sub("", text).upper())
     except ValueError:
@@ -62,10 +62,10 @@ def position_of(given: object, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> Po
             "2026-12-26T15:05:00.250+01:00, and a bookmark like rayft:v1:815. Nothing was done.",
             code=code,
         )
-    return Position((moment - _EPOCH) // _MILLISECOND, False, text.lower())
+    return PastPosition((moment - _EPOCH) // _MILLISECOND, False, text.lower())
 
 
-def split_position(name: str) -> tuple[str, Position | None]:
+def split_position(name: str) -> tuple[str, PastPosition | None]:
     """Split a name into that of a database and a position, if it has one. Raises ``GraphError``."""
     database, separator, text = name.rpartition(SEPARATOR)
     if not separator or ":" not in text:

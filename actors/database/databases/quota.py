@@ -41,7 +41,7 @@ _SMALL_ROWS_MAX: Final = 256
 
 
 @dataclass(slots=True)
-class _Measurement:
+class _QuotaMeasurement:
     limit: int
     size: int
     shared: int  # the bound at that time
@@ -53,7 +53,7 @@ class Quota:
     """The leader's checks of one database. It must hear of all writes, in their order."""
 
     def __init__(self) -> None:
-        self._last: _Measurement | None = None
+        self._last: _QuotaMeasurement | None = None
         self._known_bytes = inf  # the graph was no larger at the last ``check`` that it passed
         self._unchecked_bytes = 0  # the growth by small writes since then
 
@@ -122,9 +122,9 @@ class Quota:
             return last.size
         size = measured_bytes(root)
         if size <= room:
-            self._last, self._known_bytes = _Measurement(limit, size, shared, 0), size
+            self._last, self._known_bytes = _QuotaMeasurement(limit, size, shared, 0), size
             return 0
-        self._last = _Measurement(limit, size, shared, growth, size // _BYTES_PER_REFUSAL)
+        self._last = _QuotaMeasurement(limit, size, shared, growth, size // _BYTES_PER_REFUSAL)
         return size
 
 

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from rayft.actors.base.server_notes import NoteKind, ServerNote
-from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory
 
 __all__ = [
     "LAGS_MAX",
@@ -87,20 +87,20 @@ class StandbyReport(Struct, frozen=True):
 Reports: TypeAlias = Mapping[str, StandbyReport]  # by ``only``
 
 
-def with_report(reports: Reports, new: StandbyReport, directory: Directory) -> Reports:
+def with_report(reports: Reports, new: StandbyReport, directory: DatabaseDirectory) -> Reports:
     """Add a report. One about all databases replaces the active reports about single ones."""
     kept = {only: one for only, one in reports.items() if new.only or one.taken_over_at is not None}
     merged = {**kept, new.only: new}
     return {only: one for only, one in merged.items() if not only or directory.named(only)}
 
 
-def active_reports(reports: Reports, directory: Directory) -> list[StandbyReport]:
+def active_reports(reports: Reports, directory: DatabaseDirectory) -> list[StandbyReport]:
     """The reports about databases that exist, and that have not taken over."""
     existing = (one for only, one in reports.items() if not only or directory.named(only))
     return [one for one in existing if one.taken_over_at is None]
 
 
-def notes_of(reports: Reports, directory: Directory, now: float) -> list[ServerNote]:
+def notes_of(reports: Reports, directory: DatabaseDirectory, now: float) -> list[ServerNote]:
     """The problems as notes for SHOW SERVERS."""
     problems = (text for one in active_reports(reports, directory) for text in one.problems(now))
     return [ServerNote(NoteKind.STANDBY, f"standby: {text}") for text in problems]

@@ -37,8 +37,8 @@ from rayft.actors.database.auth.saved_access import denials_on, encode_access
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.directory import (
     FIRST,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
     DirectoryChange,
 )
 from rayft.actors.database.execution.context import RequestContext
@@ -55,7 +55,7 @@ from rayft.actors.database.storage.backup_file import (
     write_databases,
     write_graph,
 )
-from rayft.actors.database.storage.backup_manifest import Manifest, Wanted
+from rayft.actors.database.storage.backup_manifest import BackupRequest, Manifest
 from rayft.actors.database.storage.packed_blocks import split_names
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import unfilled_index
@@ -87,16 +87,16 @@ def _with_dialect(records: Iterable[DatabaseRecord]) -> tuple[DatabaseRecord, ..
 
 
 @dataclass(frozen=True, slots=True)
-class _Selection:
+class _BackupSelection:
     """The databases of one backup, and what else the cluster had at that moment."""
 
     cluster_id: str
-    directory: Directory
+    directory: DatabaseDirectory
     branches: tuple[DatabaseRecord, ...]  # of those databases
     parent: DatabaseRecord | None  # if a branch was chosen
     users: Users
 
-    def manifest(self, wanted: Wanted) -> Manifest:
+    def manifest(self, wanted: BackupRequest) -> Manifest:
         users, guarded = self.users, [self.parent] if self.parent else list(self.directory)
         return Manifest(
             self.cluster_id,
@@ -132,7 +132,7 @@ class Backups:
             chosen = structs.replace(context.database.record, parent=None, parent_names=())
             if parent is not None:
                 chosen = structs.replace(chosen, group=parent.group, move_count=parent.move_count)
-            directory = Directory((chosen,), inherited=directory.inherited)
+            directory = DatabaseDirectory((chosen,), inherited=directory.inherited)
         # A restore must recognize the cluster of one database, whichever group has held that.
         if is_of_further_group := bool(only and databases.directory.group):
             place = replace(place, cluster_id=databases.users_cluster_id)
@@ -144,7 +144,7 @@ class Backups:
             directory = directory.changed(DirectoryChange(_with_dialect(directory)))
             branches = _with_dialect(branches)
         users = self._executor.guard.users
-        selection = _Selection(place.cluster_id, directory, branches, parent, users)
+        selection = _BackupSelection(place.cluster_id, directory, branches, parent, users)
         numbers.update(number for one in branches for number in (one.number, ~one.number))
         found = map(databases.get, numbers)
         graphs = {one.record.number: past or one.committed() for one in found if one is not None}
@@ -187,11 +187,11 @@ class Backups:
             partial(self._first_reply, directory, bool(only), file, place), context
         )
 
-    def _wanted(self, context: RequestContext, log_format: int) -> Wanted | None:
+    def _wanted(self, context: RequestContext, log_format: int) -> BackupRequest | None:
         """The requested contents; None if the backup gets no manifest. Raises ``GraphError``."""
         try:
             given = self._executor.parameters(context).get("contents")
-            wanted = None if given is None else convert(given, Wanted)
+            wanted = None if given is None else convert(given, BackupRequest)
         except ValidationError as error:
             text = f"$contents is not valid: {error}. Nothing was done."
             raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR) from None
@@ -204,7 +204,7 @@ class Backups:
 
     def _first_reply(
         self,
-        directory: Directory,
+        directory: DatabaseDirectory,
         is_chosen: bool,
         file: Callable[[str], Iterator[bytes]],
         place: LogPlace,

@@ -1,7 +1,7 @@
 """Binds statements, and caches the checks for each statement, user and database.
 
-A ``Bound`` is valid for one state of the users and the directory (``Guard.version``), and one
-record of its database. New functions make new engines, whose statements have other shapes. The
+A ``Bound`` is valid for one state of the users and the directory (``PrivilegeGuard.version``), and
+one record of its database. New functions make new engines, whose statements have other shapes. The
 schema is no part of it: a shape has a plan for each schema (``statements/prepared.py``).
 """
 
@@ -17,7 +17,7 @@ from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.engine_factory import NewEngine, library_engine
 from rayft.actors.database.execution.needs import Demand, rights_for
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.requests import Request
@@ -51,7 +51,7 @@ class Binder:
     def __init__(
         self, runtime: Runtime, settings: QuerySettings, new_engine: NewEngine = Engine
     ) -> None:
-        self.guard = Guard()
+        self.guard = PrivilegeGuard()
         self._runtime = runtime
         self.settings = settings
         self._new_engine = new_engine
@@ -103,7 +103,10 @@ class Binder:
         return found
 
     def bind(self, context: StatementContext, prepared: Prepared) -> Bound:
-        """Check that a context's user may run a statement. Raises as the ``Guard`` does."""
+        """Check that a context's user may run a statement.
+
+        Raises as the ``PrivilegeGuard`` does.
+        """
         shape, user, record = prepared.shape, context.user, context.database
         key = shape, record.number, user.login, user.token_user, user.impersonated
         bound = self._bindings.get(key)

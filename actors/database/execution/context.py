@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 
 from msgspec import Struct, field
 
-from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.databases.positions import PastPosition
 from rayft.actors.database.execution.binding import Bound
-from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.needs import Demand
@@ -62,7 +62,7 @@ class OpenTransaction(Struct, eq=False):
 
     gateway: int
     request: Request  # the request that began the transaction, which has its id
-    database: Database
+    database: ServerDatabase
     began_at: float
     deadline: float
     used_at: float
@@ -75,7 +75,7 @@ class OpenTransaction(Struct, eq=False):
     running: Request | None = None  # its request that is not answered yet
     context: StatementContext | None = None  # ``Executor.context_of`` makes it
     view: View | None = None  # the state that it reads
-    position: Position | None = None  # if it reads the past
+    position: PastPosition | None = None  # if it reads the past
     present: Root | None = None  # then, the graph as it was when the transaction began
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # if it may write
@@ -160,7 +160,7 @@ class RequestContext(Struct, eq=False):
 
     gateway: int
     request: Request
-    database: Database
+    database: ServerDatabase
     received: float
     deadline: float
     statement: Statement | None = None
@@ -179,7 +179,7 @@ class RequestContext(Struct, eq=False):
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
     # None if the database is final, or the request names none.
     bound_in: int | None = None
-    position: Position | None = None  # if the request names a state of its database's past
+    position: PastPosition | None = None  # if the request names a state of its database's past
     unanswered: Unanswered | None = None
     moves: int = 0  # of its transaction to newer states, since it has last waited for a lock
     run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting

@@ -10,11 +10,12 @@ for writes at its first use in the term, and housekeeping visits only those that
 many are open, small ones that are not in use are closed again once a checkpoint has them.
 
 A branch begins as a fork of its parent's view. It keeps a second fork as its *base*, for diffs and
-merges. The base is a ``Database`` that no directory lists, so checkpoints treat it like any other.
-Idle branches and bases are closed at any size, since they share with others what is slow to open.
+merges. The base is a ``ServerDatabase`` that no directory lists, so checkpoints treat it like any
+other. Idle branches and bases are closed at any size, since they share with others what is slow to
+open.
 
-A database of another group has no ``Database`` here, and so no graph that could be taken for its
-own. Only ``Databases.find`` returns it, as a ``RemoteDatabase``.
+A database of another group has no ``ServerDatabase`` here, and so no graph that could be taken for
+its own. Only ``Databases.find`` returns it, as a ``RemoteDatabase``.
 
 A database is *suspended* on a server that could not apply an entry to it, because a block is
 damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/``) or restored.
@@ -36,8 +37,8 @@ from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import (
     FIRST,
     SYSTEM,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
     DirectoryChange,
     not_found,
 )
@@ -47,7 +48,7 @@ from rayft.actors.database.databases.stalls import Stalls
 from rayft.actors.database.execution.isolation.conflicts import ConflictLog
 from rayft.actors.database.execution.isolation.locks import WriteLocks
 from rayft.actors.database.execution.state_parts import DatabaseState, pending_bytes
-from rayft.actors.database.moves.protocol import Stage, Transit
+from rayft.actors.database.moves.protocol import MoveStage, Transit
 from rayft.actors.database.past.past import database_of
 from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.shelf import FIRST_NUMBER
@@ -67,9 +68,17 @@ from rayft.graph.storage.stored.roots import Lender
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
 from rayft.graph.storage.writes.compaction import adopt_pieces, compact, is_mostly_garbage
 from rayft.graph.storage.writes.growth import data_bytes
-from rayft.graph.storage.writes.repacking import Packer
+from rayft.graph.storage.writes.repacking import Repacker
 
-__all__ = ["READ_ONLY", "Database", "Databases", "RemoteDatabase", "View", "open_graph", "owner_of"]
+__all__ = [
+    "READ_ONLY",
+    "Databases",
+    "RemoteDatabase",
+    "ServerDatabase",
+    "View",
+    "open_graph",
+    "owner_of",
+]
 
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
 # The number of unwritten databases that are added to each comparison of digests.
@@ -129,7 +138,7 @@ class RemoteDatabase(Struct, frozen=True):
     record: DatabaseRecord
 
 
-class Database:
+class ServerDatabase:
     """A server's graph with its head, committed view, locks and conflict log.
 
     Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``
@@ -141,8 +150,10 @@ class Database:
     swept_version = 0  # the view's version when old conflict keys were last forgotten
     leader_view: View | None = None  # the newest view, once this leader has used the database
     ids: IdAllocator | None = None  # likewise; a parent and its branches have the same one
-    parent: Database | None = None  # of a branch
-    base: Database | None = None  # likewise; its number is the branch's with all bits inverted
+    parent: ServerDatabase | None = None  # of a branch
+    base: ServerDatabase | None = (
+        None  # likewise; its number is the branch's with all bits inverted
+    )
     # The first node id and relationship id that no branch of this database has ever committed.
     branch_ids = (0, 0)
     dropped = False
@@ -157,7 +168,7 @@ class Database:
     locks = WriteLocks()
     _view: Root | None = None
     _quota: Quota | None = None  # of this leader's term
-    packer: Packer | None = None  # once all servers can read packs, and the graph has needed any
+    packer: Repacker | None = None  # once all servers can read packs, and the graph has needed any
     _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
     _opened_ids = 0  # that the graph had used when it was last opened
     _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
@@ -270,10 +281,10 @@ class Database:
     def replace_graph(self, root: Root | StoredRoot | None) -> None:
         """Like ``reset``, on a running server. Open transactions will conflict at COMMIT."""
         self.leader_view = self.ids = None
-        self.conflicts, self.unique_keys = Database.conflicts, Database.unique_keys
+        self.conflicts, self.unique_keys = ServerDatabase.conflicts, ServerDatabase.unique_keys
         self.reset(self.record, root)
 
-    def take_graph_of(self, other: Database) -> None:
+    def take_graph_of(self, other: ServerDatabase) -> None:
         """Take the graph of a database with the same contents. Open transactions go on."""
         if self.ids is None:
             root = other.committed() or other.head
@@ -344,7 +355,7 @@ class Database:
         """Whether a move has stopped the writes to this database, or to its parent."""
         transit, number = self._databases.transit, (self.parent or self).record.number
         return transit is not None and (transit.stage, transit.move.database) == (
-            Stage.FROZEN,
+            MoveStage.FROZEN,
             number,
         )
 
@@ -417,7 +428,7 @@ class Database:
 
     def needs_packing(self) -> bool:
         """Whether the open graph may have thin chunks. Ask only if the log's format has packs."""
-        packer = self.packer or Packer()
+        packer = self.packer or Repacker()
         if is_due := packer.is_due(self.head):
             self.packer = packer
         return is_due
@@ -483,9 +494,9 @@ class Database:
         ids = (self.parent or self)._term_ids or IdAllocator(*self.branch_ids)
         ids.skip_to(self.head.next_node_id, self.head.next_relationship_id)
         self._term_ids = ids
-        if self.locks is Database.locks:
+        if self.locks is ServerDatabase.locks:
             self.locks = WriteLocks()
-        if self.conflicts is Database.conflicts:
+        if self.conflicts is ServerDatabase.conflicts:
             self.conflicts, self.unique_keys = ConflictLog(), ConflictLog()
         self.version += 1
         self.conflicts.forget(self.version)
@@ -507,13 +518,13 @@ class Databases:
 
     def __init__(self, damage_error: Callable[[int], DamageError]) -> None:
         self.cluster_id = ""  # empty until the log has named the cluster
-        self.directory = Directory()
-        self.system = Database(SYSTEM, self)  # always empty
-        self._by_number = {FIRST.number: Database(FIRST, self)}
-        self._by_name: dict[str, Database] = {}  # a cache, replaced after the directory
+        self.directory = DatabaseDirectory()
+        self.system = ServerDatabase(SYSTEM, self)  # always empty
+        self._by_number = {FIRST.number: ServerDatabase(FIRST, self)}
+        self._by_name: dict[str, ServerDatabase] = {}  # a cache, replaced after the directory
         self.stored: Mapping[int, StoredRoot] = {}  # the graphs of the newest checkpoint
         # The databases whose graphs differ from ``stored``, by number; None if dropped.
-        self.unsaved: dict[int, Database | None] = {}
+        self.unsaved: dict[int, ServerDatabase | None] = {}
         self.pasts = Pasts()
         self.suspended: set[int] = set()
         self.damage_error = damage_error  # for a suspended one, by its number
@@ -521,25 +532,27 @@ class Databases:
         self.transit: Transit | None = None  # this group's last move
         self._dropped_count = 0
         # Superseded views, if they are kept, with their successors' indexes (``kept_views.py``).
-        self.replaced_views: deque[tuple[Database, View, int]] | None = None
-        self.open: dict[Database, None] = {}  # an ordered set
-        self.branched: dict[Database, None] = {}  # likewise, those that have had branches
-        self.backlogged: dict[Database, None] = {}  # likewise, where triggers may have a backlog
+        self.replaced_views: deque[tuple[ServerDatabase, View, int]] | None = None
+        self.open: dict[ServerDatabase, None] = {}  # an ordered set
+        self.branched: dict[ServerDatabase, None] = {}  # likewise, those that have had branches
+        self.backlogged: dict[
+            ServerDatabase, None
+        ] = {}  # likewise, where triggers may have a backlog
         # Ordered sets of the databases that were written, each emptied by one periodic job.
-        self.uncompacted: dict[Database, None] = {}
-        self.uncompared: dict[Database, None] = {}
-        self.unswept: dict[Database, None] = {}
+        self.uncompacted: dict[ServerDatabase, None] = {}
+        self.uncompared: dict[ServerDatabase, None] = {}
+        self.unswept: dict[ServerDatabase, None] = {}
         self._last_compared = 0
 
-    def __iter__(self) -> Iterator[Database]:
+    def __iter__(self) -> Iterator[ServerDatabase]:
         """Yield the databases by ascending number, which is the same order on all servers."""
         return (database for _, database in sorted(self._by_number.copy().items()))
 
     @property
-    def default(self) -> Database:
+    def default(self) -> ServerDatabase:
         """The default database; in a further group, which never holds that, ``system``."""
         found = self.find(FIRST.name)
-        return found if isinstance(found, Database) else self.system
+        return found if isinstance(found, ServerDatabase) else self.system
 
     @property
     def dropped_count(self) -> int:
@@ -561,25 +574,25 @@ class Databases:
         if self.directory.named(name) is not None:
             self.named(name).check_not_moving()
 
-    def with_branches(self, database: Database) -> list[Database]:
+    def with_branches(self, database: ServerDatabase) -> list[ServerDatabase]:
         branches = self.directory.branches_of(database.record)
         return [database, *(self._by_number[record.number] for record in branches)]
 
-    def get(self, number: int) -> Database | None:
+    def get(self, number: int) -> ServerDatabase | None:
         """The database with a number, or the base of a branch, if this group holds it."""
         if number >= 0:
             return self._by_number.get(number)
         branch = self._by_number.get(~number)
         return branch and branch.base
 
-    def named(self, name: str) -> Database:
+    def named(self, name: str) -> ServerDatabase:
         """Like ``find``, but raise ``Redirect`` for a database of another group."""
         found = self._by_name.get(name) or self.find(name)
         if isinstance(found, RemoteDatabase):
             raise elsewhere(found.record.group)
         return found
 
-    def find(self, name: str) -> Database | RemoteDatabase:
+    def find(self, name: str) -> ServerDatabase | RemoteDatabase:
         """The database with a name or alias. Raises ``GraphError`` if there is none."""
         found = self._by_name
         if (database := found.get(name)) is not None:
@@ -595,7 +608,7 @@ class Databases:
             return self.system
         raise not_found(name)
 
-    def written(self, database: Database, root: Root) -> None:
+    def written(self, database: ServerDatabase, root: Root) -> None:
         """Record that ``root`` is a database's committed graph after a write."""
         self.uncompacted[database] = self.uncompared[database] = self.unswept[database] = None
         database.set_changed()
@@ -605,14 +618,14 @@ class Databases:
             self.note_backlog(database, root)
         self.describe(database, root)
 
-    def note_backlog(self, database: Database, root: Root) -> None:
+    def note_backlog(self, database: ServerDatabase, root: Root) -> None:
         """Record whether triggers have a backlog, so that a new leader need not open each graph."""
         if root.triggers.backlog_count:
             self.backlogged[database] = None
         else:
             self.backlogged.pop(database, None)
 
-    def describe(self, database: Database, root: Root) -> None:
+    def describe(self, database: ServerDatabase, root: Root) -> None:
         """Copy to the directory the graph's metadata that is needed without opening the graph."""
         schedule, ttl_runs = ttl.schedule_of(root.schema), None
         if schedule is not None and not schedule.is_stopped:
@@ -620,7 +633,7 @@ class Databases:
         self._describe(database, root.database, root.changes.mode, ttl_runs)
 
     def _describe(
-        self, database: Database, uuid: str, capture: str, ttl_runs: tuple[int, int] | None
+        self, database: ServerDatabase, uuid: str, capture: str, ttl_runs: tuple[int, int] | None
     ) -> None:
         record = database.record
         if uuid != record.uuid or capture != record.capture or ttl_runs != record.ttl_runs:
@@ -628,19 +641,19 @@ class Databases:
             database.record = record
             self.directory = self.directory.changed(DirectoryChange((record,)))
 
-    def forget_conflicts(self, oldest: Mapping[Database, int]) -> None:
+    def forget_conflicts(self, oldest: Mapping[ServerDatabase, int]) -> None:
         """Forget the conflict keys from before the ``oldest`` versions that writers still read."""
         for database in list(self.unswept):
             # A transaction that another thread begins just now may have the view of the last call.
             version = min(database.swept_version, oldest.get(database, database.swept_version))
             database.swept_version = database.view_version
-            if database.conflicts is not Database.conflicts:
+            if database.conflicts is not ServerDatabase.conflicts:
                 database.conflicts.forget(version)
                 database.unique_keys.forget(version)
             if version == database.view_version:
                 del self.unswept[database]
 
-    def suspend(self, database: Database) -> None:
+    def suspend(self, database: ServerDatabase) -> None:
         """Give up a database's state in memory, and its past. Checkpoints keep its stored graph."""
         for one in filter(None, (database, database.base)):
             one.replace_graph(None)
@@ -654,7 +667,7 @@ class Databases:
         for number in sorted(self.pasts.damaged):
             self.suspend(self._by_number[number])
 
-    def take_over(self, database: Database, other: Database, pasts: Pasts) -> None:
+    def take_over(self, database: ServerDatabase, other: ServerDatabase, pasts: Pasts) -> None:
         """Give a database the graphs and the past of ``other``, which has applied the same log."""
         self._describe(database, other.record.uuid, other.record.capture, other.record.ttl_runs)
         for own, theirs in ((database.base, other.base), (database, other)):
@@ -667,7 +680,7 @@ class Databases:
         self.pasts.take_over(database.record.number, pasts)
         self.uncompared[database] = None
 
-    def close_idle(self, now: float, in_use: Collection[Database]) -> int:
+    def close_idle(self, now: float, in_use: Collection[ServerDatabase]) -> int:
         """Close some idle databases if many are open, and return how many."""
         closed, default = 0, self.default
         surplus = min(len(self.open) - limits.OPEN_DATABASES_MIN, _CLOSED_AT_ONCE_MAX)
@@ -680,7 +693,9 @@ class Databases:
                 self.open[database] = self.open.pop(database)  # to the end
         return closed
 
-    def close_branches(self, now: float, in_use: Collection[Database], idle_seconds: float) -> int:
+    def close_branches(
+        self, now: float, in_use: Collection[ServerDatabase], idle_seconds: float
+    ) -> int:
         """Close the branches and bases that were idle for ``idle_seconds``; return how many."""
         closed = 0
         for database in [one for one in self.open if one.record.is_branch]:
@@ -741,10 +756,10 @@ class Databases:
 
     def join_group(self, group: int, next_number: int) -> None:
         """Become a further group, which does not hold the database that every log begins with."""
-        directory = Directory(self.directory, next_number, group=group)
+        directory = DatabaseDirectory(self.directory, next_number, group=group)
         self._set_directory(directory, [FIRST.number])
 
-    def hand_over(self, database: Database, moved: DatabaseRecord) -> None:
+    def hand_over(self, database: ServerDatabase, moved: DatabaseRecord) -> None:
         """Give up a database and its branches, which have moved as the record ``moved`` says.
 
         Transactions keep the old objects, so that none of them writes if the database comes back.
@@ -763,15 +778,15 @@ class Databases:
                 one.reset(one.record, roots[one.record.number])
         self._set_directory(self.directory.changed(DirectoryChange(tuple(records))), ())
 
-    def _add(self, record: DatabaseRecord) -> Database:
-        database = self._by_number[record.number] = Database(record, self)
+    def _add(self, record: DatabaseRecord) -> ServerDatabase:
+        database = self._by_number[record.number] = ServerDatabase(record, self)
         if record.parent is not None:
             database.parent = self._by_number[record.parent]
-            database.base = Database(structs.replace(record, number=~record.number), self)
+            database.base = ServerDatabase(structs.replace(record, number=~record.number), self)
         return database
 
     @staticmethod
-    def _fork(branch: Database, origin: Root | None) -> None:
+    def _fork(branch: ServerDatabase, origin: Root | None) -> None:
         """Give a new branch and its base ``origin``, or else its parent's committed graph."""
         if branch.parent is not None and branch.base is not None:
             # The base is stored first, so that its heaps are a prefix of the branch's.
@@ -785,7 +800,7 @@ class Databases:
             # A leader also counts a batch that has changed nothing, which followers do not see.
             branch.parent.note_branch_ids(branch.view())
 
-    def _set_directory(self, directory: Directory, dropped: Iterable[int]) -> None:
+    def _set_directory(self, directory: DatabaseDirectory, dropped: Iterable[int]) -> None:
         self.directory = directory
         self._by_name = {}
         for number in dropped:
@@ -794,7 +809,7 @@ class Databases:
             elif number in self.stored:  # release 0.6.0 stored an empty graph for one that had left
                 self.unsaved[number] = None
 
-    def _drop(self, database: Database) -> None:
+    def _drop(self, database: ServerDatabase) -> None:
         for listed in (self.branched, self.uncompacted, self.uncompared, self.unswept):
             listed.pop(database, None)
         database.drop()
@@ -824,7 +839,7 @@ class Databases:
 
     def restore(
         self,
-        directory: Directory,
+        directory: DatabaseDirectory,
         roots: Roots,
         branch_ids: Iterable[Sequence[int]] = (),
         suspended: Iterable[int] = (),

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, cast
 
-from rayft.actors.database.execution.csv_sources.downloads import Downloads
+from rayft.actors.database.execution.csv_sources.downloads import CsvDownloads
 from rayft.actors.database.execution.csv_sources.files import CsvFiles
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.runtime import Runtime
@@ -112,7 +112,7 @@ def library_engine(
         procedures[name] = _procedure(registration, code, new_queries)
         if registration.writes:
             writing[name] = replace(procedures[name], writes=True, runs_statements=True)
-    downloads = Downloads(settings.import_hosts, settings.download_bytes_max)
+    downloads = CsvDownloads(settings.import_hosts, settings.download_bytes_max)
     load = load_csv(CsvFiles(settings.import_directory, downloads).lines)
     engine = new_engine(procedures | writing, functions, load)
     if writing:

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.auth.users import Users
-from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM, Directory
+from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM, DatabaseDirectory
 from rayft.actors.database.databases.positions import split_position
 from rayft.actors.database.execution.binding import Binder
 from rayft.actors.database.execution.context import (
@@ -33,7 +33,7 @@ from rayft.actors.database.execution.context import (
     RequestContext,
     Unanswered,
 )
-from rayft.actors.database.execution.database import Database, Databases, RemoteDatabase, View
+from rayft.actors.database.execution.database import Databases, RemoteDatabase, ServerDatabase, View
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.failures import (
     failure,
@@ -49,13 +49,13 @@ from rayft.actors.database.execution.open_transactions import OpenTransactions
 from rayft.actors.database.execution.projections import caller_of, check_catalog_access
 from rayft.actors.database.execution.query_log import QueryLog
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
-from rayft.actors.database.execution.results import Cursor, whole_reply
+from rayft.actors.database.execution.results import ResultCursor, whole_reply
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.scheduler import Outcome, Replies, Scheduler
 from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.groups.status import awaiting_since
-from rayft.actors.database.past.states import Window
+from rayft.actors.database.past.states import RetentionWindow
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.redirects import elsewhere, moving
@@ -78,7 +78,7 @@ from rayft.actors.database.rpc.requests import (
     SetLanguage,
 )
 from rayft.bolt.records import decode_parameters
-from rayft.graph.cypher.runtime.budget import Caller
+from rayft.graph.cypher.runtime.budget import StatementCaller
 from rayft.graph.engine import Engine, Prepared, Result
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
@@ -134,7 +134,7 @@ class Executor:
         self.scheduler = Scheduler(run_short, runtime, self.reply_all, failure)
         self.refresher = Refresher(self._start, after_pending)
         self.names_version = 0  # rises with each change of databases or users
-        self._directory: Directory | None = None
+        self._directory: DatabaseDirectory | None = None
         self._send = send
         self._before_long = before_long
 
@@ -144,7 +144,7 @@ class Executor:
         self.binder.set_functions(functions)
         self.binder.engine(databases.directory.default)  # so that no request waits for it
 
-    def set_directory(self, directory: Directory) -> None:
+    def set_directory(self, directory: DatabaseDirectory) -> None:
         """Abort the transactions of the databases that a new directory has dropped or stopped."""
         if directory is self._directory:
             return
@@ -451,16 +451,16 @@ class Executor:
             return self.settings.staleness_seconds_max or inf
         return inf if allowed == ANY_STALENESS else allowed / 1000
 
-    def _caller(self, transaction: OpenTransaction) -> Caller:
+    def _caller(self, transaction: OpenTransaction) -> StatementCaller:
         return caller_of(transaction, self.guard, self.window(transaction.database))
 
-    def window(self, database: Database) -> Window | None:
+    def window(self, database: ServerDatabase) -> RetentionWindow | None:
         """The currently readable range of a database's past; None if it keeps no past."""
         past = self.databases.pasts.get(database.record.number)
         if past is None:
             return None
         now_ms = int(self.runtime.time_of_day() * 1000)
-        return Window(database.record, past, now_ms, self.databases.directory.group)
+        return RetentionWindow(database.record, past, now_ms, self.databases.directory.group)
 
     def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
         self.guard.authorize(transaction.request, transaction.database.record, right, name)
@@ -498,7 +498,7 @@ class Executor:
             return reply
         is_read = autocommit and context.bound is not None and not context.bound.writes
         by_row = partial(self._by_row, context) if is_read and transaction.view else None
-        cursor = Cursor(context, result, index, by_row, sent)
+        cursor = ResultCursor(context, result, index, by_row, sent)
         reply = cursor.first_reply(bytes_max, clock)
         if not cursor.finished:
             self.transactions.add_cursor(cursor)
@@ -516,12 +516,12 @@ class Executor:
         reply.committed = reply.status is not Status.DONE
         return reply
 
-    def pull(self, context: RequestContext, cursor: Cursor) -> None:
+    def pull(self, context: RequestContext, cursor: ResultCursor) -> None:
         """Schedule the reply to a Pull or Discard request on an open cursor."""
         at_hand = cursor.result.held is not None or type(context.request) is Discard
         self.scheduler.run(partial(self._pull, cursor), context, short=at_hand)
 
-    def _pull(self, cursor: Cursor, context: RequestContext, short: bool) -> Reply:
+    def _pull(self, cursor: ResultCursor, context: RequestContext, short: bool) -> Reply:
         request = context.request
         cursor.transaction.check_not_aborted()
         cursor.finished = type(request) is Discard
@@ -580,7 +580,7 @@ class Executor:
             reply.unwritten = transaction.on(Event.ANSWER_UNWRITTEN) is not None
 
 
-def _waits_for_move(context: RequestContext, database: Database) -> bool:
+def _waits_for_move(context: RequestContext, database: ServerDatabase) -> bool:
     """Whether a transaction that may write should wait until its database has moved."""
     begin = context.request
     may_write = type(begin) is Begin and not (begin.read_only or context.position)

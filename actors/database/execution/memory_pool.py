@@ -44,9 +44,9 @@ from rayft.graph.errors import ErrorText, GraphError
 __all__ = [
     "LARGE_WRITES_PART",
     "SMALL_WRITES_PART",
-    "Loan",
-    "Measurement",
+    "MemoryMeasurement",
     "MemoryPool",
+    "PoolLoan",
     "default_limit",
 ]
 
@@ -107,7 +107,7 @@ def default_limit(process: ProcessMemory, servers: int) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Measurement:
+class MemoryMeasurement:
     """The bytes of a server's data, measured after it had applied the log up to ``index``."""
 
     data_bytes: int
@@ -115,7 +115,7 @@ class Measurement:
     index: int
 
 
-class Loan:
+class PoolLoan:
     """The memory that one statement, or one request's parameters, holds."""
 
     __slots__ = (
@@ -198,7 +198,7 @@ class MemoryPool:
         self._transactions = transactions
         self._given_limit = limit_bytes
         self.limit_bytes = limit_bytes or default_limit(process, 1)
-        self.measured = Measurement(0, self.limit_bytes, 0)
+        self.measured = MemoryMeasurement(0, self.limit_bytes, 0)
         self.stopped = 0  # transactions, for lack of memory
         self.readers_bytes = 0  # memory that reader processes hold for this server's queries
         self._shrink_readers = shrink_readers  # takes the target size in bytes
@@ -206,11 +206,13 @@ class MemoryPool:
         self.refusing = False  # even a small write needs to ask; ``RoomWatch`` says so
         self.admit = admit  # raises if the given number of additional bytes does not fit
         self._mutex = threading.Lock()
-        self._loans: WeakSet[Loan] = WeakSet()
+        self._loans: WeakSet[PoolLoan] = WeakSet()
         self._trim = _Chore(self._return_pages, clock)
         self._collect = _Chore(process.collect, clock)
         self._measured_at = self._stopped_at = -inf
-        self._ending: WeakSet[Loan] = WeakSet()  # those of aborted transactions, at the last sweep
+        self._ending: WeakSet[PoolLoan] = (
+            WeakSet()
+        )  # those of aborted transactions, at the last sweep
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
         self._collected = -inf, 0, 0  # time, ``log_bytes`` and ``stopped``, when memory was short
         self._swept_log_bytes = 0
@@ -246,15 +248,15 @@ class MemoryPool:
         room = (LAST_PART - SMALL_WRITES_PART) * self.limit_bytes
         return self.measured.data_bytes - self._process.empty_bytes <= room
 
-    def _all_loans(self) -> list[Loan]:
+    def _all_loans(self) -> list[PoolLoan]:
         with self._mutex:
             return list(self._loans)
 
     # ----------------------------------------------------------------- statements
 
-    def borrow(self, transaction: Any, /) -> Loan:
+    def borrow(self, transaction: Any, /) -> PoolLoan:
         """Open an empty loan of memory for a statement of ``transaction``, or for other work."""
-        loan = Loan(self, transaction)
+        loan = PoolLoan(self, transaction)
         with self._mutex:
             self._loans.add(loan)
         return loan
@@ -270,7 +272,7 @@ class MemoryPool:
             context.transaction.parameters_loan = loan
         return decoded
 
-    def make_room(self, asking: Loan, more_bytes: int) -> None:
+    def make_room(self, asking: PoolLoan, more_bytes: int) -> None:
         """Free memory for a loan, stopping a larger one if need be, or raise ``GraphError``."""
         if asking.stopped_bytes is not None:
             raise self._error(asking.stopped_bytes)
@@ -296,7 +298,7 @@ class MemoryPool:
         """Whether a stopped statement is still releasing its memory."""
         return self._clock() - self._stopped_at < _FREEING_SECONDS or bool(self._ending_bytes())
 
-    def _stop_larger(self, asking: Loan, excess: float) -> None:
+    def _stop_larger(self, asking: PoolLoan, excess: float) -> None:
         """Stop the largest transactions that hold more than a loan, if that frees enough."""
         least = max(asking.total_bytes, _LARGE_BYTES)
         larger = [
@@ -314,7 +316,7 @@ class MemoryPool:
         """The bytes that aborted transactions hold, which will be freed in a moment."""
         return sum(loan.total_bytes for loan in self._all_loans() if _is_ending(loan))
 
-    def _is_to_blame(self, loan: Loan) -> bool:
+    def _is_to_blame(self, loan: PoolLoan) -> bool:
         """Whether a loan is large, or the server's memory has grown since it became short."""
         resident = self.resident_bytes()
         loan.resident_before = loan.resident_before or resident
@@ -417,7 +419,9 @@ class MemoryPool:
             self._trim.due = is_idle or resident > _AMPLE_PART * self.limit_bytes
         self._trim.run(rest_times)
         resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
-        self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
+        self.measured = MemoryMeasurement(
+            self._data_bytes(resident, log_bytes), self.limit_bytes, index
+        )
         self._shrink_readers(QUERIES_PART * self.limit_bytes - resident)
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())
@@ -465,7 +469,7 @@ class MemoryPool:
                 excess -= max(size, _LARGE_BYTES)
 
 
-def _is_ending(loan: Loan) -> bool:
+def _is_ending(loan: PoolLoan) -> bool:
     return loan.transaction is not None and loan.transaction.stage in ENDED
 
 

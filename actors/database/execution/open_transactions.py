@@ -13,14 +13,14 @@ from itertools import islice
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, Reason, RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.failures import (
     no_room,
     terminated,
     timed_out,
     transaction_gone,
 )
-from rayft.actors.database.execution.results import Cursor
+from rayft.actors.database.execution.results import ResultCursor
 from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin
@@ -43,7 +43,7 @@ class OpenTransactions:
         self._send = send
         self._mutex = threading.Lock()
         self._open: dict[tuple[int, int], OpenTransaction] = {}
-        self._cursors: dict[tuple[int, int], Cursor] = {}
+        self._cursors: dict[tuple[int, int], ResultCursor] = {}
         # Why the last transactions and cursors were closed whose time was up, or that were evicted.
         self._reasons: deque[tuple[tuple[int, int], Reason]] = deque(maxlen=limits.TRANSACTIONS_MAX)
 
@@ -102,9 +102,9 @@ class OpenTransactions:
         with self._mutex:
             return list(self._open.values())
 
-    def oldest_write_versions(self) -> dict[Database, int]:
+    def oldest_write_versions(self) -> dict[ServerDatabase, int]:
         """For each database, the oldest version that is read by a transaction that may write."""
-        oldest: dict[Database, int] = {}
+        oldest: dict[ServerDatabase, int] = {}
         for transaction in self.all():
             if transaction.may_write and (view := transaction.view) is not None:
                 database = transaction.database
@@ -113,7 +113,7 @@ class OpenTransactions:
 
     # ----------------------------------------------------------------- cursors
 
-    def add_cursor(self, cursor: Cursor) -> None:
+    def add_cursor(self, cursor: ResultCursor) -> None:
         """Keep a cursor until its transaction closes. Raises ``GraphError`` at the cursor limit."""
         transaction = cursor.transaction
         with self._mutex:
@@ -126,7 +126,7 @@ class OpenTransactions:
                 self._cursors[transaction.gateway, cursor.id] = cursor
                 transaction.cursors.add(cursor.id)
 
-    def cursor(self, gateway: int, identity: int) -> Cursor:
+    def cursor(self, gateway: int, identity: int) -> ResultCursor:
         """Look up an open cursor. Raises ``GraphError`` if there is none."""
         cursor = self._cursors.get((gateway, identity))
         if cursor is None:
@@ -139,7 +139,7 @@ class OpenTransactions:
             )
         return cursor
 
-    def remove_cursor(self, cursor: Cursor) -> None:
+    def remove_cursor(self, cursor: ResultCursor) -> None:
         with self._mutex:
             self._cursors.pop((cursor.transaction.gateway, cursor.id), None)
             cursor.transaction.cursors.discard(cursor.id)

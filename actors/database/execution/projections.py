@@ -11,10 +11,10 @@ from functools import partial
 
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.failures import write_in_read_mode
-from rayft.actors.database.execution.rights import Guard
-from rayft.actors.database.past.states import Window, listed_states
+from rayft.actors.database.execution.rights import PrivilegeGuard
+from rayft.actors.database.past.states import RetentionWindow, listed_states
 from rayft.actors.database.rpc.requests import Begin
-from rayft.graph.cypher.runtime.budget import Caller
+from rayft.graph.cypher.runtime.budget import StatementCaller
 from rayft.graph.cypher.syntax.gds_names import CHANGES_CATALOG
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import CypherError
@@ -22,13 +22,15 @@ from rayft.graph.errors import CypherError
 __all__ = ["caller_of", "changes_only_catalog", "check_catalog_access"]
 
 
-def caller_of(transaction: OpenTransaction, guard: Guard, window: Window | None) -> Caller:
+def caller_of(
+    transaction: OpenTransaction, guard: PrivilegeGuard, window: RetentionWindow | None
+) -> StatementCaller:
     """The user and the database of a transaction. ``window`` is that database's past."""
     request = transaction.request
     statement = getattr(transaction.running or request, "statement", None)
     base, record = transaction.database.base, transaction.database.record
     user = guard.user(request)
-    return Caller(
+    return StatementCaller(
         guard.name(request),
         guard.administers(request),
         transaction.database.name,

@@ -78,7 +78,7 @@ class TextTotals(Totals, gc=False):
 
 
 @dataclass(slots=True)
-class _Call:
+class _LoggedCall:
     """One call of a statement, with the time and the rows of its requests so far."""
 
     context: RequestContext
@@ -111,7 +111,7 @@ class QueryLog:
         self._lock = threading.Lock()
         self._entries: dict[tuple[int, str], TextTotals] = {}  # by database number and text
         # The statements that have a cursor, by gateway and cursor.
-        self._unread: dict[tuple[int, int], _Call] = {}
+        self._unread: dict[tuple[int, int], _LoggedCall] = {}
         self._second_began = 0.0
         self._lines: dict[str, int] = {}  # in this second, by outcome
 
@@ -140,7 +140,7 @@ class QueryLog:
         elif reply.status in SUCCESSES or (
             reply.status is Status.FAILED and not is_redirect(reply)
         ):
-            self._add(_Call(context, query), context, reply, now)  # others are sent again
+            self._add(_LoggedCall(context, query), context, reply, now)  # others are sent again
 
     def totals_of(self, bound: Bound) -> TextTotals | None:
         """A statement's totals, for whoever runs it without a request; None if it has none yet."""
@@ -217,7 +217,7 @@ class QueryLog:
         with self._lock:
             self._entries = {}
 
-    def _add(self, call: _Call, context: RequestContext, reply: Reply, now: float) -> None:
+    def _add(self, call: _LoggedCall, context: RequestContext, reply: Reply, now: float) -> None:
         """Add a request's time and rows to its call, and finish the call unless rows are left."""
         call.seconds += now - context.received
         call.run_seconds += context.run_seconds
@@ -230,7 +230,7 @@ class QueryLog:
         else:
             self._finish(call, reply.head.decode() if reply.status is Status.FAILED else "")
 
-    def _finish(self, call: _Call, code: str) -> None:
+    def _finish(self, call: _LoggedCall, code: str) -> None:
         """Count a statement that has ended, and log it if it is slow or has an error code."""
         context, query = call.context, call.query
         is_slow = call.seconds >= self._slow_seconds
@@ -259,7 +259,7 @@ class QueryLog:
                 del entries[lightest]
         return entries.get(key) or entries.setdefault(key, TextTotals(query))
 
-    def _log(self, call: _Call, entry: TextTotals, code: str) -> None:
+    def _log(self, call: _LoggedCall, entry: TextTotals, code: str) -> None:
         context, transaction = call.context, call.context.transaction
         terminated = code == codes.TRANSACTION_TERMINATED
         outcome = "terminated" if terminated else "failed" if code else "slow"

@@ -51,7 +51,7 @@ IDLE_SECONDS_MAX = 3.0
 
 
 @dataclass(slots=True, eq=False)
-class _Level:
+class _PriorityLevel:
     used_max: float  # seconds of processor time after which a task sinks
     turn: float  # seconds of processor time in one turn
     patience: float  # seconds after which the holder loses its turn, if others wait
@@ -65,7 +65,7 @@ class _QueryThread:
     """A query thread, with the processor time and the level of its current task."""
 
     pool: QueryThreads
-    level: _Level
+    level: _PriorityLevel
     task: Task | None = None
     called: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(0))
     has_turn: threading.Event = field(default_factory=threading.Event)
@@ -77,11 +77,11 @@ class _QueryThread:
     waited: float = 0.0
 
 
-class _Current(threading.local):
+class _ThreadState(threading.local):
     thread: _QueryThread | None = None
 
 
-_current = _Current()
+_current = _ThreadState()
 
 
 def checkpoint() -> None:
@@ -122,11 +122,11 @@ class QueryThreads:
         self._on_failure = on_failure
         self._long_max = long_max
         turn = limits.TURN_SECONDS
-        self._first = _Level(used_max=turn, turn=turn, patience=turn)
+        self._first = _PriorityLevel(used_max=turn, turn=turn, patience=turn)
         self._levels = (
             self._first,
-            _Level(used_max=0.25, turn=turn, patience=0.1),
-            _Level(used_max=inf, turn=4 * turn, patience=0.1),
+            _PriorityLevel(used_max=0.25, turn=turn, patience=0.1),
+            _PriorityLevel(used_max=inf, turn=4 * turn, patience=0.1),
         )
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
@@ -158,10 +158,10 @@ class QueryThreads:
 
     # ----------------------------------------------------------------- turns; the lock is held
 
-    def _waiting(self, level: _Level) -> int:
+    def _waiting(self, level: _PriorityLevel) -> int:
         return len(self._tasks if level is self._first else level.queue)
 
-    def _offer(self, level: _Level) -> None:
+    def _offer(self, level: _PriorityLevel) -> None:
         """Give a level's turn to the next task if it is free, and watch the holder."""
         if level.holder is None and self._waiting(level):
             level.since = time.monotonic()
@@ -268,7 +268,7 @@ class QueryThreads:
             self._long += 1
             thread.is_long = True
 
-    def _await_turn(self, thread: _QueryThread, level: _Level) -> None:
+    def _await_turn(self, thread: _QueryThread, level: _PriorityLevel) -> None:
         with self._lock:
             self._leave_level(thread)
             thread.level = level

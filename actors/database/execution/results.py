@@ -32,7 +32,7 @@ from rayft.graph.result import statistics_map
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.vector import Vector
 
-__all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "reply_without_rows", "whole_reply"]
+__all__ = ["ROWS_BEFORE_COLUMNS", "ResultCursor", "reply_without_rows", "whole_reply"]
 
 # Errors that occur at a particular row. The rows before it are still valid results.
 _ROW_ERRORS = (CypherTypeError, CypherArgumentError)
@@ -49,7 +49,7 @@ _T_LAST = pack("t_last")
 _DONE = Status.DONE  # members of an enumeration are slow to look up
 
 
-class Cursor:
+class ResultCursor:
     """A result being read, by one thread at a time.
 
     Args:

@@ -1,11 +1,11 @@
 """Authorization: the privileges that requests and statements need, and the guard that checks them.
 
-Every request of a gateway passes the ``Guard`` of the server that it reaches, at up to three
-points: ``check`` before anything else is done with it, ``check_access`` once its database is known,
-and ``authorize`` when its statement is bound (``binding.py``). A request that is not in the table
-is refused. The engine asks ``authorize`` again at each call of a procedure, so a statement inside a
-string has no more rights than its user. Privileges on labels, types and keys go to the engine as
-``restrictions``.
+Every request of a gateway passes the ``PrivilegeGuard`` of the server that it reaches, at up to
+three points: ``check`` before anything else is done with it, ``check_access`` once its database is
+known, and ``authorize`` when its statement is bound (``binding.py``). A request that is not in the
+table is refused. The engine asks ``authorize`` again at each call of a procedure, so a statement
+inside a string has no more rights than its user. Privileges on labels, types and keys go to the
+engine as ``restrictions``.
 
 The guard knows the users and roles as of the last log entry that was applied here, so a change
 counts from the next request on.
@@ -27,8 +27,8 @@ from rayft.actors.database.auth.users import CLUSTER, NOBODY, User, Users
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     SYSTEM,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
 )
 from rayft.actors.database.execution.failures import terminated
 from rayft.actors.database.execution.needs import (
@@ -42,12 +42,12 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.statements.rules import OpenTo
 from rayft.bolt import status as codes
-from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, Scope
+from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, PrivilegeScope
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 
-__all__ = ["Guard"]
+__all__ = ["PrivilegeGuard"]
 
 _P = PrivilegeAction
 # The privileges with which a user who has no ACCESS still finds a database in SHOW DATABASES.
@@ -71,7 +71,7 @@ class _Admitted(NamedTuple):
     """One state of the users and the directory, and the checks that have passed in it."""
 
     users: Users
-    directory: Directory | None  # as of the same log index
+    directory: DatabaseDirectory | None  # as of the same log index
     # Maps a passed check (requester and need) to the database's record. Altering the database
     # replaces its record, which invalidates the entry.
     passed: dict[tuple[Any, ...], DatabaseRecord | None]
@@ -91,7 +91,7 @@ class _Admitted(NamedTuple):
         self.passed[key] = database
 
 
-class Guard:
+class PrivilegeGuard:
     """Checks the privileges of users. Any thread may call it, except for ``set_users``.
 
     The user of a request is the impersonated one, if there is one. The methods that check raise
@@ -105,7 +105,9 @@ class Guard:
         self._index = 0
         self._admitted = _Admitted(self.users, None, {})
 
-    def set_users(self, users: Users, index: int, directory: Directory | None = None) -> None:
+    def set_users(
+        self, users: Users, index: int, directory: DatabaseDirectory | None = None
+    ) -> None:
         """Replace the users and roles by those as of the log index ``index``."""
         if users is not self.users or directory is not self._admitted.directory:
             self.users, self._admitted = users, _Admitted(users, directory, {})
@@ -134,7 +136,7 @@ class Guard:
             if users.permissions(user).is_empty:
                 raise _forbidden("This needs a role with privileges", user, users)
             admitted.add(who)
-            if isinstance(need, PrivilegeAction) and DEFINITIONS[need].scope is Scope.DBMS:
+            if isinstance(need, PrivilegeAction) and DEFINITIONS[need].scope is PrivilegeScope.DBMS:
                 self.require(request, need)
             elif need is Right.ADMINISTER:
                 self.require(request, _P.ALL_DBMS)
@@ -191,7 +193,7 @@ class Guard:
         allowed = admitted.allowed_to(user, database)
         for action, about in actions_for(need, name):
             # The database "system" has no graph, and is open to all.
-            if database is not SYSTEM or DEFINITIONS[action].scope is not Scope.DATABASE:
+            if database is not SYSTEM or DEFINITIONS[action].scope is not PrivilegeScope.DATABASE:
                 self._require(users, user, allowed, action, about, database, name)
         admitted.add(key, database)
 
@@ -492,7 +494,7 @@ def _task(action: PrivilegeAction, called: str) -> str:
 
 def _described(action: PrivilegeAction, about: str, database: DatabaseRecord | None) -> str:
     definition = DEFINITIONS[action]
-    if definition.scope in (Scope.DBMS, Scope.DATA):
+    if definition.scope in (PrivilegeScope.DBMS, PrivilegeScope.DATA):
         place = definition.scope.value
     else:
         place = f"{definition.scope.value} {'*' if database is None else _granted_on(database)}"

@@ -8,7 +8,8 @@ scheduling*: the code of one phase stays in the processor's caches, which that o
 The *long lane* is the query threads, in which tasks take turns (``query_threads.py``).
 
 Autocommit writes begin in neither, but in the state machine, where other writes wait for them. A
-``Trial`` stops those that take long there, and they move to the long lane (``long_writes.py``).
+``InlineTrial`` stops those that take long there, and they move to the long lane
+(``long_writes.py``).
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from rayft.actors.database.rpc.replies import Reply
 from rayft.graph.cypher.runtime.budget import TERMINATED
 from rayft.graph.errors import GraphError, LimitError
 
-__all__ = ["Outcome", "Overran", "Phase", "Replies", "Scheduler", "Trial"]
+__all__ = ["InlineTrial", "Outcome", "Overran", "Phase", "Replies", "Scheduler"]
 
 # The time budget of a phase. Requests that it has not reached by then wait for the lane's next
 # step.
@@ -140,7 +141,7 @@ class Overran(Exception):  # no error: the write runs again as a long one
     """A write was stopped in its trial."""
 
 
-class Trial:
+class InlineTrial:
     """Stops a run that takes too long in the state machine, and raises ``Overran`` at its end.
 
     Processor time decides, so that a small statement does not count as long on a busy server. A
@@ -156,7 +157,7 @@ class Trial:
         self._since = self._cpu = 0.0
         self._overran = False
 
-    def __enter__(self) -> Trial:
+    def __enter__(self) -> InlineTrial:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:

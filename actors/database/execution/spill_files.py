@@ -42,12 +42,12 @@ class SpillFiles:
     def __init__(self, directory: Path | None = None) -> None:
         self._directory = directory
         self._lock = threading.Lock()
-        self._files: WeakSet[_File] = WeakSet()
+        self._files: WeakSet[_StatementSpillFile] = WeakSet()
 
     def _free_bytes(self) -> int:
         return shutil.disk_usage(self._directory or tempfile.gettempdir()).free
 
-    def _open_files(self) -> list[_File]:
+    def _open_files(self) -> list[_StatementSpillFile]:
         with self._lock:
             return [file for file in self._files if file.is_open]
 
@@ -57,12 +57,12 @@ class SpillFiles:
         except OSError:
             return False
 
-    def create(self) -> _File:
+    def create(self) -> _StatementSpillFile:
         if len(self._open_files()) >= (most := _files_max()):
             remedy = "Run fewer large queries at once" + ", raise `ulimit -n`" * (most < _FILES_MAX)
             raise _refusal(f"running queries have {most} of them already", remedy)
         try:
-            file = _File(self, tempfile.TemporaryFile(dir=self._directory))  # noqa: SIM115
+            file = _StatementSpillFile(self, tempfile.TemporaryFile(dir=self._directory))  # noqa: SIM115
         except OSError as error:
             raise _refusal(str(error.strerror)) from error
         with self._lock:
@@ -79,7 +79,7 @@ class SpillFiles:
                     files.pop().close()
 
 
-class _File:
+class _StatementSpillFile:
     """A spill file of one statement. Any thread may close it, since ``file`` has a lock."""
 
     def __init__(self, files: SpillFiles, file: IO[bytes]) -> None:

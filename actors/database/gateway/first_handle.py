@@ -21,7 +21,7 @@ from rayft.actors.database.gateway.commands.execution import execute
 from rayft.actors.database.gateway.session import options
 from rayft.actors.database.gateway.session.events import Execute
 from rayft.actors.database.gateway.session.failures import failure_of, leader_switched
-from rayft.actors.database.gateway.session.transaction import Result, Transaction
+from rayft.actors.database.gateway.session.transaction import GatewayTransaction, StatementResult
 from rayft.actors.database.rpc.dialects import HANDLE_DIALECT, dialect_number
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Cancel, Statement
@@ -48,7 +48,9 @@ class FirstHandleEndpoint:
         self._router = router
         self._new_number = new_number
         self._tokens = itertools.count(1)
-        self._open: OrderedDict[int, tuple[Transaction, Result | None]] = OrderedDict()
+        self._open: OrderedDict[int, tuple[GatewayTransaction, StatementResult | None]] = (
+            OrderedDict()
+        )
 
     async def ask(self, what: str, arguments: dict[str, Any]) -> Answer:
         """Answer one call. The caller is trusted, since it can already run code on the cluster."""
@@ -84,7 +86,7 @@ class FirstHandleEndpoint:
             step = Execute(command, statement, bool(tx), transaction.begin.read_only, None)
             outcome = await execute(caller, step)
             if isinstance(outcome, Reply):
-                return self._rows(transaction, Result(outcome))
+                return self._rows(transaction, StatementResult(outcome))
             statement = outcome
         return self._rows(transaction, await self._router.run(transaction.run(statement)))
 
@@ -152,7 +154,7 @@ class FirstHandleEndpoint:
         bookmark: int = 0,
         timeout_ms: int = 0,
         name: str | None = None,
-    ) -> Transaction:
+    ) -> GatewayTransaction:
         level = read if isinstance(read, str) else None
         metadata = {options.LEVEL: level, options.STALENESS: staleness_ms, options.KEY: name}
         extra = {
@@ -163,9 +165,9 @@ class FirstHandleEndpoint:
         }
         router = self._router
         begin = options.begin_request(extra, router.delivery.queries, autocommit=autocommit)
-        return Transaction(router.delivery, Client(session, TRUSTED), begin, router.notify)
+        return GatewayTransaction(router.delivery, Client(session, TRUSTED), begin, router.notify)
 
-    def _rows(self, transaction: Transaction, result: Result) -> Answer:
+    def _rows(self, transaction: GatewayTransaction, result: StatementResult) -> Answer:
         reply = result.reply
         more = reply.status is not Status.DONE
         index = reply.index + transaction.group * INDEXES_PER_GROUP
@@ -173,7 +175,7 @@ class FirstHandleEndpoint:
         reply.body = b""
         return {**answer, "more": more, "cursor": self._keep(transaction, result) if more else 0}
 
-    def _keep(self, transaction: Transaction, result: Result | None) -> int:
+    def _keep(self, transaction: GatewayTransaction, result: StatementResult | None) -> int:
         token = next(self._tokens)
         self._open[token] = transaction, result
         if len(self._open) > _OPEN_MAX:
@@ -181,7 +183,7 @@ class FirstHandleEndpoint:
             oldest.forget()
         return token
 
-    def _find(self, token: int) -> tuple[Transaction, Result | None]:
+    def _find(self, token: int) -> tuple[GatewayTransaction, StatementResult | None]:
         if token not in self._open:
             raise leader_switched()
         self._open.move_to_end(token)

@@ -72,9 +72,9 @@ class Frontend:
             return new_session()
         # Many gateways never see a browser, or anybody else who speaks HTTP.
         if has_body(first):
-            from rayft.actors.database.gateway.http.exchange import Exchange
+            from rayft.actors.database.gateway.http.exchange import HttpExchange
 
-            return Exchange(visitor, encrypted, self._query_api.answer)
+            return HttpExchange(visitor, encrypted, self._query_api.answer)
         from rayft.actors.database.gateway.connections.websocket import WebSocket
 
         return WebSocket(
@@ -99,7 +99,7 @@ class Frontend:
 
     @cached_property
     def _query_api(self) -> QueryApi:
-        from rayft.actors.database.gateway.http.origins import Origins
+        from rayft.actors.database.gateway.http.origins import OriginPolicy
         from rayft.actors.database.gateway.http.query_api import QueryApi
 
         def new_session(visitor: Visitor) -> BoltProtocol:
@@ -107,7 +107,7 @@ class Frontend:
 
         address, _, _ = self._router.access
         login = self._bolt.authentication.enabled
-        origins = Origins(login=login, advertised=address, allowed=self._bolt.origins)
+        origins = OriginPolicy(login=login, advertised=address, allowed=self._bolt.origins)
         return QueryApi(new_session, origins)
 
     def greet_handle(self, visitor: Visitor, local: bool) -> asyncio.Protocol:

@@ -17,7 +17,7 @@ from rayft.actors.database.databases.catalog import (
     numbers_of,
 )
 from rayft.actors.database.databases.changes import no_group, refused
-from rayft.actors.database.databases.directory import Directory, DirectoryChange
+from rayft.actors.database.databases.directory import DatabaseDirectory, DirectoryChange
 from rayft.actors.database.moves.queue import settle_moves, without_group
 
 __all__ = [
@@ -26,7 +26,7 @@ __all__ = [
     "DropGroup",
     "GiveUpGroup",
     "GroupChange",
-    "Members",
+    "GroupMembers",
     "decide_giving_up",
     "decide_group",
 ]
@@ -72,7 +72,7 @@ class GiveUpGroup(Struct, frozen=True, tag=True):
 GroupChange: TypeAlias = CreateGroup | DropGroup | ChangeHosts
 
 
-class Members(Struct, frozen=True):
+class GroupMembers(Struct, frozen=True):
     """A group's committed membership."""
 
     addresses: dict[int, str]  # by server id; empty where the log has none yet
@@ -91,7 +91,9 @@ class Members(Struct, frozen=True):
         return None if is_right else ChangeHosts(group.number, added, gone, started)
 
 
-def decide_group(change: GroupChange, directory: Directory, first: Members, leader: int) -> Catalog:
+def decide_group(
+    change: GroupChange, directory: DatabaseDirectory, first: GroupMembers, leader: int
+) -> Catalog:
     """The catalog after a statement. Raises ``GraphError`` if the statement is refused.
 
     ``first`` and ``leader`` are the members and the leader of the first group.
@@ -154,7 +156,7 @@ def _with_addresses(catalog: Catalog, addresses: dict[int, str]) -> Catalog:
     return structs.replace(catalog, addresses={one: addresses.get(one, "") for one in used})
 
 
-def _drop(group: GroupRecord, directory: Directory) -> Catalog:
+def _drop(group: GroupRecord, directory: DatabaseDirectory) -> Catalog:
     catalog, number = directory.catalog, group.number
     if number == FIRST_GROUP:
         raise refused(
@@ -171,7 +173,7 @@ def _drop(group: GroupRecord, directory: Directory) -> Catalog:
     return _with_addresses(structs.replace(catalog, groups=others), catalog.addresses)
 
 
-def decide_giving_up(change: GiveUpGroup, directory: Directory) -> DirectoryChange:
+def decide_giving_up(change: GiveUpGroup, directory: DatabaseDirectory) -> DirectoryChange:
     """The change that gives a group up. Raises ``GraphError`` if it is refused.
 
     The databases keep their numbers, and thus their privileges, aliases and settings.

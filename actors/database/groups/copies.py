@@ -12,26 +12,30 @@ from typing import Any, NamedTuple
 
 from msgspec import MsgspecError, Struct, msgpack, structs
 
-from rayft.actors.database.auth.roles import Privilege, Role, RoleChange
+from rayft.actors.database.auth.roles import RoleChange, RolePrivilege, UserRole
 from rayft.actors.database.auth.users import User, UserChange, Users
 from rayft.actors.database.databases.catalog import Catalog
 from rayft.actors.database.databases.changes import refused, with_renamed_branches
-from rayft.actors.database.databases.directory import DatabaseRecord, Directory, DirectoryChange
+from rayft.actors.database.databases.directory import (
+    DatabaseDirectory,
+    DatabaseRecord,
+    DirectoryChange,
+)
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
-__all__ = ["Copy", "SharedState", "difference", "diverged", "fitted", "stamped"]
+__all__ = ["SharedState", "SharedStateDelta", "difference", "diverged", "fitted", "stamped"]
 
 
 class SharedState(NamedTuple):
     """Users, databases and functions as of one index of a group's log."""
 
     users: Users
-    directory: Directory
+    directory: DatabaseDirectory
     functions: Mapping[str, bytes]
 
 
-class Copy(Struct, frozen=True):
+class SharedStateDelta(Struct, frozen=True):
     """The delta from one version of the shared state to the version of ``catalog``."""
 
     group: int  # the receiving group
@@ -52,15 +56,15 @@ class Copy(Struct, frozen=True):
         return msgpack.encode(self)
 
     @staticmethod
-    def decode(data: bytes) -> Copy:
+    def decode(data: bytes) -> SharedStateDelta:
         """The copy that ``encode`` wrote. Raises ``ValueError`` if it is damaged."""
         try:
-            return msgpack.decode(data, type=Copy)
+            return msgpack.decode(data, type=SharedStateDelta)
         except MsgspecError as error:
             raise ValueError(f"a copy of the shared state is damaged: {error}") from error
 
 
-_NOTHING = SharedState(Users(), Directory(()), {})
+_NOTHING = SharedState(Users(), DatabaseDirectory(()), {})
 
 
 # --- In the first group ---------------------------------------------------------------------------
@@ -96,14 +100,14 @@ def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str
 def _revokes(change: UserChange, before: Users, after: Users) -> bool:
     """Whether a change may take a permission away from any user."""
 
-    def is_narrower(new: Iterable[Privilege], old: Iterable[Privilege]) -> bool:
+    def is_narrower(new: Iterable[RolePrivilege], old: Iterable[RolePrivilege]) -> bool:
         now, then = set(new), set(old)
         if now != then and (before.has_label_rules or after.has_label_rules):
             return True
         return any(one.denied for one in now - then) or any(not one.denied for one in then - now)
 
     def of_role(name: str) -> bool:
-        old = before.roles.get(name, Role())
+        old = before.roles.get(name, UserRole())
         return name not in after.roles or is_narrower(after.roles[name].privileges, old.privileges)
 
     def of_user(new: User) -> bool:
@@ -120,11 +124,11 @@ def _revokes(change: UserChange, before: Users, after: Users) -> bool:
     return bool(change.dropped) or any(map(of_role, roles)) or any(map(of_user, change.users))
 
 
-def difference(known: SharedState | None, state: SharedState, group: int) -> Copy:
+def difference(known: SharedState | None, state: SharedState, group: int) -> SharedStateDelta:
     """The copy for a group that has the state ``known``; without one, the whole state."""
     known, directory = known or _NOTHING, state.directory
     users = _users(known.users, state.users)
-    return Copy(
+    return SharedStateDelta(
         group,
         known.directory.catalog.version,
         directory.catalog,
@@ -139,7 +143,7 @@ def _users(before: Users, after: Users) -> UserChange:
     if before is after:
         return UserChange()
 
-    def contents(role: Role | None) -> object:
+    def contents(role: UserRole | None) -> object:
         return role and (role.encoded, role.former_names)
 
     names = sorted({*before.roles, *after.roles})
@@ -159,13 +163,13 @@ def _functions(before: SharedState, after: SharedState) -> dict[str, bytes]:
     return {name: code for name, code in wanted.items() if before.functions.get(name) != code}
 
 
-def _records(before: Directory, after: Directory) -> DirectoryChange:
+def _records(before: DatabaseDirectory, after: DatabaseDirectory) -> DirectoryChange:
     """The databases that differ, ignoring branches and the fields private to their group."""
 
     def shared(record: DatabaseRecord | None) -> DatabaseRecord | None:
         return record and structs.replace(record, uuid="", capture="", ttl_runs=None)
 
-    def unshared_pages(one: Directory, other: Directory) -> list[Any]:
+    def unshared_pages(one: DatabaseDirectory, other: DatabaseDirectory) -> list[Any]:
         common = set(map(id, other.pages()[1:]))
         pages = (page for page in one.pages()[1:] if id(page) not in common)
         return [record for page in pages for record in page.values() if not record.is_branch]
@@ -182,7 +186,7 @@ def _records(before: Directory, after: Directory) -> DirectoryChange:
 # --- In a further group ---------------------------------------------------------------------------
 
 
-def fitted(copy: Copy, own: SharedState) -> Copy | None:
+def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
     """Adapt a copy for a group's log; None if it is old, or builds on another version.
 
     Raises ``GraphError`` if it comes from another history than the group's earlier copies.
@@ -200,7 +204,7 @@ def fitted(copy: Copy, own: SharedState) -> Copy | None:
     if version and (was is None or was.uuid != now.uuid):
         raise diverged(copy.group)
     if not copy.since:
-        listed = Directory(copy.databases.stored, copy.next_number, catalog=copy.catalog)
+        listed = DatabaseDirectory(copy.databases.stored, copy.next_number, catalog=copy.catalog)
         whole = SharedState(copy.users_after(_NOTHING.users), listed, copy.functions)
         copy = difference(own, whole, copy.group)
     gone = list(filter(None, map(directory.numbered, copy.databases.dropped)))
@@ -215,7 +219,7 @@ def fitted(copy: Copy, own: SharedState) -> Copy | None:
     return structs.replace(copy, databases=with_renamed_branches(change, directory))
 
 
-def _placed(record: DatabaseRecord, directory: Directory, group: int) -> DatabaseRecord:
+def _placed(record: DatabaseRecord, directory: DatabaseDirectory, group: int) -> DatabaseRecord:
     """A copied record, with the placement that the receiving group must store."""
     own = directory.numbered(record.number)
     if own is None:

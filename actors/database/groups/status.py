@@ -8,7 +8,7 @@ from math import inf
 from msgspec import Struct
 
 from rayft.actors.database.databases.catalog import FIRST_GROUP, Catalog
-from rayft.actors.database.groups.changes import Members
+from rayft.actors.database.groups.changes import GroupMembers
 
 __all__ = ["GroupStatus", "awaiting", "awaiting_since"]
 
@@ -17,7 +17,7 @@ class GroupStatus(Struct, frozen=True):
     """The answer to ``requests.ReadCatalog``."""
 
     catalog: Catalog
-    members: Members
+    members: GroupMembers
     databases: dict[int, int] = {}  # how many each group has, if that was asked
     # Servers before ``formats.LOST_GROUPS`` leave the remaining fields out.
     format: int = 0  # of the group's log

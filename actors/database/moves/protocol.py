@@ -16,10 +16,10 @@ from rayft.actors.database.databases.catalog import Move
 
 __all__ = [
     "Advance",
-    "Answer",
     "Fetch",
     "Look",
-    "Stage",
+    "MoveAnswer",
+    "MoveStage",
     "Step",
     "Store",
     "Transit",
@@ -28,7 +28,7 @@ __all__ = [
 ]
 
 
-class Stage(Enum):
+class MoveStage(Enum):
     """How far a move has come in one group."""
 
     COPYING = "copying"  # both groups begin here
@@ -42,12 +42,12 @@ class Stage(Enum):
 
 
 _FOLLOWS: Final = {
-    Stage.FROZEN: (Stage.COPYING,),
-    Stage.LEFT: (Stage.FROZEN,),
-    Stage.KEPT: (Stage.COPYING, Stage.FROZEN),
-    Stage.READY: (Stage.COPYING,),
-    Stage.SERVING: (Stage.READY,),
-    Stage.DISCARDED: (Stage.COPYING, Stage.READY),
+    MoveStage.FROZEN: (MoveStage.COPYING,),
+    MoveStage.LEFT: (MoveStage.FROZEN,),
+    MoveStage.KEPT: (MoveStage.COPYING, MoveStage.FROZEN),
+    MoveStage.READY: (MoveStage.COPYING,),
+    MoveStage.SERVING: (MoveStage.READY,),
+    MoveStage.DISCARDED: (MoveStage.COPYING, MoveStage.READY),
 }
 
 
@@ -55,19 +55,19 @@ class Transit(Struct, frozen=True):
     """A group's last move. From READY on, ``top`` names the block that lists all others."""
 
     move: Move
-    stage: Stage
+    stage: MoveStage
     top: bytes = b""
 
 
-class _Step(Struct, frozen=True, tag=True):
+class _MoveStepBase(Struct, frozen=True, tag=True):
     move: Move
 
 
-class Look(_Step, frozen=True):
+class Look(_MoveStepBase, frozen=True):
     """Ask a group for its stage. The target also names the blocks that it has."""
 
 
-class Fetch(_Step, frozen=True):
+class Fetch(_MoveStepBase, frozen=True):
     """Ask the source for a piece of a copy. Piece 0 begins a copy without the ``known`` blocks."""
 
     copy: int
@@ -77,26 +77,26 @@ class Fetch(_Step, frozen=True):
     target_format: int = formats.GROUPS
 
 
-class Store(_Step, frozen=True):
+class Store(_MoveStepBase, frozen=True):
     """Have the target commit some blocks."""
 
     blocks: bytes
 
 
-class Advance(_Step, frozen=True):
+class Advance(_MoveStepBase, frozen=True):
     """Have a group go on to a stage, if that can follow its own."""
 
-    stage: Stage
+    stage: MoveStage
     top: bytes = b""
 
 
 Step: TypeAlias = Look | Fetch | Store | Advance
 
 
-class Answer(Struct, frozen=True, omit_defaults=True):
+class MoveAnswer(Struct, frozen=True, omit_defaults=True):
     """A group's stage after a step, and what the step has asked for."""
 
-    stage: Stage
+    stage: MoveStage
     obstacle: str = ""  # why the step must be sent again a little later
     data: bytes = b""  # blocks, or their names
     ends_round: bool = False  # all blocks of one state of the database have been sent
@@ -104,16 +104,16 @@ class Answer(Struct, frozen=True, omit_defaults=True):
     format: int = formats.GROUPS  # in force in the group, in the answer to ``Look``
 
 
-def stage_of(transit: Transit | None, move: Move) -> Stage:
+def stage_of(transit: Transit | None, move: Move) -> MoveStage:
     """A move's stage in a group. The ids of one group's moves rise, and they never overlap."""
     if transit is None or transit.move.id < move.id:
-        return Stage.COPYING
-    return transit.stage if transit.move.id == move.id else Stage.OVER
+        return MoveStage.COPYING
+    return transit.stage if transit.move.id == move.id else MoveStage.OVER
 
 
 def advanced(transit: Transit | None, step: Advance) -> Transit | None:
     """The transit that a group must log for a step; None if the step is repeated or late."""
     if stage_of(transit, step.move) not in _FOLLOWS.get(step.stage, ()):
         return None
-    top = transit.top if transit is not None and step.stage is Stage.SERVING else step.top
+    top = transit.top if transit is not None and step.stage is MoveStage.SERVING else step.top
     return Transit(step.move, step.stage, top)

@@ -13,7 +13,11 @@ from msgspec import Struct, structs
 
 from rayft.actors.database.databases.catalog import Catalog, Move
 from rayft.actors.database.databases.changes import no_group, refused
-from rayft.actors.database.databases.directory import DEFAULT_DATABASE, Directory, DirectoryChange
+from rayft.actors.database.databases.directory import (
+    DEFAULT_DATABASE,
+    DatabaseDirectory,
+    DirectoryChange,
+)
 
 __all__ = [
     "MOVES_MAX",
@@ -59,7 +63,7 @@ class EndMove(Struct, frozen=True, tag=True):
 MoveChange: TypeAlias = AddMoves | SetDraining | FailMove | EndMove
 
 
-def decide_moves(change: MoveChange, directory: Directory) -> DirectoryChange | None:
+def decide_moves(change: MoveChange, directory: DatabaseDirectory) -> DirectoryChange | None:
     """The directory change that results from ``change``, or None. Raises ``GraphError``."""
     catalog, stored = directory.catalog, []
     if isinstance(change, AddMoves):
@@ -82,7 +86,9 @@ def decide_moves(change: MoveChange, directory: Directory) -> DirectoryChange | 
     return None if catalog == directory.catalog else DirectoryChange((*stored,), catalog=catalog)
 
 
-def settle_moves(directory: Directory, lost: int, moved: Mapping[int, bool]) -> DirectoryChange:
+def settle_moves(
+    directory: DatabaseDirectory, lost: int, moved: Mapping[int, bool]
+) -> DirectoryChange:
     """End the moves of a lost group. ``moved`` says by their ids which running ones are done."""
     kept = (m for m in directory.catalog.moves if m.id or lost not in (m.source, m.target))
     catalog, stored = structs.replace(directory.catalog, moves=tuple(kept)), []
@@ -95,7 +101,7 @@ def settle_moves(directory: Directory, lost: int, moved: Mapping[int, bool]) -> 
     return DirectoryChange(tuple(stored), catalog=catalog)
 
 
-def without_group(directory: Directory, number: int) -> Catalog:
+def without_group(directory: DatabaseDirectory, number: int) -> Catalog:
     """The catalog without the moves of a group that is being dropped. Raises ``GraphError``."""
     catalog = directory.catalog
     for move in catalog.moves:
@@ -113,7 +119,7 @@ def without_group(directory: Directory, number: int) -> Catalog:
     return _with(catalog, moves)
 
 
-def _added(catalog: Catalog, directory: Directory, number: int, target: int) -> Catalog:
+def _added(catalog: Catalog, directory: DatabaseDirectory, number: int, target: int) -> Catalog:
     if (group := catalog.group(target)) is None:
         raise no_group(target)
     if (record := directory.numbered(number)) is None:  # it was dropped just now

@@ -33,7 +33,7 @@ from rayft.actors.database.rpc.part_notes import (
     Release,
     RunPart,
 )
-from rayft.graph.cypher.runtime.workers import Part
+from rayft.graph.cypher.runtime.workers import WorkerPart
 from rayft.graph.errors import GraphError
 
 __all__ = ["Coordinator", "Inbox", "Poll"]
@@ -49,7 +49,7 @@ TASK_BYTES_MAX = 256 << 10
 LOSSES_MAX = 2
 
 # Holds notes, and the parts that local threads have run, with their processor and elapsed seconds.
-Inbox = SimpleQueue[PartNote | tuple[Part, float, float]]
+Inbox = SimpleQueue[PartNote | tuple[WorkerPart, float, float]]
 
 
 class Poll:
@@ -96,7 +96,7 @@ class Poll:
 
 @dataclass(slots=True)
 class _Sent:
-    part: Part
+    part: WorkerPart
     losses: int = 0
     age_seconds: float = 0.0  # of the read, when it was sent
 
@@ -133,7 +133,7 @@ class Coordinator:
         self._inbox: Inbox = SimpleQueue() if poll is None else poll.inbox
         self._numbers = count()
         self._waiting: deque[_Sent] = deque()
-        self._back: list[Part] = []
+        self._back: list[WorkerPart] = []
         self._running_here = 0
         self._helpers: dict[Address, _Worker] = {}
         self._can_send = True
@@ -150,11 +150,11 @@ class Coordinator:
         threads = self._threads.count if self._is_asked or self._gain.pays() else 0
         return max(threads - near, self._beside_readers if near else 0)
 
-    def put(self, part: Part) -> None:
+    def put(self, part: WorkerPart) -> None:
         self._waiting.append(_Sent(part))
         self._assign()
 
-    def take(self, timeout_seconds: float) -> list[Part]:
+    def take(self, timeout_seconds: float) -> list[WorkerPart]:
         with suppress(Empty):
             self._receive(self._inbox.get(timeout=0 if self._back else timeout_seconds))
             while True:
@@ -195,7 +195,7 @@ class Coordinator:
             else:
                 self._send(address)
 
-    def _run_here(self, part: Part) -> None:
+    def _run_here(self, part: WorkerPart) -> None:
         def done(seconds: float, elapsed: float) -> None:
             inbox.put((part, seconds, elapsed))
 
@@ -220,7 +220,7 @@ class Coordinator:
 
     # ----------------------------------------------------------------- parts come back
 
-    def _receive(self, message: PartNote | tuple[Part, float, float]) -> None:
+    def _receive(self, message: PartNote | tuple[WorkerPart, float, float]) -> None:
         if not isinstance(message, PartNote):
             self._running_here -= 1
             self._back.append(message[0])
@@ -260,7 +260,7 @@ class Coordinator:
                 self._back.append(sent.part)
 
 
-def _run(part: Part) -> None:
+def _run(part: WorkerPart) -> None:
     part.run(f"thread {threading.get_native_id()}")
 
 

@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from rayft.actors.database.storage.roots import StoredRoot, opened
-from rayft.graph.storage.cdc.change_log import ChangeLog, Segment
+from rayft.graph.storage.cdc.change_log import ChangeLog, ChangeSegment
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.packed_changes import decode_logged
@@ -76,5 +76,5 @@ def journal_in(root: Root | StoredRoot | None) -> ChangeLog:
 
 def in_memory(journal: ChangeLog) -> ChangeLog:
     """A copy of a stored journal that keeps none of a checkpoint's files open."""
-    segments = (Segment(s.first, s.count, s.size, s.packed) for s in journal.segments)
+    segments = (ChangeSegment(s.first, s.count, s.size, s.packed) for s in journal.segments)
     return replace(journal, segments=tuple(segments))

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct, msgpack
 
 from rayft.actors.base.bookmarks import bookmark_of, place_of
-from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.databases.positions import PastPosition
 from rayft.actors.database.past.journal import (
     Mark,
     appended,
@@ -34,7 +34,7 @@ from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.roots import StoredRoot
 from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import ChangeLog
-from rayft.graph.storage.projections import Catalog
+from rayft.graph.storage.projections import ProjectionCatalog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import NO_TRIGGERS, Fail
 from rayft.graph.storage.write_set import WriteSet
@@ -77,7 +77,7 @@ class Stay(NamedTuple):
     shift: int  # is added to these log indexes to give those of the past
 
 
-class _Stored(Struct, array_like=True):
+class _StoredPast(Struct, array_like=True):
     oldest: Mark
     periods: tuple[Period, ...]
     stays: tuple[Stay, ...] = ()
@@ -92,7 +92,7 @@ def database_of(number: int) -> int:
 def retained(root: Root, *, with_triggers: bool) -> Root:
     """A fork of a graph without what the past leaves out, such as projections and changes."""
     fork = root.fork()
-    fork.changes, fork.projections = ChangeLog(), Catalog()
+    fork.changes, fork.projections = ChangeLog(), ProjectionCatalog()
     fork.triggers = root.triggers.without_errors() if with_triggers else NO_TRIGGERS
     return fork
 
@@ -198,7 +198,7 @@ class Past:
     def forget(self, oldest: Mark) -> None:
         """Forget the states before ``oldest``, and release the periods that hold no later state."""
         self.oldest = max(self.oldest, oldest)
-        count = max(self._place(Position.at_index(oldest.log_index)), 0)
+        count = max(self._place(PastPosition.at_index(oldest.log_index)), 0)
         self._release(self.periods[:count])
         self.periods = self.periods[count:]
         self.stays = tuple(s for s in self.stays if s.last + s.shift >= self.oldest.log_index)
@@ -225,7 +225,7 @@ class Past:
 
     # ----------------------------------------------------------------- reading
 
-    def translated(self, position: Position, own_group: int) -> Position | None:
+    def translated(self, position: PastPosition, own_group: int) -> PastPosition | None:
         """Translate a position to this past's indexes; None if the database was elsewhere then."""
         if not position.is_index:
             return position
@@ -242,13 +242,13 @@ class Past:
                 return bookmark_of(mark.log_index - stay.shift, stay.group)
         return bookmark_of(mark.log_index, own_group)
 
-    def _place(self, position: Position) -> int:
+    def _place(self, position: PastPosition) -> int:
         """The index of the period that contains a position; -1 if it precedes all periods."""
         return (
             bisect_left(self.periods, True, key=lambda p: not position.includes(*p.start[:2])) - 1
         )
 
-    def period_at(self, position: Position) -> tuple[Period, Mark | None]:
+    def period_at(self, position: PastPosition) -> tuple[Period, Mark | None]:
         """The period that has a position, and the start of the next one if there is one."""
         place = self._place(position)
         assert place >= 0, "callers compare the position with the oldest state"
@@ -292,7 +292,7 @@ class Past:
     def save(self) -> None:
         """Put the list of periods and the open journal on the shelf, for a checkpoint."""
         self._save_journal()
-        listed = msgpack.encode(_Stored(self.oldest, self.periods, self.stays, self.arrived))
+        listed = msgpack.encode(_StoredPast(self.oldest, self.periods, self.stays, self.arrived))
         self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
 
     def saved_roots(self) -> dict[int, Root | StoredRoot]:
@@ -326,7 +326,7 @@ class Past:
     def load(self) -> bool:
         """Load the past that ``save`` put on the shelf; return whether there was one."""
         for _, listed in journal_in(self._shelf.get(self._numbers(0)[0])).transactions(0):
-            stored = msgpack.decode(listed, type=_Stored)
+            stored = msgpack.decode(listed, type=_StoredPast)
             self.oldest, self.periods = stored.oldest, stored.periods
             self.stays, self.arrived = stored.stays, stored.arrived
             last = self.periods[-1]

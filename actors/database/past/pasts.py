@@ -7,11 +7,11 @@ from itertools import islice
 from typing import Final
 
 from rayft.actors.database.databases.directory import DatabaseRecord
-from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.databases.positions import PastPosition
 from rayft.actors.database.past.journal import Mark
 from rayft.actors.database.past.past import Past, database_of, retained
 from rayft.actors.database.past.shelf import FIRST_NUMBER, Shelf
-from rayft.actors.database.past.states import END_OF_TIME, Recipe, State
+from rayft.actors.database.past.states import END_OF_TIME, PastState, Recipe
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import Roots
 from rayft.graph.errors import CorruptionError, GraphError
@@ -34,7 +34,7 @@ class Pasts:
         self.damaged: set[int] = set()  # the databases whose pasts could not be loaded
         self._by_number: dict[int, Past] = {}
         self._unsaved: dict[Past, None] = {}  # an ordered set
-        self._built: dict[State, bool] = {}  # whether each was used lately; the newest is last
+        self._built: dict[PastState, bool] = {}  # whether each was used lately; the newest is last
 
     def __bool__(self) -> bool:
         return bool(self._by_number)
@@ -94,11 +94,13 @@ class Pasts:
 
     # ----------------------------------------------------------------- states
 
-    def find(self, past: Past, position: Position, present: Root, index: int) -> State | Recipe:
+    def find(
+        self, past: Past, position: PastPosition, present: Root, index: int
+    ) -> PastState | Recipe:
         """The state at a position, or how to build it. ``present`` is the graph as of ``index``."""
         if position.includes(*past.latest[:2]):
             fork = retained(present, with_triggers=past.periods[-1].has_triggers)
-            return State(past, fork, past.latest, Mark(index + 1, END_OF_TIME))
+            return PastState(past, fork, past.latest, Mark(index + 1, END_OF_TIME))
         period, end = past.period_at(position)
         root, start = past.roots_of(period)[0], period.start
         for state in self._built:
@@ -123,10 +125,10 @@ class Pasts:
                 f"it needs the database '{record.name}' as it was at log index {index}, which is "
                 "earlier than the state that was loaded"
             )
-        found = self.find(past, Position.at_index(index), present, index)
+        found = self.find(past, PastPosition.at_index(index), present, index)
         return (found.build() if isinstance(found, Recipe) else found).root.fork()
 
-    def remember(self, state: State) -> None:
+    def remember(self, state: PastState) -> None:
         """Keep a built state for the next transactions, in place of the least recently used."""
         if self.get(state.past.number) is state.past:
             self._built.pop(state, None)

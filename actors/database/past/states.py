@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases.directory import DatabaseRecord
-from rayft.actors.database.databases.positions import Position, datetime_of
+from rayft.actors.database.databases.positions import PastPosition, datetime_of
 from rayft.actors.database.past.journal import Mark, journal_in, records, write_sets_of
 from rayft.actors.database.past.past import Past
 from rayft.actors.database.storage.roots import StoredRoot, opened
@@ -19,13 +19,13 @@ from rayft.graph.branches.sharing import index_from
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 
-__all__ = ["END_OF_TIME", "Recipe", "State", "Window", "listed_states", "not_kept"]
+__all__ = ["END_OF_TIME", "PastState", "Recipe", "RetentionWindow", "listed_states", "not_kept"]
 
 END_OF_TIME: Final = 2**62
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class State:
+class PastState:
     """The graph that a database had from ``start`` until ``end``. Nobody changes ``root``."""
 
     past: Past
@@ -38,7 +38,7 @@ class State:
         """The highest log index at which the database is known to have had this graph."""
         return self.end.log_index - 1
 
-    def is_at(self, position: Position) -> bool:
+    def is_at(self, position: PastPosition) -> bool:
         return position.includes(*self.start[:2]) and not position.includes(*self.end[:2])
 
 
@@ -47,7 +47,7 @@ class Recipe:
     """The inputs for building the state at ``position``, in any thread."""
 
     past: Past
-    position: Position
+    position: PastPosition
     root: Root | StoredRoot  # the graph at ``start``, which is no later than the position
     start: Mark
     journal: Root | StoredRoot | None
@@ -55,7 +55,7 @@ class Recipe:
     present: Root  # the committed graph
     shift: int  # of the journal's log indexes
 
-    def build(self, check: Callable[[], None] = lambda: None) -> State:
+    def build(self, check: Callable[[], None] = lambda: None) -> PastState:
         """Replay the journal up to the position. ``check`` is called often, and may raise."""
         # Search indexes are not stored. Building them for each state could take minutes.
         root = opened(self.root, partial(index_from, self.present)).fork()
@@ -71,10 +71,10 @@ class Recipe:
                     write_set.is_checked = write_set.has_schema  # see ``schema_changes.py``
                     root.apply(write_set)
                 start = mark
-        return State(self.past, root, start, end)
+        return PastState(self.past, root, start, end)
 
 
-class Window(NamedTuple):
+class RetentionWindow(NamedTuple):
     """The part of a database's past that clients may read at the time ``now_ms``."""
 
     record: DatabaseRecord
@@ -86,7 +86,7 @@ class Window(NamedTuple):
     def oldest_ms(self) -> int:
         return max(self.past.oldest.time_ms, self.now_ms - 1000 * self.record.past_seconds)
 
-    def translated(self, position: Position) -> Position:
+    def translated(self, position: PastPosition) -> PastPosition:
         """A client's position by the indexes of the past. Raises ``GraphError``."""
         if (found := self.past.translated(position, self.group)) is None:
             raise _unavailable(
@@ -96,7 +96,7 @@ class Window(NamedTuple):
             )
         return found
 
-    def check_position(self, position: Position, applied_index: int) -> None:
+    def check_position(self, position: PastPosition, applied_index: int) -> None:
         """Raise ``GraphError`` if a position is in the future, or is known to be too old."""
         if position.is_index and position.value > applied_index:
             raise _unavailable(
@@ -111,13 +111,13 @@ class Window(NamedTuple):
         if not position.includes(self.past.oldest.log_index, self.oldest_ms):
             raise self._too_old(position)
 
-    def check_state(self, state: State, position: Position) -> None:
+    def check_state(self, state: PastState, position: PastPosition) -> None:
         """Raise ``GraphError`` if a state has been forgotten, or its time is over."""
         is_forgotten = state.past is not self.past or state.last_index < self.past.oldest.log_index
         if is_forgotten or state.end.time_ms < self.oldest_ms:
             raise self._too_old(position)
 
-    def _too_old(self, position: Position) -> GraphError:
+    def _too_old(self, position: PastPosition) -> GraphError:
         name = self.record.name
         remedy = "ALTER DATABASE with the option pastRetention keeps more from now on"
         if self.oldest_ms == self.past.oldest.time_ms:
@@ -132,7 +132,7 @@ class Window(NamedTuple):
         )
 
 
-def listed_states(window: Window) -> Iterator[tuple[Any, ...]]:
+def listed_states(window: RetentionWindow) -> Iterator[tuple[Any, ...]]:
     """Yield a row of ``rayft.past.states`` for each state that can be read, the newest first."""
     bookmark = partial(window.past.bookmark, own_group=window.group)
     for mark, earlier in pairwise(chain(window.past.marks(), [None])):

@@ -20,7 +20,7 @@ from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.parts.relay import Relay
 from rayft.actors.database.readers import messages
 from rayft.actors.database.readers.board import Board, Posting
-from rayft.actors.database.readers.link import Call, Link, ReaderLauncher
+from rayft.actors.database.readers.link import ReaderCall, ReaderLauncher, ReaderLink
 from rayft.actors.database.readers.sizing import KEPT_SECONDS, Demand, readers_max
 from rayft.actors.database.rpc.codec import encode_requests
 from rayft.actors.database.rpc.part_notes import PartNote
@@ -85,7 +85,7 @@ class Fleet:
         cores: int,
         relay: Relay,
     ) -> None:
-        self.links: tuple[Link, ...] = ()
+        self.links: tuple[ReaderLink, ...] = ()
         self.answered_count = 0  # statements that readers have run
         self._machine = machine
         self._core = core
@@ -107,7 +107,7 @@ class Fleet:
         self._young_deaths = 0
         self._start_from = 0.0
 
-    def ready(self) -> list[Link]:
+    def ready(self) -> list[ReaderLink]:
         """The readers that take new transactions."""
         now = self._clock()
         return [link for link in self.links if link.is_ready(now)]
@@ -184,7 +184,7 @@ class Fleet:
                 then(replies)
 
         for link in links:
-            link.calls[call] = Call(take, now + INFORMATION_SECONDS)
+            link.calls[call] = ReaderCall(take, now + INFORMATION_SECONDS)
             link.send(messages.Asked(call, encode_requests([request])))
             if link not in self.links or not link.is_heard(now):
                 self._end_calls(link, inf)
@@ -192,7 +192,7 @@ class Fleet:
             then(replies)
 
     @staticmethod
-    def _end_calls(link: Link, now: float) -> None:
+    def _end_calls(link: ReaderLink, now: float) -> None:
         for number, call in link.calls.copy().items():
             if call.deadline <= now and link.calls.pop(number, None) is not None:
                 call.then(None)
@@ -293,7 +293,7 @@ class Fleet:
             self._start(now)
 
     def _start(self, now: float) -> None:
-        link = Link(next(self._numbers), started_at=now, heard_at=now)
+        link = ReaderLink(next(self._numbers), started_at=now, heard_at=now)
         with self._lock:
             if self._launcher is not None:
                 self._board = self._board or self._launcher.new_board()
@@ -301,7 +301,7 @@ class Fleet:
                 link.process = self._launcher.start(self._board, receive, ended)
                 self.links += (link,)
 
-    def _remove(self, link: Link) -> bool:
+    def _remove(self, link: ReaderLink) -> bool:
         """End a reader. Returns False if it was removed before."""
         with self._lock:
             if link not in self.links:
@@ -312,7 +312,7 @@ class Fleet:
         self._count_memory()
         return True
 
-    def _lose(self, link: Link) -> None:
+    def _lose(self, link: ReaderLink) -> None:
         if self._remove(link):
             now = self._clock()
             is_young = link.heard_at - link.started_at < YOUNG_SECONDS
@@ -324,7 +324,7 @@ class Fleet:
 
     # ----------------------------------------------------------------- messages
 
-    def _receive(self, link: Link, data: bytes) -> None:
+    def _receive(self, link: ReaderLink, data: bytes) -> None:
         message = messages.decode_for_server(data)
         if isinstance(message, messages.IndexWanted):
             self._find_read_index(link)
@@ -350,7 +350,7 @@ class Fleet:
         with suppress(CorruptionError):  # this begins the block's repair
             self._snapshots.blocks.base.read(name)
 
-    def _find_read_index(self, link: Link) -> None:
+    def _find_read_index(self, link: ReaderLink) -> None:
         """Answer a reader's question by a linearizable read of the server's own."""
         self.post(())  # which renews the lease of the only voter
         now, system = self._clock(), self._machine.replica.databases.system
@@ -366,7 +366,7 @@ class Fleet:
         )
         self._machine.reading.submit([context])
 
-    def _on_report(self, link: Link, report: messages.Report) -> None:
+    def _on_report(self, link: ReaderLink, report: messages.Report) -> None:
         now, before = self._clock(), link.report
         was_ready, link.heard_at, link.report = link.is_ready(now), now, report
         self._executor.query_log.merge(report.read_seconds, report.totals)
@@ -380,7 +380,7 @@ class Fleet:
             self._want_views([])
             self._announce()
 
-    def _send_entries(self, link: Link, after: int, found: EntriesFound) -> None:
+    def _send_entries(self, link: ReaderLink, after: int, found: EntriesFound) -> None:
         """Answer in the server loop, whose present step may have committed these entries."""
         self.post(())
         entries = None if found.entries is None else list(found.entries)

@@ -48,7 +48,7 @@ class _AbsentIndex(Index):
 
 
 @dataclass(frozen=True, slots=True)
-class _Graph:
+class _IndexedGraph:
     stored: StoredRoot
 
     def open(self, lend: Lender | None = None) -> Root:
@@ -63,7 +63,7 @@ class WithoutHeapIndexes(StoredRoots):
 
     def __getitem__(self, number: int) -> StoredRoot:
         stored = self._graphs[number]
-        return stored if number in (UPLOAD, ARRIVAL) else _Graph(stored)
+        return stored if number in (UPLOAD, ARRIVAL) else _IndexedGraph(stored)
 
     def __iter__(self) -> Iterator[int]:
         return iter(self._graphs)

@@ -11,7 +11,7 @@ from rayft.actors.database.readers.messages import Parts, Report, ToReader, enco
 from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.replies import Reply
 
-__all__ = ["Call", "Link", "ReaderLauncher", "ReaderProcess"]
+__all__ = ["ReaderCall", "ReaderLauncher", "ReaderLink", "ReaderProcess"]
 
 # A reader whose last report is older than this gets no further reads.
 SILENT_SECONDS = 2.0
@@ -40,7 +40,7 @@ class ReaderLauncher(Protocol):
 
 
 @dataclass(slots=True, eq=False)
-class Call:
+class ReaderCall:
     """A request that a reader has not answered yet. ``then`` gets None if it does not in time."""
 
     then: Callable[[Reply | None], None]
@@ -48,7 +48,7 @@ class Call:
 
 
 @dataclass(slots=True, eq=False)
-class Link:
+class ReaderLink:
     """A reader that is starting or running."""
 
     number: int  # from 1, in the order of their starts
@@ -60,7 +60,7 @@ class Link:
     )
     leaving_sweeps: int = 0  # consecutive sweeps in which the reader was not wanted
     allowed_bytes: int = 0
-    calls: dict[int, Call] = field(default_factory=dict)
+    calls: dict[int, ReaderCall] = field(default_factory=dict)
 
     def send(self, message: ToReader) -> None:
         self.process.send(encode(message))

@@ -18,11 +18,11 @@ from math import inf
 from typing import Any, NoReturn, Protocol
 
 from rayft.actors.base import formats, limits
-from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.actors.database.execution import running_transactions
 from rayft.actors.database.execution.backup import Backups
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext, is_own_key
-from rayft.actors.database.execution.database import Database, Databases, View
+from rayft.actors.database.execution.database import Databases, ServerDatabase, View
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
@@ -144,7 +144,7 @@ class Reader(Keeper):
         self._held_due = inf  # when to look for transactions whose states the leader must keep
         self._executor_index = -1  # as of which the executor has the users and functions
         self._functions: Mapping[str, bytes] | None = None
-        self._directory: Directory | None = None
+        self._directory: DatabaseDirectory | None = None
         # The ids of the databases of earlier checkpoints that were in use at the last collection.
         self._old_ids: set[int] = set()
         self._collected = self.follower.replica.databases
@@ -450,11 +450,11 @@ class Reader(Keeper):
         memory.sweep(self.follower.replica.applied_index)
 
 
-def _belongs(database: Database, databases: Databases) -> bool:
+def _belongs(database: ServerDatabase, databases: Databases) -> bool:
     return database in (databases.system, databases.get(database.record.number))
 
 
-def _follow_directory(database: Database, databases: Databases) -> None:
+def _follow_directory(database: ServerDatabase, databases: Databases) -> None:
     """Give a database of an earlier checkpoint its present record, or mark it as dropped."""
     if database.record is not databases.system.record and not _belongs(database, databases):
         record = databases.directory.numbered(database.record.number)

@@ -31,7 +31,13 @@ from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.dial import dial
-from rayft.actors.database.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
+from rayft.actors.database.rpc.frames import (
+    CallerKind,
+    FrameKind,
+    FrameReader,
+    Greeting,
+    encode_frame,
+)
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.ray_registry import ray_token
 from rayft.actors.platform.pickled_names import BETWEEN_SERVERS
@@ -94,12 +100,12 @@ class _Method:
     actor: RemoteActor
     name: str
 
-    def remote(self, *arguments: Any) -> Call:
+    def remote(self, *arguments: Any) -> BridgedCall:
         message = pickle.dumps((self.actor.key, self.name, arguments))
-        return Call(_line_to(self.actor.endpoint).call(message))
+        return BridgedCall(_line_to(self.actor.endpoint).call(message))
 
 
-class Call:
+class BridgedCall:
     """The result of a bridged call, which can be awaited like a Ray object reference."""
 
     __slots__ = ("_future",)
@@ -145,7 +151,7 @@ class _Line:
         return future
 
     def _run(self) -> None:
-        greeting = Greeting.new(Caller.BRIDGE, 0)
+        greeting = Greeting.new(CallerKind.BRIDGE, 0)
         connection = dial([self._endpoint], bridge_secret(), greeting)
         if connection is not None:
             with self._lock:
@@ -287,7 +293,7 @@ class Switchboard:
         return [Introduction.of(None, described), *others]
 
 
-class _Loader(pickle.Unpickler):
+class _PlainUnpickler(pickle.Unpickler):
     """An unpickler that accepts only plain values and introductions, so that no code runs."""
 
     def find_class(self, module: str, name: str) -> Any:
@@ -302,6 +308,6 @@ class _Loader(pickle.Unpickler):
 def _load(message: bytes) -> Any:
     """Unpickle a bridged call or answer. Raises ``ValueError`` if it cannot be read."""
     try:
-        return _Loader(io.BytesIO(message)).load()
+        return _PlainUnpickler(io.BytesIO(message)).load()
     except Exception as error:  # pickle has no common one
         raise ValueError(f"a call between Ray clusters cannot be read: {error}") from error

@@ -37,8 +37,8 @@ from rayft.actors.database.rpc.frames import (
     CONFIRMATION_BYTES,
     GREETING_BYTES,
     SECRET_BYTES,
-    Caller,
-    Frame,
+    CallerKind,
+    ChannelFrame,
     FrameKind,
     FrameReader,
     Greeting,
@@ -49,7 +49,7 @@ from rayft.actors.database.rpc.message_order import Unacknowledged
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply, lost_replies
 
-__all__ = ["Channels", "Mailbox", "frame_cutter"]
+__all__ = ["Channels", "MessageReceiver", "frame_cutter"]
 
 
 LOOPBACK = "127.0.0.1"
@@ -73,7 +73,7 @@ Bridge = tuple[Callable[[Connection], None], bytes]
 _UNREADABLE = "a channel carries what cannot be read"
 
 
-class Mailbox(Protocol):
+class MessageReceiver(Protocol):
     """The receiver of a server's messages, whether they came by a channel or by Ray."""
 
     def deliver(self, data: bytes) -> None:
@@ -92,7 +92,7 @@ class Mailbox(Protocol):
 class _GatewayChannel:
     """A server's channel to one gateway, which keeps replies until they are acknowledged."""
 
-    def __init__(self, key: int, connection: Connection, mailbox: Mailbox) -> None:
+    def __init__(self, key: int, connection: Connection, mailbox: MessageReceiver) -> None:
         self._key = key
         self.connection = connection
         self._mailbox = mailbox
@@ -147,7 +147,7 @@ class Channels:
     def __init__(
         self,
         server_id: int,
-        mailbox: Mailbox,
+        mailbox: MessageReceiver,
         poller: Poller,
         resend: Callable[[int, Sequence[Reply]], None],
         *,
@@ -214,7 +214,7 @@ class Channels:
     def _keep_connected(self, peer: int, endpoints: Sequence[str], secret: bytes) -> None:
         failures = 0
         while self._wanted.get(peer) == secret:
-            connection = dial(endpoints, secret, Greeting.new(Caller.SERVER, self._server_id))
+            connection = dial(endpoints, secret, Greeting.new(CallerKind.SERVER, self._server_id))
             if connection is None:
                 time.sleep(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
                 failures += 1
@@ -339,11 +339,11 @@ class Channels:
             with self._lock:
                 if stranger in self._strangers:
                     self._strangers.remove(stranger)
-        if greeting.caller is Caller.SERVER:
+        if greeting.caller is CallerKind.SERVER:
             self._poller.add(connection, frame_cutter(self._take_from_server), connection.release)
-        elif greeting.caller is Caller.READER:
+        elif greeting.caller is CallerKind.READER:
             self._serve_reader(greeting.sender, connection)
-        elif self._switchboard is not None and greeting.caller is Caller.BRIDGE:
+        elif self._switchboard is not None and greeting.caller is CallerKind.BRIDGE:
             try:
                 self._switchboard[0](connection)
             except ValueError as error:
@@ -362,7 +362,7 @@ class Channels:
     def _identify(self, connection: Connection) -> Greeting:
         greeting = Greeting.decode(connection.receive_exactly(GREETING_BYTES))
         secret = self.secret
-        if greeting.caller is Caller.BRIDGE:
+        if greeting.caller is CallerKind.BRIDGE:
             if self._switchboard is None:
                 raise HandshakeError("calls from other Ray clusters are not taken yet")
             secret = self._switchboard[1]
@@ -371,7 +371,7 @@ class Channels:
         greeting.check(secret, answer, connection.receive_exactly(CONFIRMATION_BYTES))
         return greeting
 
-    def _take_from_server(self, frame: Frame) -> None:
+    def _take_from_server(self, frame: ChannelFrame) -> None:
         if frame.kind == FrameKind.PEER:
             self._mailbox.deliver(frame.message)
 
@@ -382,7 +382,7 @@ class Channels:
         if earlier is not None:
             earlier.connection.close()
 
-        def take(frame: Frame) -> None:
+        def take(frame: ChannelFrame) -> None:
             channel.heard(frame.acknowledged)
             if frame.kind == FrameKind.REQUESTS:
                 self._mailbox.submit(key, frame.message, greeting.stream, frame.number)
@@ -399,7 +399,7 @@ class Channels:
         self._poller.add(connection, frame_cutter(take), ended)
 
 
-def frame_cutter(take: Callable[[Frame], None]) -> Callable[[bytes], bool]:
+def frame_cutter(take: Callable[[ChannelFrame], None]) -> Callable[[bytes], bool]:
     """A function that passes a stream's frames to ``take``, and returns False if one is garbage."""
     reader = FrameReader()
 

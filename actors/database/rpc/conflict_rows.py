@@ -12,7 +12,7 @@ from rayft.bolt.hydration import packer_for
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.records import decode_parameters
 from rayft.graph.branches.conflicts import COLUMNS, Describer, Reason
-from rayft.graph.branches.merge import Merge
+from rayft.graph.branches.merge import BranchMerge
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.property_types import shown_value
 
@@ -23,7 +23,7 @@ _ROWS_BYTES_MAX: Final = 16 * 2**20
 _CONFLICTS_IN_ERROR: Final = 10
 
 
-def _rows(planned: Merge, sees_schema: bool) -> Iterator[dict[str, Any]]:
+def _rows(planned: BranchMerge, sees_schema: bool) -> Iterator[dict[str, Any]]:
     describer = Describer(planned.visible.views)
     for conflict in planned.conflicts:
         planned.check()
@@ -34,7 +34,7 @@ def _rows(planned: Merge, sees_schema: bool) -> Iterator[dict[str, Any]]:
             yield row | {"name": None}
 
 
-def encode_rows(planned: Merge, sees_schema: bool) -> list[bytes]:
+def encode_rows(planned: BranchMerge, sees_schema: bool) -> list[bytes]:
     """The rows for a reply, each a packed map."""
     encoded, size = [], 0
     for packed in map(packer_for(HANDLE_DIALECT).pack, _rows(planned, sees_schema)):
@@ -49,7 +49,7 @@ def decode_row(encoded: bytes) -> list[Any]:
     return list(map(decode_parameters(encoded, HANDLE_DIALECT, RESULTS).get, COLUMNS))
 
 
-def conflict_error(branch: str, planned: Merge, sees_schema: bool) -> GraphError:
+def conflict_error(branch: str, planned: BranchMerge, sees_schema: bool) -> GraphError:
     """The error of a merge that has conflicts, which names the first ones."""
     lines = "\n".join(map(_line, islice(_rows(planned, sees_schema), _CONFLICTS_IN_ERROR)))
     remedy = "Make the two sides agree, or add ON CONFLICT KEEP BRANCH or ON CONFLICT KEEP PARENT"

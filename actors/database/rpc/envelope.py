@@ -31,7 +31,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from rayft.actors.base import formats
 
-__all__ = ["Sender", "lost_directory_text"]
+__all__ = ["EnvelopeSealer", "lost_directory_text"]
 
 VERSION = 3
 _HEAD = struct.Struct("<BHIQ16s8sH")
@@ -52,7 +52,7 @@ def lost_directory_text(server_id: int) -> str:
     )
 
 
-class Sender:
+class EnvelopeSealer:
     """The envelope of one server: seals its own messages and opens those of its peers.
 
     Args:

@@ -31,8 +31,8 @@ __all__ = [
     "FRAME_BYTES_MAX",
     "GREETING_BYTES",
     "SECRET_BYTES",
-    "Caller",
-    "Frame",
+    "CallerKind",
+    "ChannelFrame",
     "FrameKind",
     "FrameReader",
     "Greeting",
@@ -59,7 +59,7 @@ class HandshakeError(Exception):
     """The peer is not an actor of this cluster."""
 
 
-class Caller(IntEnum):
+class CallerKind(IntEnum):
     """The kind of actor that opens a channel."""
 
     SERVER = 1
@@ -84,13 +84,13 @@ class FrameKind(IntEnum):
 class Greeting:
     """The first thing that is sent on a channel."""
 
-    caller: Caller
+    caller: CallerKind
     sender: int  # a server's id, a gateway's key
     stream: int  # a gateway's; see ``message_order.Sender``
     nonce: bytes
 
     @staticmethod
-    def new(caller: Caller, sender: int, stream: int = 0) -> Greeting:
+    def new(caller: CallerKind, sender: int, stream: int = 0) -> Greeting:
         return Greeting(caller, sender, stream, secrets.token_bytes(_NONCE_BYTES))
 
     def encode(self) -> bytes:
@@ -100,9 +100,9 @@ class Greeting:
     def decode(data: bytes) -> Greeting:
         """Decode a greeting. Raises ``HandshakeError`` if it is not one."""
         magic, caller, sender, stream, nonce = _GREETING.unpack(data)
-        if magic != _MAGIC or caller not in set(Caller):
+        if magic != _MAGIC or caller not in set(CallerKind):
             raise HandshakeError("this is no greeting of an actor")
-        return Greeting(Caller(caller), sender, stream, nonce)
+        return Greeting(CallerKind(caller), sender, stream, nonce)
 
     def answer(self, secret: bytes) -> bytes:
         """Make the listener's answer to this greeting: a nonce and its proof of the secret."""
@@ -130,7 +130,7 @@ class Greeting:
 
 
 @dataclass(slots=True)
-class Frame:
+class ChannelFrame:
     """A message with the numbers that keep its order."""
 
     kind: int
@@ -149,15 +149,15 @@ class FrameReader:
     def __init__(self) -> None:
         self._data = bytearray()
 
-    def feed(self, data: bytes) -> Iterable[Frame]:
+    def feed(self, data: bytes) -> Iterable[ChannelFrame]:
         """Take received bytes, and return the complete frames. Raises ``ValueError`` on garbage."""
         if not self._data and len(data) >= _HEAD.size:  # nearly always it is just one
             length, kind, number, acknowledged = _HEAD.unpack_from(data)
             if len(data) == 4 + length:
-                return (Frame(kind, number, acknowledged, data[_HEAD.size :]),)
+                return (ChannelFrame(kind, number, acknowledged, data[_HEAD.size :]),)
         return self._cut(data)
 
-    def _cut(self, data: bytes) -> Iterator[Frame]:
+    def _cut(self, data: bytes) -> Iterator[ChannelFrame]:
         buffer = self._data
         buffer += data
         offset = 0
@@ -171,6 +171,6 @@ class FrameReader:
                     break
                 message = bytes(memoryview(buffer)[offset + _HEAD.size : end])
                 offset = end
-                yield Frame(kind, number, acknowledged, message)
+                yield ChannelFrame(kind, number, acknowledged, message)
         finally:
             del buffer[:offset]

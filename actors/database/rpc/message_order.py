@@ -5,9 +5,9 @@ channel opened may arrive after later messages. Order matters: a gateway may can
 work and then send the next client's request under the same number, and these must not be swapped. A
 write on a broken channel must be neither duplicated nor lost.
 
-The gateway therefore numbers its messages (``Sender``) and keeps them until the server acknowledges
-them. When the transport changes, it resends them on the new one. The server (``Receiver``) drops
-duplicates, and holds early messages back until their predecessors arrive.
+The gateway therefore numbers its messages (``OrderedSender``) and keeps them until the server
+acknowledges them. When the transport changes, it resends them on the new one. The server
+(``Receiver``) drops duplicates, and holds early messages back until their predecessors arrive.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
-__all__ = ["KEPT_BYTES_MAX", "MISSING_SECONDS_MAX", "Receiver", "Sender", "Unacknowledged"]
+__all__ = ["KEPT_BYTES_MAX", "MISSING_SECONDS_MAX", "OrderedSender", "Receiver", "Unacknowledged"]
 
 # Limits of the resend buffer for Ray calls, which are not acknowledged and may still be in flight
 # when a channel opens. The receiver waits for messages that are no longer in the buffer.
@@ -60,7 +60,7 @@ class Unacknowledged(Generic[T]):
         return [(number, message) for number, message, _ in self._messages]
 
 
-class Sender:
+class OrderedSender:
     """Numbers and sends a gateway's messages to one server, and resends them if needed.
 
     Args:

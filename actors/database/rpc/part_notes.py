@@ -39,11 +39,11 @@ class Address(NamedTuple):
 HERE = Address(OWN, OWN)  # the process itself
 
 
-class _Body(Struct, array_like=True, frozen=True):
+class _NoteBody(Struct, array_like=True, frozen=True):
     read: int  # a random number for one run of a statement
 
 
-class Hold(_Body, tag=1, frozen=True):
+class Hold(_NoteBody, tag=1, frozen=True):
     """Keep the state of a database as of a log index, and answer. It is repeated while parts run.
 
     With index 0, keep all its states for a moment, since one of them is about to be asked for.
@@ -60,7 +60,7 @@ class Hold(_Body, tag=1, frozen=True):
     is_near: bool = False  # this is the coordinator's server
 
 
-class Holding(_Body, tag=2, frozen=True):
+class Holding(_NoteBody, tag=2, frozen=True):
     """The answer to ``hold``."""
 
     hold: Hold
@@ -69,17 +69,17 @@ class Holding(_Body, tag=2, frozen=True):
     running: list[int]  # the parts that it has and has not answered
 
 
-class RunPart(_Body, tag=3, frozen=True):
+class RunPart(_NoteBody, tag=3, frozen=True):
     number: int
     task: bytes  # see ``graph/remote_parts.py``
 
 
-class PartDone(_Body, tag=4, frozen=True):
+class PartDone(_NoteBody, tag=4, frozen=True):
     number: int
     outcome: bytes  # empty if the coordinator has to run the part itself
 
 
-class Release(_Body, tag=5, frozen=True):
+class Release(_NoteBody, tag=5, frozen=True):
     """Stop the parts of a read, and drop its state."""
 
 

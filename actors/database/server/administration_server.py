@@ -28,7 +28,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from rayft.actors.base import formats
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import ServerNote
@@ -111,7 +111,7 @@ class PeerMet:
 
     server_id: int
     incarnation: int
-    place: Place = field(default_factory=Place)
+    place: ServerLocation = field(default_factory=ServerLocation)
     peers: tuple[tuple[int, str], ...] = ()
     format: int = formats.NEWEST
     version: str = ""
@@ -184,7 +184,7 @@ class Administrator:
         core: RaftCore,
         reply: Callable[[int, Reply], None],
         *,
-        place: Place = Place(),  # noqa: B008  # immutable
+        place: ServerLocation = ServerLocation(),  # noqa: B008  # immutable
         incarnation: int = 0,
         silent_ms: int = 1000,
         unhealthy: Callable[[], Mapping[int, Sequence[ServerNote]]] = dict,
@@ -334,7 +334,7 @@ class Administrator:
             self._send(server_id, KindWanted(added.witness))
             return None
         self.wanted.pop(server_id, None)
-        return replace(added, address=Place(added.address, known.place.directory).text())
+        return replace(added, address=ServerLocation(added.address, known.place.directory).text())
 
     def _is_settled(self) -> bool:
         """Whether an entry of this leader's own term is committed, and the membership with it."""
@@ -480,8 +480,8 @@ class Administrator:
             known = self.met.get(member.server_id)
             if known is None or not known.alive or not known.place.directory:
                 continue
-            recorded = Place.of(member.address)
-            place = Place(known.place.address or recorded.address, known.place.directory)
+            recorded = ServerLocation.of(member.address)
+            place = ServerLocation(known.place.address or recorded.address, known.place.directory)
             # A directory other than the recorded one is not the member's; the envelope refuses it.
             if recorded == place or recorded.directory not in ("", place.directory):
                 continue

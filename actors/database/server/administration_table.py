@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
 from rayft.actors.database.statements.administration import SERVER_COLUMNS
 from rayft.actors.raft.core import RaftCore
@@ -40,7 +40,7 @@ _NOTE_COLUMN = SERVER_COLUMNS.index("note")
 class PeerRecord:
     """This server's record of a peer that has introduced itself."""
 
-    place: Place = field(default_factory=Place)
+    place: ServerLocation = field(default_factory=ServerLocation)
     alive: bool = False  # its process had not ended when we last heard of it
     bolt_address: str = ""
     gateways: set[int] = field(default_factory=set)  # keys of those that run at that address
@@ -81,7 +81,7 @@ def server_rows(
         else:
             seen = progress.get(member.server_id)
             numbers = _follower(seen, status.last_index, silent_ms, now_ms)
-        address = Place.of(member.address).address or known.place.address
+        address = ServerLocation.of(member.address).address or known.place.address
         texts = _member_notes(member, progress.get(member.server_id))
         if member.witness and member.server_id == core.server_id:
             texts.append("brings another server up to date, which will then lead")

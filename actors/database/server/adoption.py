@@ -14,10 +14,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
-from rayft.actors.database.execution.database import Database, Databases
+from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.storage.block_directory import BlockDirectory
-from rayft.actors.database.storage.checkpoint_writer import Written
+from rayft.actors.database.storage.checkpoint_writer import WrittenCheckpoint
 from rayft.actors.database.storage.roots import ChangedRoots, Roots
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError
@@ -31,7 +31,7 @@ STEP_SECONDS = 0.02
 
 
 class _Reopened(NamedTuple):
-    database: Database
+    database: ServerDatabase
     written: Root
     opened: Root
 
@@ -50,7 +50,7 @@ class Adoption:
         self._blocks = blocks
         self._submit = submit
         self._clock = clock
-        self._to_reopen: list[Database] = []
+        self._to_reopen: list[ServerDatabase] = []
 
     def choose_reopened(self) -> None:
         """Choose the graphs that the next checkpoint reopens. Call this between checkpoints."""
@@ -59,7 +59,7 @@ class Adoption:
                 database.set_changed()
                 self._to_reopen.append(database)
 
-    def reopen(self, roots: Roots, written: Written) -> list[_Reopened]:
+    def reopen(self, roots: Roots, written: WrittenCheckpoint) -> list[_Reopened]:
         """Open the chosen graphs from a checkpoint, in the thread that has written it."""
         assert isinstance(roots, ChangedRoots)
         chosen, self._to_reopen, found = self._to_reopen, [], []
@@ -71,7 +71,9 @@ class Adoption:
                     found.append(_Reopened(database, root, opened))
         return found
 
-    def begin(self, roots: Roots, written: Written, reopened: list[_Reopened], done: Task) -> None:
+    def begin(
+        self, roots: Roots, written: WrittenCheckpoint, reopened: list[_Reopened], done: Task
+    ) -> None:
         """Have the databases adopt the checkpoint that was written of ``roots``; call ``done``."""
         assert isinstance(roots, ChangedRoots)
         self._databases.set_saved(roots, written.graphs)
@@ -91,7 +93,7 @@ class Adoption:
         for file in self._blocks.base.files.values():
             file.release_pages()
 
-    def _step(self, waiting: list[Database], done: Task) -> None:
+    def _step(self, waiting: list[ServerDatabase], done: Task) -> None:
         until, base = self._clock() + STEP_SECONDS, self._blocks.base
         while waiting:
             database = waiting.pop()

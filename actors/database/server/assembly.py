@@ -3,8 +3,8 @@
 ``Assembly`` opens a data directory and builds everything between the disk and the network: log,
 snapshots, core, state machine, queries, and the loop in their middle. It knows no Ray, starts no
 thread of its own and reads no clock: time, randomness, threads and the way to others are handed in
-as ``Surroundings`` and ``Links``. ``ServerActor`` hands in the real ones; the simulator hands in
-its own and so runs the very same code.
+as ``ServerEnvironment`` and ``ServerLinks``. ``ServerActor`` hands in the real ones; the simulator
+hands in its own and so runs the very same code.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any, NoReturn, Protocol
 
 from rayft.actors.base import formats, limits
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Diverged, Restart
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
@@ -33,7 +33,7 @@ from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.readers.link import ReaderLauncher
 from rayft.actors.database.rpc.codec import decode_requests
-from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import Connected, ImageWanted, SendNote
 from rayft.actors.database.rpc.repair_messages import DamageReport
 from rayft.actors.database.rpc.replies import Reply
@@ -62,7 +62,7 @@ from rayft.actors.database.state_machine.without_graph.quarantine import (
 )
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine, WitnessReplica
 from rayft.actors.database.storage.damage import DamageError, Keeper
-from rayft.actors.database.storage.data_directory import Identity
+from rayft.actors.database.storage.data_directory import ServerIdentity
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.database.storage.wal import WriteAheadLog
@@ -75,17 +75,17 @@ from rayft.actors.raft.ready import Restored, Role, SnapshotMark
 from rayft.graph.engine import Engine
 from rayft.graph.values.temporal.values import date_time_of
 
-__all__ = ["Assembly", "Directory", "Links", "Surroundings"]
+__all__ = ["Assembly", "OpenDataDirectory", "ServerEnvironment", "ServerLinks"]
 
 
-class Directory(Protocol):
+class OpenDataDirectory(Protocol):
     """The interface of an open data directory (``data_directory.DataDirectory``)."""
 
     @property
     def disk(self) -> Disk: ...
 
     @property
-    def identity(self) -> Identity: ...
+    def identity(self) -> ServerIdentity: ...
 
     def join(self, cluster_id: str) -> None: ...
 
@@ -94,7 +94,7 @@ class Directory(Protocol):
     def set_witness(self, witness: bool) -> None: ...
 
 
-class Links(Protocol):
+class ServerLinks(Protocol):
     """Sends to other servers and to gateways without blocking, as ``transport.Transport`` does."""
 
     def send(self, peer: int, data: bytes) -> None: ...
@@ -110,7 +110,7 @@ class Links(Protocol):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Surroundings(Runtime):
+class ServerEnvironment(Runtime):
     """The effects that a server needs besides disk and network: clocks, threads, callbacks.
 
     ``fail`` ends the process, and does not return where there is a process to end. The server loop
@@ -148,10 +148,10 @@ class Assembly(Keeper):
     def __init__(
         self,
         settings: ServerSettings,
-        directory: Directory,
-        links: Links,
+        directory: OpenDataDirectory,
+        links: ServerLinks,
         mailbox: Mailbox,
-        surroundings: Surroundings,
+        surroundings: ServerEnvironment,
         inform: Callable[[Request], Reply],
     ) -> None:
         self.settings = settings
@@ -458,9 +458,9 @@ class Assembly(Keeper):
             return QuarantinedMachine
         return WitnessMachine if self.is_witness else StateMachine
 
-    def _build_loop(self, identity: Identity, unarchived: RaftLog | None) -> None:
+    def _build_loop(self, identity: ServerIdentity, unarchived: RaftLog | None) -> None:
         settings = self.settings
-        self.sender = Sender(
+        self.sender = EnvelopeSealer(
             settings.server_id,
             identity.incarnation,
             identity.cluster_id,
@@ -473,7 +473,7 @@ class Assembly(Keeper):
         self.administrator = Administrator(
             self.core,
             lambda gateway, reply: self._links.reply(gateway, [reply]),
-            place=Place(settings.address, identity.directory),
+            place=ServerLocation(settings.address, identity.directory),
             incarnation=identity.incarnation,
             silent_ms=settings.election_timeout_max_ms,
             unhealthy=lambda: self.machine.unhealthy(),

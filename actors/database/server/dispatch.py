@@ -36,11 +36,11 @@ from rayft.actors.database.databases.directory import (
 from rayft.actors.database.execution import running_transactions
 from rayft.actors.database.execution.backup import Backups
 from rayft.actors.database.execution.context import UNBOUND, RequestContext
-from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.failures import failure, write_in_read_mode
 from rayft.actors.database.execution.request_rules import accept, proceed
 from rayft.actors.database.past.space import limit_of, used_bytes
-from rayft.actors.database.past.states import State
+from rayft.actors.database.past.states import PastState
 from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.readers.moving import adopt
 from rayft.actors.database.rpc import requests
@@ -201,7 +201,7 @@ class Dispatcher:
     def _begin_in_past(self, context: RequestContext, view: View) -> None:
         """Begin a transaction on the past state that its request names, in any thread."""
 
-        def begin(state: State) -> None:
+        def begin(state: PastState) -> None:
             assert context.transaction is not None, "it was opened"
             context.transaction.present = view.root
             # The index becomes the client's bookmark, which must not go back.
@@ -209,7 +209,7 @@ class Dispatcher:
 
         self._with_past(context, begin)
 
-    def _with_past(self, context: RequestContext, then: Callable[[State], None]) -> None:
+    def _with_past(self, context: RequestContext, then: Callable[[PastState], None]) -> None:
         """Have the state machine's thread call ``then`` with the state that a request names."""
         assert context.position is not None, "it names one"
         request = self._machine.commands.past_states.request
@@ -327,7 +327,7 @@ class Dispatcher:
             place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
             self._backups.begin(context, place, replica.format)
 
-        def begin_in_past(state: State) -> None:
+        def begin_in_past(state: PastState) -> None:
             place = LogPlace(max(state.last_index, 0), replica.applied_term, replica.cluster_id)
             self._backups.begin(context, place, replica.format, state.root)
 
@@ -398,7 +398,7 @@ class Dispatcher:
     def _show_past(self, context: RequestContext) -> None:
         request, machine = context.request_as(requests.ShowPast), self._machine
 
-        def row(database: Database) -> list[Any]:
+        def row(database: ServerDatabase) -> list[Any]:
             record, past, *_ = window = machine.commands.past_states.window(database)
             sizes = used_bytes(past), limit_of(record, past)
             return [record.name, record.past_seconds, window.oldest_ms, *sizes]
@@ -535,7 +535,7 @@ def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
     return context.reply(Status.DONE, index, _PACKER.pack(value))
 
 
-def _own_bytes(branch: Database | None) -> int:
+def _own_bytes(branch: ServerDatabase | None) -> int:
     """The bytes of the chunks that a branch shares with nobody. A closed one has none."""
     if branch is None or branch.base is None or not branch.is_open:
         return 0

@@ -2,8 +2,8 @@
 
 ``advance`` takes the events of the mailbox: messages of peers, ticks, proposals, reads, completions
 of the disk and of the state machine. It steps the core, and hands what comes out to three ports:
-``Log`` (the disk), ``Machine`` (the state machine) and ``Network``. It touches no thread, clock or
-socket, so a simulator can drive the very same code.
+``Log`` (the disk), ``Machine`` (the state machine) and ``PeerNetwork``. It touches no thread, clock
+or socket, so a simulator can drive the very same code.
 
 Only this module implements the contract of a Ready (``raft/ready.py``): state to persist goes to
 the log first, and the messages that depend on it wait in ``_held`` until it is durable.
@@ -40,7 +40,7 @@ from rayft.actors.database.server.administration_server import (
     PeerRefused,
 )
 from rayft.actors.database.state_machine.committed_entries import EntriesAsked, find_entries
-from rayft.actors.database.state_machine.events import FIRST_TOKEN, Proposal, ReadRequest
+from rayft.actors.database.state_machine.events import FIRST_TOKEN, ReadRequest, WriteProposal
 from rayft.actors.raft import codec
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.log import RaftLog
@@ -74,7 +74,7 @@ from rayft.actors.raft.ready import (
     SoftState,
 )
 
-__all__ = ["FromPeer", "Log", "Machine", "Network", "RaftServer"]
+__all__ = ["FromPeer", "Log", "Machine", "PeerNetwork", "RaftServer"]
 
 # The least interval between two notices to a removed server that goes on sending.
 DISMISSAL_MS = 1_000
@@ -105,7 +105,7 @@ _OtherEvent = (
     | EntriesAsked
     | AdministratorEvent
 )
-Event = FromPeer | Persisted | Applied | Proposal | ReadRequest | _OtherEvent
+Event = FromPeer | Persisted | Applied | WriteProposal | ReadRequest | _OtherEvent
 
 
 class Log(Protocol):
@@ -157,7 +157,7 @@ class Machine(Protocol):
         """Handle a message from another server that is not part of Raft."""
 
 
-class Network(Protocol):
+class PeerNetwork(Protocol):
     """The server loop's interface for sending to other servers. Messages may be lost."""
 
     def send(self, peer: int, data: bytes) -> None: ...
@@ -182,8 +182,8 @@ class RaftServer:
         core: RaftCore,
         log: Log,
         machine: Machine,
-        network: Network,
-        sender: envelope.Sender,
+        network: PeerNetwork,
+        sender: envelope.EnvelopeSealer,
         *,
         administrator: Administrator,
         unarchived: RaftLog | None = None,
@@ -262,7 +262,7 @@ class RaftServer:
             self._persisted(event)
         elif isinstance(event, Applied):
             self.core.step(event)
-        elif isinstance(event, Proposal):
+        elif isinstance(event, WriteProposal):
             self._propose(event)
         elif isinstance(event, ReadRequest):
             self.core.step(ReadIndex(event.token))
@@ -346,7 +346,7 @@ class RaftServer:
             note = replace(note, term=self.core.term & TERM_MASK)
         self._network.send(peer, self._sender.seal([encode_note(note)]))
 
-    def _propose(self, proposal: Proposal) -> None:
+    def _propose(self, proposal: WriteProposal) -> None:
         if proposal.generation == self._refused_generation:
             return  # the reported refusal also covers the later proposals of its generation
         if self.core.role is not Role.LEADER or self.core.term != proposal.term:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.databases.standby_reports import active_reports, storage_items
 from rayft.actors.database.execution.state_parts import PARTS, pending_bytes
@@ -75,7 +75,7 @@ def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str
         "refused_by": dict(refused_by),
         "wanted": dict(assembly.administrator.wanted),
         "members": [
-            (m.server_id, m.role.name, Place.of(m.address).address)
+            (m.server_id, m.role.name, ServerLocation.of(m.address).address)
             for m in status.membership.members
         ],
         "dropped": status.dropped,

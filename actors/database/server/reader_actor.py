@@ -31,7 +31,13 @@ from rayft.actors.database.rpc.channels import Channels, frame_cutter
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.dial import dial
-from rayft.actors.database.rpc.frames import Caller, Frame, FrameKind, Greeting, encode_frame
+from rayft.actors.database.rpc.frames import (
+    CallerKind,
+    ChannelFrame,
+    FrameKind,
+    Greeting,
+    encode_frame,
+)
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.server.mailbox import Mailbox, RunStep
@@ -98,14 +104,14 @@ class ReaderActor:
         with suppress(OSError):
             os.nice(NICENESS)  # the threads that begin here inherit it
         endpoints, secret, number = channel
-        connection = dial(endpoints, secret, Greeting.new(Caller.READER, number))
+        connection = dial(endpoints, secret, Greeting.new(CallerKind.READER, number))
         if connection is None:
             raise RayftError("the reader cannot connect to its server")
-        _Process(connection, server_id, secret, root, board, settings).start()
+        _ReaderLoop(connection, server_id, secret, root, board, settings).start()
         log.info("reader started", pid=os.getpid())
 
 
-class _Process:
+class _ReaderLoop:
     """A reader's loop, which is a server's with one lane. It is the reader's ``ReaderLinks``."""
 
     def __init__(
@@ -163,7 +169,7 @@ class _Process:
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
         self._channels.reply(gateway, replies)
 
-    def _receive(self, frame: Frame) -> None:
+    def _receive(self, frame: ChannelFrame) -> None:
         self._reader.receive(frame.message)
 
     def _tick(self) -> None:

@@ -24,7 +24,7 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.readers.board import Board, shared_board
 from rayft.actors.database.rpc.channels import Channels, frame_cutter
 from rayft.actors.database.rpc.connection import Connection
-from rayft.actors.database.rpc.frames import Frame, FrameKind, encode_frame
+from rayft.actors.database.rpc.frames import ChannelFrame, FrameKind, encode_frame
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.server.reader_actor import ReaderActor
 from rayft.actors.platform.placement import on_node
@@ -32,7 +32,7 @@ from rayft.actors.platform.placement import on_node
 __all__ = ["ActorLauncher"]
 
 
-class _Process:
+class _LaunchedReader:
     """One reader actor. It is a ``ReaderProcess``."""
 
     def __init__(self, receive: Callable[[bytes], None], ended: Callable[[], None]) -> None:
@@ -74,7 +74,7 @@ class ActorLauncher:
         self._channels = channels
         self._poller = poller
         self._numbers = count(1)
-        self._processes: dict[int, _Process] = {}
+        self._processes: dict[int, _LaunchedReader] = {}
         self._slots: set[int] = set()  # in use; each has a log file of its own
 
     def new_board(self) -> Board | None:
@@ -82,8 +82,8 @@ class ActorLauncher:
 
     def start(
         self, board: Board | None, receive: Callable[[bytes], None], ended: Callable[[], None]
-    ) -> _Process:
-        number, process = next(self._numbers), _Process(receive, ended)
+    ) -> _LaunchedReader:
+        number, process = next(self._numbers), _LaunchedReader(receive, ended)
         slot = next(slot for slot in count(1) if slot not in self._slots)
         self._processes[number] = process
         self._slots.add(slot)
@@ -94,7 +94,7 @@ class ActorLauncher:
             self._forget(number, slot)
         return process
 
-    def _keep(self, number: int, slot: int, process: _Process, board: str) -> None:
+    def _keep(self, number: int, slot: int, process: _LaunchedReader, board: str) -> None:
         """Create the actor, and hold its handle until it is stopped: Ray ends it after that."""
         try:
             node = ray.get_runtime_context().get_node_id()
@@ -128,7 +128,7 @@ class ActorLauncher:
             return
         process.connection = connection
 
-        def take(frame: Frame) -> None:
+        def take(frame: ChannelFrame) -> None:
             process.pid = frame.number
             process.receive(frame.message)
 

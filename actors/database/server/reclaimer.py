@@ -22,9 +22,9 @@ from functools import partial
 from math import inf
 
 from rayft.actors.base import formats, limits
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.config import host_key, is_loopback
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.memory_pool import LARGE_WRITES_PART
 from rayft.actors.database.server.threads import MachineThread
 from rayft.actors.database.storage.checkpoint import StoredGraph
@@ -84,7 +84,7 @@ def servers_on_host(
         return "127.0.0.1" if is_loopback(host) else host_key(host)
 
     addresses = {
-        member.server_id: Place.of(member.address).address for member in membership.members
+        member.server_id: ServerLocation.of(member.address).address for member in membership.members
     }
     own = machine(address or addresses.get(server_id, ""))
     others = addresses.keys() - {server_id, *membership.witnesses}
@@ -109,9 +109,11 @@ class Reclaimer:
         self._last_due = inf  # when large work will have ended for long enough
         self._last_index = 0  # the log index that the last checkpoint waits for; 0 if none
         self._last_deadline = inf
-        self._current: set[Database] = set()  # open ones that need no conversion any more
-        self._seen_open: set[Database] = set()  # those that were asked whether they need packing
-        self._packing: dict[Database, None] = {}  # those whose survey has run out of time
+        self._current: set[ServerDatabase] = set()  # open ones that need no conversion any more
+        self._seen_open: set[ServerDatabase] = (
+            set()
+        )  # those that were asked whether they need packing
+        self._packing: dict[ServerDatabase, None] = {}  # those whose survey has run out of time
         self._compacting = False
         self._fork_from = clock()  # when a column may be compacted on a fork
         self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
@@ -254,7 +256,7 @@ class Reclaimer:
                 if database.needs_packing():
                     self._packing[database] = None
 
-    def _fits_on_disk(self, database: Database) -> bool:
+    def _fits_on_disk(self, database: ServerDatabase) -> bool:
         """Whether a checkpoint could write a compacted graph. One that cannot frees no space."""
         machine = self._machine
         is_full = bool(machine.room.disk_trouble)
@@ -298,7 +300,9 @@ class Reclaimer:
             self._thread.sweep(frees_memory=True)
             self._last_index = 0
 
-    def _compact_fork(self, database: Database, start: Root, thorough: bool, frees: bool) -> None:
+    def _compact_fork(
+        self, database: ServerDatabase, start: Root, thorough: bool, frees: bool
+    ) -> None:
         """Compact a fork of a graph. It runs in a query thread, while writes go on.
 
         ``frees`` says that the round of compaction is for FREE MEMORY.

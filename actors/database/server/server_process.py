@@ -25,7 +25,7 @@ from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 # isort: split
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
 from rayft.actors.base.logs import configure_logs, event_file, log
@@ -49,7 +49,7 @@ from rayft.actors.database.server.administration_server import (
     PeerMet,
     PeerRefused,
 )
-from rayft.actors.database.server.assembly import Assembly, Surroundings
+from rayft.actors.database.server.assembly import Assembly, ServerEnvironment
 from rayft.actors.database.server.info import (
     acknowledged,
     raft_info,
@@ -161,7 +161,7 @@ class ServerProcess:
         )
         self._query_threads = QueryThreads(self._fail)
         self._pulse = Pulse(self._directory.path)
-        surroundings = Surroundings(
+        surroundings = ServerEnvironment(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
             part_threads=PartThreads(usable_cores()),
@@ -321,7 +321,7 @@ class ServerProcess:
         objection = sender.objection(server_id, incarnation, directory, newcomer.cluster_id)
         if not objection:
             if self._transport.meet(newcomer):
-                place = Place(newcomer.address, directory)
+                place = ServerLocation(newcomer.address, directory)
                 peers, peer_format, version = newcomer.peers, newcomer.format, newcomer.version
                 kind = newcomer.witness
                 self._mailbox.post(

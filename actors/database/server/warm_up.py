@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 from rayft.actors.base.logs import log
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.storage.checkpoint import Checkpoint
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
@@ -30,7 +30,7 @@ _VIEW_PARTS = 16
 
 def warm_up(
     checkpoint: Checkpoint,
-    database: Database,
+    database: ServerDatabase,
     memory_bytes: int,
     cores: int,
     clock: Callable[[], float],

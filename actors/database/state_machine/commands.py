@@ -54,7 +54,7 @@ from rayft.actors.database.state_machine.log_commands import DatabasesChanged
 from rayft.actors.database.state_machine.moving.mover import Mover
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.restoring.restorer import Restorer
-from rayft.actors.database.state_machine.sharing import Sharing
+from rayft.actors.database.state_machine.sharing import GroupSharing
 from rayft.actors.database.state_machine.user_registry import may_revoke, users_change
 from rayft.bolt.packer import Packer
 
@@ -79,7 +79,7 @@ class CommandQueue:
         self._writer = writer
         self._restorer = restorer
         self._host = host
-        self.sharing = Sharing(replica, host)
+        self.sharing = GroupSharing(replica, host)
         self.past_states = states = PastStates(replica, executor, host)
         self._branching = Branching(replica, executor, writer, host, states, self._resume)
         self._past = PastCommands(replica, executor, writer, states, self._resume)

@@ -22,8 +22,8 @@ from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Restored, SnapshotMark
 
 __all__ = [
-    "Command",
     "CommandAssembler",
+    "CommittedCommand",
     "EntriesAsked",
     "EntriesFound",
     "find_entries",
@@ -115,7 +115,7 @@ def whole_count(entries: Iterable[Entry]) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Command:
+class CommittedCommand:
     """A committed command, reassembled from its entries.
 
     ``log_commands.decode`` reads ``payload``. ``time_ms`` counts from 1970, and is 0 if unknown.
@@ -133,7 +133,7 @@ class CommandAssembler:
     def __init__(self) -> None:
         self._fragments: list[bytes] = []
 
-    def of(self, entries: Iterable[Entry]) -> Iterator[Command]:
+    def of(self, entries: Iterable[Entry]) -> Iterator[CommittedCommand]:
         """Yield the commands whose last entry is among ``entries``."""
         for entry in entries:
             if entry.kind == EntryKind.FRAGMENT:
@@ -143,4 +143,4 @@ class CommandAssembler:
             elif entry.kind == EntryKind.COMMAND:
                 payload, time_ms = log_commands.join([*self._fragments, entry.data])
                 self._fragments.clear()
-                yield Command(entry.index, entry.term, time_ms, payload)
+                yield CommittedCommand(entry.index, entry.term, time_ms, payload)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from rayft.actors.raft.messages import EntryKind
 
-__all__ = ["FIRST_TOKEN", "NOBODYS_TOKEN", "Proposal", "ReadRequest"]
+__all__ = ["FIRST_TOKEN", "NOBODYS_TOKEN", "ReadRequest", "WriteProposal"]
 
 # Tokens from here on are the administrator's; those below the state machine's.
 FIRST_TOKEN = 1 << 62
@@ -19,7 +19,7 @@ NOBODYS_TOKEN = FIRST_TOKEN
 
 
 @dataclass(slots=True)
-class Proposal:
+class WriteProposal:
     """The event that proposes a batch of writes, executed on the head in ``term``, to Raft.
 
     Batches of one ``generation`` build on one another: when one is refused, so are all later ones,

@@ -24,7 +24,7 @@ import numpy as np
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.stalls import Cause
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.rpc.requests import Begin, Statement
@@ -71,7 +71,7 @@ _DELETE = {
 
 
 @dataclass(frozen=True, slots=True)
-class _Batch:
+class _ExpiryBatch:
     """The entities of one transaction; or a hub, of which it deletes some relationships."""
 
     entity: str
@@ -80,7 +80,7 @@ class _Batch:
 
 
 @dataclass(slots=True)
-class _Refused:
+class _FailedDeletions:
     """The expired entities of one database whose deletion has failed."""
 
     ids: dict[str, set[int]] = field(default_factory=lambda: {NODE: set(), RELATIONSHIP: set()})
@@ -95,13 +95,15 @@ class _ExpiryRun:
     """This leader's progress in deleting a database's entities that expire before ``moment``."""
 
     moment: int  # in seconds since 1970
-    refused: _Refused
-    halves: list[_Batch] = field(default_factory=list)  # of failed batches; the next one is last
+    refused: _FailedDeletions
+    halves: list[_ExpiryBatch] = field(
+        default_factory=list
+    )  # of failed batches; the next one is last
     entity: str = NODE  # the kind of the last batch
     failures: int = 0  # transient ones
     error: str = ""
 
-    def next_batch(self, root: Root) -> _Batch | None:
+    def next_batch(self, root: Root) -> _ExpiryBatch | None:
         """Choose from the indexes; nodes and relationships in turn, so that neither starves."""
         if self.failures >= FAILURES_MAX or len(self.refused) >= REFUSED_MAX:
             return None
@@ -115,14 +117,17 @@ class _ExpiryRun:
                 if entity == NODE:
                     attached = root.degree(np.array(ids, dtype=np.int64), "both").cumsum()
                     count = int(attached.searchsorted(ATTACHED_MAX, "right"))
-                return _Batch(entity, ids[: count or 1], is_hub=not count)
+                return _ExpiryBatch(entity, ids[: count or 1], is_hub=not count)
         return None
 
-    def note_failure(self, batch: _Batch, error: GraphError) -> None:
+    def note_failure(self, batch: _ExpiryBatch, error: GraphError) -> None:
         self.error, ids = error.message, batch.ids
         self.failures += error.code.startswith("Neo.TransientError")
         if middle := len(ids) // 2:
-            self.halves += _Batch(batch.entity, ids[middle:]), _Batch(batch.entity, ids[:middle])
+            self.halves += (
+                _ExpiryBatch(batch.entity, ids[middle:]),
+                _ExpiryBatch(batch.entity, ids[:middle]),
+            )
         else:
             self.refused.ids[batch.entity].update(ids)
 
@@ -132,15 +137,15 @@ class _Ended:
     """The result of a database's last run, which lets an idle database skip most later runs."""
 
     moment: int = 0
-    refused: _Refused = field(default_factory=_Refused)
+    refused: _FailedDeletions = field(default_factory=_FailedDeletions)
     rests_until: float = -inf  # by the server's clock, if the run had to end early
     version: int = -1  # of the database
     next_expiry: float = 0.0  # in that version, in seconds since 1970
 
-    def next_run(self, database: Database, moment: int, now: float) -> _ExpiryRun | None:
+    def next_run(self, database: ServerDatabase, moment: int, now: float) -> _ExpiryRun | None:
         """The run that is due, if there is one."""
         if now >= self.refused.retry_at:
-            return _ExpiryRun(moment, _Refused())
+            return _ExpiryRun(moment, _FailedDeletions())
         may_have_work = database.version != self.version or self.next_expiry < moment
         is_due = moment not in (0, self.moment) and may_have_work and now >= self.rests_until
         return _ExpiryRun(moment, self.refused) if is_due else None
@@ -157,9 +162,9 @@ class Expiry:
         self._own_writes = own_writes
         self._long_writes = long_writes
         self._clock = executor.runtime.clock
-        self._waiting: dict[Database, _ExpiryRun] = {}  # in the order of their turns
-        self.writing: dict[Database, tuple[float, Then]] = {}  # with the time of the start
-        self._ended: dict[Database, _Ended] = {}
+        self._waiting: dict[ServerDatabase, _ExpiryRun] = {}  # in the order of their turns
+        self.writing: dict[ServerDatabase, tuple[float, Then]] = {}  # with the time of the start
+        self._ended: dict[ServerDatabase, _Ended] = {}
         self._nodes_deleted = self._relationships_deleted = self._failures = 0
 
     def storage_items(self) -> list[tuple[str, int]]:
@@ -209,7 +214,7 @@ class Expiry:
                 run.failures, run.error = FAILURES_MAX, error.message
                 self._end(database, run)
 
-    def _take_turn(self, database: Database, run: _ExpiryRun) -> None:
+    def _take_turn(self, database: ServerDatabase, run: _ExpiryRun) -> None:
         batch = run.next_batch(database.head)
         if batch is None:
             self._end(database, run)
@@ -218,7 +223,7 @@ class Expiry:
         else:
             self._start(database, run, batch)
 
-    def _may_be_prolonged(self, database: Database, hub: int) -> bool:
+    def _may_be_prolonged(self, database: ServerDatabase, hub: int) -> bool:
         """Whether a write of a hub may be under way. Deleting its relationships would not wait."""
         deletion = WriteSet()
         deletion.delete_node(hub)
@@ -226,7 +231,7 @@ class Expiry:
             is_locked = database.locks.block_autocommit(KeySet(conflict_keys(deletion)))
         return is_locked or bool(self._long_writes.of(database))
 
-    def _start(self, database: Database, run: _ExpiryRun, batch: _Batch) -> None:
+    def _start(self, database: ServerDatabase, run: _ExpiryRun, batch: _ExpiryBatch) -> None:
         query = _DELETE_ATTACHED if batch.is_hub else _DELETE[batch.entity]
         request = Begin(statement=Statement(query), metadata=_METADATA)
         parameters = {"ids": batch.ids, "ms": run.moment * 1_000, "limit": ATTACHED_MAX}
@@ -236,9 +241,9 @@ class Expiry:
 
     def _written(
         self,
-        database: Database,
+        database: ServerDatabase,
         run: _ExpiryRun,
-        batch: _Batch,
+        batch: _ExpiryBatch,
         outcome: Result | GraphError | None,
     ) -> None:
         del self.writing[database]
@@ -256,7 +261,7 @@ class Expiry:
         self._waiting[database] = run
         self._go_on()
 
-    def _end(self, database: Database, run: _ExpiryRun) -> None:
+    def _end(self, database: ServerDatabase, run: _ExpiryRun) -> None:
         refused, now = run.refused, self._clock()
         has_given_up = run.failures >= FAILURES_MAX or len(refused) >= REFUSED_MAX
         is_stuck = has_given_up or len(refused) > 0
@@ -273,11 +278,11 @@ class Expiry:
         self._ended[database] = ended
 
 
-def _has_stopped(database: Database) -> bool:
+def _has_stopped(database: ServerDatabase) -> bool:
     return database.is_open and not _may_expire(database)
 
 
-def _may_expire(database: Database) -> bool:
+def _may_expire(database: ServerDatabase) -> bool:
     """Whether time to live runs in a database's head, and the database takes writes."""
     if not database.is_available or database.record.read_only or database.is_frozen:
         return False

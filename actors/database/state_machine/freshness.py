@@ -30,13 +30,13 @@ QUESTIONS_MAX = 16
 _NUMBERS = 2**32
 
 
-class _Question(NamedTuple):
+class _FreshnessQuestion(NamedTuple):
     number: int
     asked: float
 
 
-class _Answer(NamedTuple):
-    question: _Question
+class _FreshnessAnswer(NamedTuple):
+    question: _FreshnessQuestion
     log_index: int
 
 
@@ -53,8 +53,8 @@ class Freshness:
         # The number of the next question. The first is random (``assembly.py``), so that answers to
         # an earlier incarnation of this server match no question.
         self.next_number = 1
-        self._asked: dict[int, _Question] = {}  # unanswered, by number modulo ``_NUMBERS``
-        self._answered: deque[_Answer] = deque()  # in the order of the questions
+        self._asked: dict[int, _FreshnessQuestion] = {}  # unanswered, by number modulo ``_NUMBERS``
+        self._answered: deque[_FreshnessAnswer] = deque()  # in the order of the questions
         self._quiet_until = -inf
         self.since = -inf
         self.confirmed = 0  # number of the newest question whose answer is applied
@@ -71,7 +71,7 @@ class Freshness:
             newest = self._answered[-1].question
             if newest.asked >= wanted and newest.number >= number:
                 return True
-        question = _Question(self.next_number, now)
+        question = _FreshnessQuestion(self.next_number, now)
         if not self._ask(FreshnessAsked(question.number % _NUMBERS)):
             return False
         self.next_number += 1
@@ -93,7 +93,7 @@ class Freshness:
         self._quiet_until = -inf
         newest = self._answered[-1].question.number if self._answered else 0
         if len(self._answered) < QUESTIONS_MAX and question.number > newest:
-            self._answered.append(_Answer(question, note.index))
+            self._answered.append(_FreshnessAnswer(question, note.index))
         self.applied(applied_index)
 
     def applied(self, index: int) -> None:

@@ -9,34 +9,34 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.packed_changes import decode_logged, is_packed, unpack
 
-__all__ = ["Gathered", "apply_logged"]
+__all__ = ["PendingWriteSets", "apply_logged"]
 
 # The encoded size at which a batch of write sets is applied. Decoded, it is about ten times larger.
 _BYTES_MAX = 256 * 1024
 
 
-class Gathered:
+class PendingWriteSets:
     """Encoded write sets that are yet to be applied, by database."""
 
     def __init__(self) -> None:
-        self._write_sets: dict[Database, list[bytes]] = {}
+        self._write_sets: dict[ServerDatabase, list[bytes]] = {}
         self._bytes = 0
 
     @property
     def is_full(self) -> bool:
         return self._bytes >= _BYTES_MAX
 
-    def add(self, database: Database, write_sets: Sequence[bytes]) -> None:
+    def add(self, database: ServerDatabase, write_sets: Sequence[bytes]) -> None:
         self._write_sets.setdefault(database, []).extend(write_sets)
         self._bytes += sum(map(len, write_sets))
 
-    def take(self) -> Iterable[tuple[Database, list[bytes]]]:
+    def take(self) -> Iterable[tuple[ServerDatabase, list[bytes]]]:
         """Remove and return the write sets of each database, in the order of the log."""
         taken, self._write_sets, self._bytes = self._write_sets, {}, 0
         return taken.items()

@@ -20,7 +20,7 @@ from functools import partial
 from math import inf
 
 from rayft.actors.base import limits
-from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.errors import GraphError
 
@@ -48,11 +48,11 @@ class KeptViews:
         self._wanted_until = -inf
         self._swept_index = 0
         # Each entry of these three collections includes its expiry time.
-        self._named: dict[tuple[Database, int], tuple[View, float]] = {}
+        self._named: dict[tuple[ServerDatabase, int], tuple[View, float]] = {}
         self._watches: dict[int, float] = {}
         self._waits: list[tuple[int, int, _Then, float]] = []
 
-    def at(self, database: Database, index: int) -> View | None:
+    def at(self, database: ServerDatabase, index: int) -> View | None:
         """A view as of an applied index, if it is a leader's newest one or is kept."""
         replica, view = self._replica(), database.leader_view
         if view is not None and min(view.index, replica.unchanged_since(database)) <= index:
@@ -92,11 +92,11 @@ class KeptViews:
             if (database := self._replica().databases.get(number)) is not None:
                 self.find(number, index, partial(self._name, (database, index)))
 
-    def _name(self, key: tuple[Database, int], view: View | None) -> None:
+    def _name(self, key: tuple[ServerDatabase, int], view: View | None) -> None:
         if view is not None and (key in self._named or len(self._named) < limits.TRANSACTIONS_MAX):
             self._named[key] = view, self._wanted_until
 
-    def _recent(self) -> deque[tuple[Database, View, int]]:
+    def _recent(self) -> deque[tuple[ServerDatabase, View, int]]:
         databases = self._replica().databases
         if databases.replaced_views is None:
             databases.replaced_views = deque(maxlen=RECENT_VIEWS_MAX)
@@ -119,7 +119,7 @@ class KeptViews:
                 then(self._view(number, index) if index <= applied else None)
         replica.listen(self.serve if self._watches or self._waits else None)
 
-    def sweep(self, oldest: dict[Database, int], *, has_room: bool = True) -> None:
+    def sweep(self, oldest: dict[ServerDatabase, int], *, has_room: bool = True) -> None:
         """Drop the views whose time is up, and lower ``oldest`` to the versions of the others."""
         self.serve()
         replica, now = self._replica(), self._clock()

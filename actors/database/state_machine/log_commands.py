@@ -43,7 +43,7 @@ from rayft.actors.base import formats
 from rayft.actors.database.auth.users import UserChange
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.databases.standby_reports import StandbyReport
-from rayft.actors.database.groups.copies import Copy
+from rayft.actors.database.groups.copies import SharedStateDelta
 from rayft.actors.database.moves.manifest import MoveManifest
 from rayft.actors.database.moves.protocol import Transit
 from rayft.actors.database.past.journal import Mark
@@ -277,7 +277,7 @@ class DatabasesChanged:
 class StateCopied:
     """The log command that gives a further group a newer version of the shared state."""
 
-    copy: Copy
+    copy: SharedStateDelta
     transaction: TransactionId
 
 
@@ -367,7 +367,7 @@ Command = (
 )
 
 
-class _Field(NamedTuple):
+class _PayloadField(NamedTuple):
     """How one value stands in a payload. ``decode`` raises ``ValueError`` for damaged bytes."""
 
     size: int | struct.Struct | None  # in bytes; or the length before it; or None for all the rest
@@ -376,21 +376,21 @@ class _Field(NamedTuple):
     is_valid: Callable[[Any], object] = lambda _: True
 
 
-def _number(size: int, is_valid: Callable[[int], object] = lambda _: True) -> _Field:
+def _number(size: int, is_valid: Callable[[int], object] = lambda _: True) -> _PayloadField:
     decode = partial(int.from_bytes, byteorder="little")
-    return _Field(size, lambda number: number.to_bytes(size, "little"), decode, is_valid)
+    return _PayloadField(size, lambda number: number.to_bytes(size, "little"), decode, is_valid)
 
 
-def _change(kind: type[UserChange | DirectoryChange | Copy]) -> _Field:
-    return _Field(None, kind.encode, lambda data: kind.decode(bytes(data)))
+def _change(kind: type[UserChange | DirectoryChange | SharedStateDelta]) -> _PayloadField:
+    return _PayloadField(None, kind.encode, lambda data: kind.decode(bytes(data)))
 
 
-def _json(kind: type) -> _Field:
-    return _Field(None, json.encode, json.Decoder(kind).decode)
+def _json(kind: type) -> _PayloadField:
+    return _PayloadField(None, json.encode, json.Decoder(kind).decode)
 
 
-def _packed(kind: type) -> _Field:
-    return _Field(_COUNT, msgpack.encode, msgpack.Decoder(kind).decode)
+def _packed(kind: type) -> _PayloadField:
+    return _PayloadField(_COUNT, msgpack.encode, msgpack.Decoder(kind).decode)
 
 
 def _renews_a_branch(command: Command) -> bool:
@@ -399,24 +399,28 @@ def _renews_a_branch(command: Command) -> bool:
 
 
 _U16, _U32, _U64 = _number(2), _number(4), _number(8)
-_WHO = _Field(_ID.size, lambda who: _ID.pack(*who), lambda data: TransactionId(*_ID.unpack(data)))
-_RESTORE = _Field(16, bytes.fromhex, memoryview.hex)
-_REST, _BYTES = _Field(None, memoryview, memoryview), _Field(None, bytes, bytes)
-_FIRST_FORMAT = _Field(
+_WHO = _PayloadField(
+    _ID.size, lambda who: _ID.pack(*who), lambda data: TransactionId(*_ID.unpack(data))
+)
+_RESTORE = _PayloadField(16, bytes.fromhex, memoryview.hex)
+_REST, _BYTES = _PayloadField(None, memoryview, memoryview), _PayloadField(None, bytes, bytes)
+_FIRST_FORMAT = _PayloadField(
     None,
     lambda format: _U16.encode(format) if format > formats.OLDEST else b"",
     lambda data: struct.unpack("<H", data)[0] if data else formats.OLDEST,
 )
-_TEXT = _Field(struct.Struct("B"), str.encode, partial(str, encoding="utf-8"), bool)
+_TEXT = _PayloadField(struct.Struct("B"), str.encode, partial(str, encoding="utf-8"), bool)
 _CLUSTER_ID = _TEXT._replace(size=32, is_valid=re.compile("[0-9a-f]{32}").fullmatch)
-_MODE = _Field(1, lambda mode: bytes([MODES.index(mode)]), lambda data: MODES[data[0]])
-_NUMBERS = _Field(
+_MODE = _PayloadField(1, lambda mode: bytes([MODES.index(mode)]), lambda data: MODES[data[0]])
+_NUMBERS = _PayloadField(
     None,
     lambda numbers: b"".join(map(_COUNT.pack, numbers)),
     lambda data: tuple(number for (number,) in _COUNT.iter_unpack(data)),
 )
-_RENEWAL = _Field(_COUNT, lambda c: encode(c), lambda data: decode(bytes(data)), _renews_a_branch)
-_WRITE_SETS = _Field(
+_RENEWAL = _PayloadField(
+    _COUNT, lambda c: encode(c), lambda data: decode(bytes(data)), _renews_a_branch
+)
+_WRITE_SETS = _PayloadField(
     None,
     lambda parts: b"".join([_COUNT.pack(len(part)) + part for part in parts]),
     lambda data: _parts_from(bytes(data), 0),
@@ -425,10 +429,10 @@ _ENDED = {"restore": _RESTORE, "size": _U64, "transaction": _WHO}
 
 # By kind: the class of its command, and its fields in their order. A command gets the first kind of
 # its class that leaves out only fields with their default values.
-_LAYOUTS: dict[int, tuple[Any, dict[str, _Field]]] = {
+_LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     2: (ClusterNamed, {"cluster_id": _CLUSTER_ID, "format": _FIRST_FORMAT}),
     3: (DigestAsked, {}),
-    4: (DigestAgreed, {"index": _U64, "digest": _Field(16, bytes, bytes)}),
+    4: (DigestAgreed, {"index": _U64, "digest": _PayloadField(16, bytes, bytes)}),
     6: (RestorePart, {"restore": _RESTORE, "offset": _U64, "data": _REST._replace(is_valid=len)}),
     7: (RestoreEnded, _ENDED),
     8: (RestoreDropped, {"restore": _RESTORE}),
@@ -445,7 +449,7 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _Field]]] = {
     21: (StagedPart, {"offset": _U64, "data": _REST}),
     24: (StandbyReported, {"transaction": _WHO, "report": _json(StandbyReport)}),
     30: (RestoreEnded, {**_ENDED, "database": _U32, "capture": _MODE}),
-    31: (StateCopied, {"transaction": _WHO, "copy": _change(Copy)}),
+    31: (StateCopied, {"transaction": _WHO, "copy": _change(SharedStateDelta)}),
     40: (BlocksArrived, {"records": _BYTES}),
     41: (MoveAdvanced, {"transit": _packed(Transit)}),
     42: (MoveAdvanced, {"transit": _packed(Transit), "manifest": _packed(MoveManifest)}),

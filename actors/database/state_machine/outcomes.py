@@ -66,7 +66,7 @@ _NAME = struct.Struct("<Q?B")
 
 
 @dataclass(slots=True)
-class _Gateway:
+class _GatewayOutcomes:
     floor: int = 0  # ids below are forgotten
     heard_at: int = 0  # log index
     # id -> log index, in log order. The bits above ``_INDEX_BITS`` count the id's repetitions,
@@ -148,13 +148,13 @@ class OutcomeTable:
 
     def __init__(self) -> None:
         self.names = NameTable()
-        self._gateways: dict[int, _Gateway] = {}
+        self._gateways: dict[int, _GatewayOutcomes] = {}
         self._ids = 0  # of all gateways
         self._forgot_gateways = False
 
     def record(self, transactions: Iterable[TransactionId], index: int) -> None:
         """Record the transactions that the log entry at ``index`` has committed."""
-        heard: dict[int, _Gateway] = {}
+        heard: dict[int, _GatewayOutcomes] = {}
         for key, identity, acknowledged in transactions:
             gateway = heard.get(key)
             if gateway is None:
@@ -174,15 +174,17 @@ class OutcomeTable:
         while self._ids > IDS_MAX:
             self._forget_ids()
 
-    def _hear(self, key: int, identity: int, index: int) -> _Gateway:
+    def _hear(self, key: int, identity: int, index: int) -> _GatewayOutcomes:
         gateway = self._gateways.get(key)
         if gateway is None:
             # This gateway may have been evicted. Its ids rise, so only lower ones are in doubt.
-            gateway = self._gateways[key] = _Gateway(identity if self._forgot_gateways else 0)
+            gateway = self._gateways[key] = _GatewayOutcomes(
+                identity if self._forgot_gateways else 0
+            )
         gateway.heard_at = index
         return gateway
 
-    def _forget_answered(self, gateway: _Gateway) -> None:
+    def _forget_answered(self, gateway: _GatewayOutcomes) -> None:
         """Forget the ids that a gateway has acknowledged, and the oldest beyond the limit."""
         committed = gateway.committed
         while True:
@@ -230,7 +232,7 @@ class OutcomeTable:
             offset += _GATEWAY.size
             end = offset + ids * _ID.size
             pairs = _ID.iter_unpack(data[offset:end])
-            table._gateways[identity] = _Gateway(floor, heard_at, dict(pairs))
+            table._gateways[identity] = _GatewayOutcomes(floor, heard_at, dict(pairs))
             table._ids += ids
             offset = end
         if offset < len(data):  # snapshots of the first version end here

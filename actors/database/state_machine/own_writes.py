@@ -16,7 +16,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure, terminated
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -46,7 +46,7 @@ class OwnWrites:
 
     def start(
         self,
-        database: Database,
+        database: ServerDatabase,
         request: Begin,
         parameters: Mapping[str, Any],
         then: Then,

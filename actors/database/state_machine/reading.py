@@ -28,7 +28,7 @@ from typing import Any
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -39,13 +39,13 @@ from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.errors import CorruptionError, GraphError
 
-__all__ = ["Reading"]
+__all__ = ["PendingReads"]
 
 # A follower expects further reads for this time after a read.
 _IN_USE_SECONDS = 10.0
 
 
-class Reading:
+class PendingReads:
     """The requests that wait for a view. Each gets its ``on_view`` called, or is refused.
 
     Any thread may call ``submit``, ``confirmed``, ``refused`` and ``shed``. The rest belongs to the
@@ -263,7 +263,7 @@ class Reading:
             ready = [context for index, context in self._unapplied if index <= applied]
             if ready:
                 self._unapplied = [pair for pair in self._unapplied if pair[0] > applied]
-        views: dict[Database, View] = {}
+        views: dict[ServerDatabase, View] = {}
         for context in ready:
             if (refusal := executor.rebind(context)) is not None:
                 executor.reply(context, refusal)

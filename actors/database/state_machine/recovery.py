@@ -34,7 +34,7 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.data_directory import (
     FORMAT_VERSION,
     DataDirectory,
-    Identity,
+    ServerIdentity,
     check_in_place,
 )
 from rayft.actors.database.storage.disk import FileDisk
@@ -73,7 +73,7 @@ class Findings:
 
 
 @dataclass(frozen=True, slots=True)
-class _Plan:
+class _RecoveryPlan:
     """The new cluster's id, and the folder to which the old files are moved."""
 
     cluster_id: str
@@ -112,7 +112,7 @@ class Recovery:
     def close(self) -> None:
         os.close(self._lock)
 
-    def _read_identity(self, server_id: int) -> Identity:
+    def _read_identity(self, server_id: int) -> ServerIdentity:
         identity = DataDirectory.inspect(self.path, server_id)
         assert identity is not None
         return identity
@@ -182,12 +182,12 @@ class Recovery:
         """
         plan = self._plan()
         if plan is None:
-            plan = _Plan(secrets.token_hex(16), f"before-recovery-{time}")
+            plan = _RecoveryPlan(secrets.token_hex(16), f"before-recovery-{time}")
             self._build(plan)
         self._swap(plan)
         return plan.cluster_id
 
-    def _build(self, plan: _Plan) -> None:
+    def _build(self, plan: _RecoveryPlan) -> None:
         """Write the recovered snapshot and log to a new folder, and the plan file last of all."""
         disk, me = self._disk, self._identity.server_id
         recovered, restored = self._read()
@@ -250,7 +250,7 @@ class Recovery:
             replica.apply(entry)
         return replica
 
-    def _swap(self, plan: _Plan) -> None:
+    def _swap(self, plan: _RecoveryPlan) -> None:
         """Put the new files in the place of the old ones; may be done again from any point."""
         disk, root = self._disk, self._disk.root
         disk.make_directory(plan.folder)
@@ -275,9 +275,9 @@ class Recovery:
         disk.remove(_PLAN)
         root.remove_folder(RECOVERING)
 
-    def _plan(self) -> _Plan | None:
+    def _plan(self) -> _RecoveryPlan | None:
         try:
-            return _Plan(**json.loads(self._disk.read(_PLAN)))
+            return _RecoveryPlan(**json.loads(self._disk.read(_PLAN)))
         except FileNotFoundError:
             return None
 

@@ -3,11 +3,11 @@
 A plain class that knows nothing of who feeds it: log entries come in, one at a time and in order;
 roots come out. One thread owns it.
 
-Each graph is in a ``Database``. On the leader, a batch of writes gives its databases new heads, is
-proposed, and becomes a *speculation*: their roots after the batch, waiting for its
-entry. When the entry comes back committed, those roots are the new views, and nothing is applied
-twice. When leadership is lost the speculations are dropped and the heads go back to the views. If
-some of their entries are committed after all, they arrive through the log like anybody else's.
+Each graph is in a ``ServerDatabase``. On the leader, a batch of writes gives its databases new
+heads, is proposed, and becomes a *speculation*: their roots after the batch, waiting for its entry.
+When the entry comes back committed, those roots are the new views, and nothing is applied twice.
+When leadership is lost the speculations are dropped and the heads go back to the views. If some of
+their entries are committed after all, they arrive through the log like anybody else's.
 
 A graph has a UUID, which element ids show. It stays with the data: a snapshot, a backup and a
 recovered cluster keep it. The first database has the id of the cluster that it began in, from
@@ -34,19 +34,19 @@ from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.catalog import FIRST_GROUP, NO_GROUPS, numbers_of
 from rayft.actors.database.databases.directory import (
     FIRST,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
     DirectoryChange,
 )
 from rayft.actors.database.databases.standby_reports import Reports, StandbyReport, with_report
-from rayft.actors.database.execution.database import Database, Databases, View
-from rayft.actors.database.groups.copies import Copy, SharedState, stamped
+from rayft.actors.database.execution.database import Databases, ServerDatabase, View
+from rayft.actors.database.groups.copies import SharedState, SharedStateDelta, stamped
 from rayft.actors.database.moves.manifest import MoveManifest
-from rayft.actors.database.moves.protocol import Stage, Transit
+from rayft.actors.database.moves.protocol import MoveStage, Transit
 from rayft.actors.database.past.past import reset_root
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
-from rayft.actors.database.state_machine.gathered import Gathered, apply_logged
+from rayft.actors.database.state_machine.gathered import PendingWriteSets, apply_logged
 from rayft.actors.database.state_machine.log_commands import (
     NOBODY,
     BlocksArrived,
@@ -96,7 +96,9 @@ __all__ = ["Replica", "Speculation"]
 class Speculation:
     """A command that the leader has executed on the head and proposed, until it commits."""
 
-    views: Mapping[Database, tuple[Root, int]]  # of the databases that it wrote, with versions
+    views: Mapping[
+        ServerDatabase, tuple[Root, int]
+    ]  # of the databases that it wrote, with versions
     version: int  # rises with every speculation
     payload: bytes
     proposed_at: float
@@ -139,7 +141,7 @@ class Replica:
         self.users = Users()
         self.archived = LogArchived(0, 0)
         self.standby: Reports = {}  # never changed in place
-        self._led: dict[Database, None] = {}  # those that this leader has used in its term
+        self._led: dict[ServerDatabase, None] = {}  # those that this leader has used in its term
         self._restored_at = 0  # the index of the snapshot that it has begun with
         self._written_at: dict[int, int] = {}  # by database: the index of its last write since
         self.last_write_index = 0  # no graph was written after this, not even one that is gone
@@ -147,7 +149,7 @@ class Replica:
         # The caller applies the entries up to this index in a row, and reads no graph between
         # them, except after a command that is no transaction.
         self.gathers_until = 0
-        self._gathered = Gathered()
+        self._gathered = PendingWriteSets()
         self._listener: Callable[[], None] | None = None
         self._time_ms = 0  # when the command that is being applied was proposed
         self._command_after = 0  # the index before its first entry
@@ -168,7 +170,7 @@ class Replica:
     # ----------------------------------------------------------------- reading
 
     @property
-    def database(self) -> Database:
+    def database(self) -> ServerDatabase:
         """The default database."""
         return self.databases.default
 
@@ -183,7 +185,7 @@ class Replica:
         directory = self.databases.directory
         return self.applied_index if directory.group == FIRST_GROUP else directory.catalog.version
 
-    def committed_view(self, database: Database) -> View:
+    def committed_view(self, database: ServerDatabase) -> View:
         """A database's graph as of ``applied_index``."""
         self.take_lead(database)
         return View(
@@ -194,11 +196,11 @@ class Replica:
             database.ids,
         )
 
-    def unchanged_since(self, database: Database) -> int:
+    def unchanged_since(self, database: ServerDatabase) -> int:
         """An index since which a database has not been written. It rises before a new view."""
         return self._written_at.get(database.record.number, self._restored_at)
 
-    def view_if_unchanged(self, database: Database, index: int) -> View | None:
+    def view_if_unchanged(self, database: ServerDatabase, index: int) -> View | None:
         """A database's committed view, if it has not been written since an applied index."""
         self._apply_gathered()
         return self.committed_view(database) if self.unchanged_since(database) <= index else None
@@ -207,7 +209,7 @@ class Replica:
         """Have one function called after each entry from now on, or none."""
         self._listener = listener
 
-    def _numbered(self, number: int) -> Database:
+    def _numbered(self, number: int) -> ServerDatabase:
         database = self.databases.get(number)
         if database is None:
             raise GraphError(f"this server has no database with the number {number}")
@@ -329,7 +331,7 @@ class Replica:
         for database, write_sets in self._gathered.take():
             self._apply_write_sets(database, write_sets)
 
-    def _apply_write_sets(self, database: Database, write_sets: Sequence[bytes]) -> None:
+    def _apply_write_sets(self, database: ServerDatabase, write_sets: Sequence[bytes]) -> None:
         if not database.is_suspended:
             try:
                 apply_logged(database.head, write_sets)
@@ -342,17 +344,17 @@ class Replica:
             database.skip(decode_logged(encoded))
 
     @contextmanager
-    def _unless_damaged(self, database: Database) -> Iterator[None]:
+    def _unless_damaged(self, database: ServerDatabase) -> Iterator[None]:
         """Suspend a database if its part of an entry needs a damaged block. The rest is applied."""
         try:
             yield
         except DamageError:
             self.databases.suspend(database)
 
-    def _note_write(self, database: Database) -> None:
+    def _note_write(self, database: ServerDatabase) -> None:
         self._written_at[database.record.number] = self.last_write_index = self.applied_index
 
-    def _show_head(self, database: Database) -> None:
+    def _show_head(self, database: ServerDatabase) -> None:
         """Make a database's head its committed graph, after an entry of another leader."""
         self._note_write(database)
         database.set_view_to_head()
@@ -425,14 +427,14 @@ class Replica:
         if (catalog := stamped(before, self.shared, index, self.cluster_id)) is not None:
             self.databases.change(DirectoryChange(catalog=catalog))
 
-    def _take_copy(self, copy: Copy) -> None:
+    def _take_copy(self, copy: SharedStateDelta) -> None:
         databases, users = self.databases, copy.users_after(self.users)
         if databases.directory.group != copy.group:  # it is the group's first copy
             databases.join_group(copy.group, numbers_of(copy.group).start)
         self._change_databases(structs.replace(copy.databases, catalog=copy.catalog))
         self.users, self.functions = users, copy.functions_after(self.functions)
 
-    def _restore_branches(self, parent: Database, branches: RestoredBranches) -> None:
+    def _restore_branches(self, parent: ServerDatabase, branches: RestoredBranches) -> None:
         self._change_databases(branches.change)
         pairs = zip(branches.tops[::2], branches.tops[1::2], strict=True)
         for record, tops in zip(branches.change.stored, pairs, strict=True):
@@ -529,7 +531,7 @@ class Replica:
         self.format = max(self.format, format)
         self.name_graph(self.cluster_id, format)
 
-    def name_graph(self, cluster_id: str, format: int) -> list[Database]:
+    def name_graph(self, cluster_id: str, format: int) -> list[ServerDatabase]:
         """Give the first database its UUID if ``format`` has element ids; return it if so.
 
         A leader calls this before proposing.
@@ -571,7 +573,7 @@ class Replica:
             return
         move, stage = command.transit.move, command.transit.stage
         record = self.databases.directory.numbered(move.database)  # it may have been dropped
-        if record is not None and stage in (Stage.LEFT, Stage.SERVING):
+        if record is not None and stage in (MoveStage.LEFT, MoveStage.SERVING):
             record = structs.replace(
                 record, group=move.target, move_count=move.count, ttl_runs=None
             )
@@ -580,10 +582,10 @@ class Replica:
             if command.manifest is not None:
                 self._arrive(record, command.manifest, move.source)
         self.databases.transit = command.transit
-        if stage in (Stage.SERVING, Stage.DISCARDED):
+        if stage in (MoveStage.SERVING, MoveStage.DISCARDED):
             self.arrivals.clear()
 
-    def _leave(self, database: Database, moved: DatabaseRecord) -> None:
+    def _leave(self, database: ServerDatabase, moved: DatabaseRecord) -> None:
         for one in self.databases.with_branches(database):
             self._led.pop(one, None)
             self._written_at.pop(one.record.number, None)
@@ -624,7 +626,7 @@ class Replica:
         with suppress(DamageError):
             self.take_lead(self.database)
 
-    def take_lead(self, database: Database) -> None:
+    def take_lead(self, database: ServerDatabase) -> None:
         """Prepare a database for a leader's requests, at its first use in the term."""
         if database.ids is None and self.leading_term and not database.dropped:
             if database.parent is not None:
@@ -652,7 +654,7 @@ class Replica:
         answers: Sequence[Any] = (),
         ids: Sequence[TransactionId] = (),
         keys: Mapping[bytes, bool] | None = None,
-        written: Iterable[Database] = (),
+        written: Iterable[ServerDatabase] = (),
     ) -> int:
         """Record the heads of the ``written`` databases as pending; return the new ``version``."""
         assert self.leading_term
@@ -683,7 +685,7 @@ class Replica:
                 database.set_view(root, database.version, index, self.leading_term)
         return undone
 
-    def exchange(self, database: Database, root: Root) -> None:
+    def exchange(self, database: ServerDatabase, root: Root) -> None:
         """Replace the leader's head of a database by another graph, for later writes."""
         self.take_lead(database)
         assert database.ids is not None
@@ -751,7 +753,7 @@ class Replica:
         """Replace this replica's state by that of a snapshot."""
         assert not self.leading_term
         if meta.databases:
-            directory = Directory.of_pages(meta.databases[1:])
+            directory = DatabaseDirectory.of_pages(meta.databases[1:])
             self.databases.restore(
                 directory, roots, meta.databases[0]["ids"], meta.databases[0].get("suspended", ())
             )
@@ -762,7 +764,7 @@ class Replica:
             first = structs.replace(
                 FIRST, uuid=meta.database, language=meta.language, capture=root.changes.mode
             )
-            self.databases.restore(Directory((first,)), {0: root})
+            self.databases.restore(DatabaseDirectory((first,)), {0: root})
         self.pasts.restore(self.databases.directory)
         self._fragments.clear()
         self.staged.clear()
@@ -792,7 +794,7 @@ def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int,
     return found
 
 
-def _adopted(root: Root, database: Database) -> Root:
+def _adopted(root: Root, database: ServerDatabase) -> Root:
     """Give a backup's graph the UUID and the change log that it is to have in a database."""
     head = database.head
     # A user who stopped the expiry in order to restore expired data must not lose it again at once.

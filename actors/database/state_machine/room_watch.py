@@ -27,7 +27,7 @@ from math import inf
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.memory_pool import (
     LARGE_WRITES_PART,
@@ -72,7 +72,7 @@ _MIB = 2**20
 
 
 @dataclass(slots=True)
-class _Room:
+class _FreeSpace:
     """The free disk space and memory of one server, as it last reported them."""
 
     when: float = 0.0
@@ -132,7 +132,7 @@ class RoomWatch:
         self._host = host
         self._pool = pool
         self._clock = clock
-        self._own = _Room()
+        self._own = _FreeSpace()
         self._rooms = {host.server_id: self._own}
         self._disk_full_since = 0.0
         self._tries = 0
@@ -176,9 +176,9 @@ class RoomWatch:
         self._troubled = bool(troubles)
 
     def on_report(self, peer: int, report: DiskRoom | MemoryRoom) -> None:
-        self._rooms.setdefault(peer, _Room()).update(report, self._clock())
+        self._rooms.setdefault(peer, _FreeSpace()).update(report, self._clock())
 
-    def _voters(self) -> list[tuple[int, _Room]]:
+    def _voters(self) -> list[tuple[int, _FreeSpace]]:
         """The id and free space of this server, and of each voter that has reported lately."""
         return [
             (server, room)
@@ -221,13 +221,13 @@ class RoomWatch:
 
     # ----------------------------------------------------------------- writes
 
-    def admit(self, database: Database, write_set: WriteSet, encoded_bytes: int) -> None:
+    def admit(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> None:
         """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
         asks = encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
         if asks and (size_bytes := self.check(database, write_set, encoded_bytes)):
             self._count(size_bytes, encoded_bytes)
 
-    def check(self, database: Database, write_set: WriteSet, encoded_bytes: int) -> int:
+    def check(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> int:
         """Return the bytes that a write set adds, or raise ``GraphError`` if they have no room."""
         if growth := growth_bytes(database.head, write_set):
             growth = max(growth, encoded_bytes)

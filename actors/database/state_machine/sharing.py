@@ -7,17 +7,17 @@ from collections import Counter
 from msgspec import json
 
 from rayft.actors.base import formats
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.groups.changes import (
     GiveUpGroup,
     GroupChange,
-    Members,
+    GroupMembers,
     decide_giving_up,
     decide_group,
 )
-from rayft.actors.database.groups.copies import Copy, SharedState, difference, fitted
+from rayft.actors.database.groups.copies import SharedState, SharedStateDelta, difference, fitted
 from rayft.actors.database.groups.status import GroupStatus
 from rayft.actors.database.moves.queue import MoveChange, decide_moves
 from rayft.actors.database.rpc import requests
@@ -29,13 +29,13 @@ from rayft.actors.raft.membership import Membership
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
-__all__ = ["Sharing"]
+__all__ = ["GroupSharing"]
 
 # The number of versions kept for computing deltas. A group with an older one gets the whole state.
 _STATES_KEPT = 8
 
 
-class Sharing:
+class GroupSharing:
     """Decides requests about groups. All but ``status`` runs in the state machine's thread."""
 
     def __init__(self, replica: Replica, host: Host) -> None:
@@ -50,14 +50,14 @@ class Sharing:
         counts = Counter(record.group for record in records if not record.is_branch)
         return GroupStatus(directory.catalog, self._members(), dict(counts))
 
-    def _members(self) -> Members:
+    def _members(self) -> GroupMembers:
         if not self._replica.membership:  # the founders are in no entry
-            return Members(dict.fromkeys(self._host.voters(), ""))
+            return GroupMembers(dict.fromkeys(self._host.voters(), ""))
         found = Membership.decode(self._replica.membership)
-        addresses = {one.server_id: Place.of(one.address).address for one in found.members}
-        return Members(addresses, found.witnesses, found.last_used_id)
+        addresses = {one.server_id: ServerLocation.of(one.address).address for one in found.members}
+        return GroupMembers(addresses, found.witnesses, found.last_used_id)
 
-    def copy_for(self, request: requests.ReadCopy) -> Copy:
+    def copy_for(self, request: requests.ReadCopy) -> SharedStateDelta:
         """The part of the shared state that a further group lacks. Raises ``GraphError``."""
         state, known = self._replica.shared, self._copied.get(request.since)
         if request.target_format < formats.PROPERTY_RULES and state.users.condition_keys:
@@ -79,7 +79,7 @@ class Sharing:
             raise GraphError(self.refusal, code=codes.UNSUPPORTED_COMMAND)
         formats.require(formats.GROUPS, replica.format, "A further group")
         if isinstance(request, requests.TakeCopy):
-            copy = fitted(Copy.decode(request.copy), replica.shared)
+            copy = fitted(SharedStateDelta.decode(request.copy), replica.shared)
             return None if copy is None else StateCopied(copy, transaction_id(context))
         change = json.decode(
             context.request_as(requests.ChangeGroups).change,

@@ -48,7 +48,7 @@ from rayft.actors.database.state_machine.log_commands import (
     encode,
 )
 from rayft.actors.database.state_machine.own_writes import OwnWrites
-from rayft.actors.database.state_machine.reading import Reading
+from rayft.actors.database.state_machine.reading import PendingReads
 from rayft.actors.database.state_machine.replica import Replica, Speculation
 from rayft.actors.database.state_machine.restoring.restorer import Restorer
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
@@ -83,7 +83,7 @@ class StateMachine:
         self.executor = executor
         self.host = host
         self._clock = runtime.clock
-        self.reading = Reading(replica, executor, host)
+        self.reading = PendingReads(replica, executor, host)
         self.kept_views = KeptViews(lambda: replica, self._clock)
         self.writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(replica, executor, self.writer)

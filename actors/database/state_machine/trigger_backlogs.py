@@ -11,7 +11,7 @@ from functools import partial
 
 from rayft.actors.base import limits
 from rayft.actors.database.databases.stalls import Cause
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.requests import Begin, Statement
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
@@ -34,8 +34,8 @@ class TriggerBacklogs:
         self._replica = replica
         self._clock = executor.runtime.clock
         self._own_writes = own_writes
-        self._running: set[tuple[Database, str]] = set()
-        self._resting: dict[tuple[Database, str], float] = {}  # until when, after an error
+        self._running: set[tuple[ServerDatabase, str]] = set()
+        self._resting: dict[tuple[ServerDatabase, str], float] = {}  # until when, after an error
 
     def turn(self) -> None:
         """Start a write for each trigger that has committed firings, and no write under way."""
@@ -48,7 +48,7 @@ class TriggerBacklogs:
             if database.is_available and not (database.record.read_only or database.is_suspended):
                 self._start(database)
 
-    def _start(self, database: Database) -> None:
+    def _start(self, database: ServerDatabase) -> None:
         try:
             root = database.view()
         except CorruptionError:  # its repair, or its suspension, is somebody else's work
@@ -67,7 +67,7 @@ class TriggerBacklogs:
                 request = Begin(statement=Statement(f"RETURN {literal(name)} AS trigger"))
                 self._own_writes.start(database, request, {}, partial(self._ended, key), name)
 
-    def _ended(self, key: tuple[Database, str], outcome: Result | GraphError | None) -> None:
+    def _ended(self, key: tuple[ServerDatabase, str], outcome: Result | GraphError | None) -> None:
         self._running.remove(key)
         if not isinstance(outcome, Result):
             self._resting[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS

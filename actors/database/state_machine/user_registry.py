@@ -23,9 +23,9 @@ from rayft.actors.database.auth.user_changes import (
     privileges_for,
 )
 from rayft.actors.database.auth.users import User, UserChange, Users, unique_text
-from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.state_machine import log_commands
@@ -41,7 +41,7 @@ __all__ = ["check_memgraph_privileges", "identity", "may_revoke", "shown_users",
 
 
 def users_change(
-    context: RequestContext, replica: Replica, guard: Guard, unique: str
+    context: RequestContext, replica: Replica, guard: PrivilegeGuard, unique: str
 ) -> bytes | None:
     """The log's command for a change of users or roles; None if it changes nothing.
 
@@ -129,7 +129,9 @@ def identity(users: Users, name: str, *, current: bool) -> dict[str, Any]:
 
 
 def shown_users(
-    guard: Guard, directory: Directory, request: requests.ShowUsers | requests.ShowMyself
+    guard: PrivilegeGuard,
+    directory: DatabaseDirectory,
+    request: requests.ShowUsers | requests.ShowMyself,
 ) -> list[dict[str, Any]] | dict[str, Any]:
     """The value of the reply to a request about users, roles or privileges.
 
@@ -173,7 +175,7 @@ def _record(users: Users, user: User, *, with_hash: bool = False) -> dict[str, A
 
 
 def _privileges(
-    users: Users, directory: Directory, found: Iterable[User], names: Iterable[str]
+    users: Users, directory: DatabaseDirectory, found: Iterable[User], names: Iterable[str]
 ) -> dict[str, Any]:
     roles = {name: users.roles[name] for name in sorted(names) if name in users.roles}
     numbers = {number for role in roles.values() for number in role.by_database}

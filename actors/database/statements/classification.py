@@ -14,7 +14,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
-from rayft.actors.database.statements.rules import PROCEDURE_RULES, RULES, Rule
+from rayft.actors.database.statements.rules import PROCEDURE_RULES, RULES, StatementRule
 from rayft.actors.database.statements.use_clauses import UseClauses, find_use_clauses, without_use
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
@@ -120,7 +120,7 @@ def use_clauses(text: str) -> UseClauses | None:
         return find_use_clauses(text)
 
 
-def rules_of(command: Command) -> tuple[Rule, ...]:
+def rules_of(command: Command) -> tuple[StatementRule, ...]:
     """The rule of a command, or those of its calls; none for a wrong command or a query."""
     action = command.action
     if isinstance(action, ProcedureCalls):

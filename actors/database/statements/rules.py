@@ -17,7 +17,15 @@ from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.rights import Right
 
-__all__ = ["PROCEDURE_RULES", "RULES", "ExecutedBy", "InTransaction", "Need", "OpenTo", "Rule"]
+__all__ = [
+    "PROCEDURE_RULES",
+    "RULES",
+    "ExecutedBy",
+    "InTransaction",
+    "Need",
+    "OpenTo",
+    "StatementRule",
+]
 
 
 class ExecutedBy(Enum):
@@ -53,7 +61,7 @@ _P: Final = PrivilegeAction
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
+class StatementRule:
     executor: ExecutedBy
     need: Need
     transaction: InTransaction = InTransaction.RUNS
@@ -62,21 +70,25 @@ class Rule:
     event: str = ""  # its name in the audit log, if that is not its first keywords
 
 
-def _change(executor: ExecutedBy, need: Need, transaction: InTransaction, event: str = "") -> Rule:
-    return Rule(executor, need, transaction, read_mode=False, audited=True, event=event)
+def _change(
+    executor: ExecutedBy, need: Need, transaction: InTransaction, event: str = ""
+) -> StatementRule:
+    return StatementRule(executor, need, transaction, read_mode=False, audited=True, event=event)
 
 
 _ALONE: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.REFUSED)
 _DEFERRED: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.DEFERRED)
 _OF_SERVERS: Final = replace(_ALONE, need=_P.SERVER_MANAGEMENT)
 _RESTORES: Final = replace(_ALONE, need=_P.DROP_DATABASE)  # and CREATE DATABASE
-_FOR_ADMINISTRATORS: Final = Rule(ExecutedBy.LEADER, Right.ADMINISTER)
-_ABOUT_ONESELF: Final = Rule(ExecutedBy.ONE_SERVER, OpenTo.USER)
-_FOR_EVERYBODY: Final = Rule(ExecutedBy.GATEWAY, OpenTo.USER)
-_KILLS: Final = Rule(ExecutedBy.GATEWAY, Right.READ, audited=True, event="KILL CONNECTIONS")
+_FOR_ADMINISTRATORS: Final = StatementRule(ExecutedBy.LEADER, Right.ADMINISTER)
+_ABOUT_ONESELF: Final = StatementRule(ExecutedBy.ONE_SERVER, OpenTo.USER)
+_FOR_EVERYBODY: Final = StatementRule(ExecutedBy.GATEWAY, OpenTo.USER)
+_KILLS: Final = StatementRule(
+    ExecutedBy.GATEWAY, Right.READ, audited=True, event="KILL CONNECTIONS"
+)
 
-RULES: Final[Mapping[type[c.Action], Rule]] = {
-    c.ShowServers: Rule(ExecutedBy.LEADER, _P.SHOW_SERVER),
+RULES: Final[Mapping[type[c.Action], StatementRule]] = {
+    c.ShowServers: StatementRule(ExecutedBy.LEADER, _P.SHOW_SERVER),
     c.AddServer: _OF_SERVERS,
     c.ReplaceServer: _OF_SERVERS,
     c.RemoveServer: _OF_SERVERS,
@@ -84,16 +96,16 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.DemoteServer: _OF_SERVERS,
     c.TransferTo: _OF_SERVERS,
     c.RestartServer: replace(_OF_SERVERS, executor=ExecutedBy.ONE_SERVER),
-    c.ShowGroups: Rule(ExecutedBy.ALL_SERVERS, _P.SHOW_SERVER),
+    c.ShowGroups: StatementRule(ExecutedBy.ALL_SERVERS, _P.SHOW_SERVER),
     c.CreateGroup: _OF_SERVERS,
     c.DropGroup: _OF_SERVERS,
     c.EnableGroup: _OF_SERVERS,
     c.MoveDatabase: _OF_SERVERS,
     c.ReallocateDatabases: _OF_SERVERS,
-    c.ShowMoves: Rule(ExecutedBy.LEADER, _P.SHOW_SERVER),
-    c.ShowRaftInfo: Rule(ExecutedBy.ONE_SERVER, Right.READ),
-    c.ShowStorageInfo: Rule(ExecutedBy.ALL_SERVERS, Right.READ),
-    c.FreeMemory: Rule(ExecutedBy.ALL_SERVERS, _P.SERVER_MANAGEMENT),
+    c.ShowMoves: StatementRule(ExecutedBy.LEADER, _P.SHOW_SERVER),
+    c.ShowRaftInfo: StatementRule(ExecutedBy.ONE_SERVER, Right.READ),
+    c.ShowStorageInfo: StatementRule(ExecutedBy.ALL_SERVERS, Right.READ),
+    c.FreeMemory: StatementRule(ExecutedBy.ALL_SERVERS, _P.SERVER_MANAGEMENT),
     c.EraseDeletedData: replace(_ALONE, executor=ExecutedBy.ALL_SERVERS),
     c.ShowVersion: _FOR_EVERYBODY,
     c.CreateUser: replace(_DEFERRED, need=_P.CREATE_USER),
@@ -110,25 +122,25 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.ChangeOwnPassword: replace(
         _DEFERRED, need=OpenTo.USER, event="ALTER CURRENT USER SET PASSWORD"
     ),
-    c.ShowUsers: Rule(ExecutedBy.LEADER, _P.SHOW_USER),
+    c.ShowUsers: StatementRule(ExecutedBy.LEADER, _P.SHOW_USER),
     c.ShowUserCommands: replace(_FOR_ADMINISTRATORS, audited=True, event="SHOW USERS AS COMMANDS"),
-    c.ShowRoles: Rule(ExecutedBy.LEADER, _P.SHOW_ROLE),
-    c.ShowPrivileges: Rule(ExecutedBy.LEADER, _P.SHOW_PRIVILEGE),
-    c.ShowMembers: Rule(ExecutedBy.LEADER, _P.SHOW_ROLE),  # and SHOW USER
-    c.ShowPrivilegesFor: Rule(ExecutedBy.LEADER, _P.SHOW_PRIVILEGE),
+    c.ShowRoles: StatementRule(ExecutedBy.LEADER, _P.SHOW_ROLE),
+    c.ShowPrivileges: StatementRule(ExecutedBy.LEADER, _P.SHOW_PRIVILEGE),
+    c.ShowMembers: StatementRule(ExecutedBy.LEADER, _P.SHOW_ROLE),  # and SHOW USER
+    c.ShowPrivilegesFor: StatementRule(ExecutedBy.LEADER, _P.SHOW_PRIVILEGE),
     c.ShowCurrentUser: _ABOUT_ONESELF,
     c.ShowOwnRoles: _ABOUT_ONESELF,
     c.ShowOwnPrivileges: _ABOUT_ONESELF,
-    c.TransactionControl: Rule(ExecutedBy.SESSION, OpenTo.USER),
+    c.TransactionControl: StatementRule(ExecutedBy.SESSION, OpenTo.USER),
     # This needs the right to write, since asking can prevent a pending write from committing.
-    c.ShowOutcome: Rule(ExecutedBy.LEADER, Right.WRITE),
+    c.ShowOutcome: StatementRule(ExecutedBy.LEADER, Right.WRITE),
     # Other users' transactions need SHOW TRANSACTION or TERMINATE TRANSACTION on their database.
-    c.ShowTransactions: Rule(ExecutedBy.ALL_SERVERS, Right.READ),
-    c.TerminateTransactions: Rule(
+    c.ShowTransactions: StatementRule(ExecutedBy.ALL_SERVERS, Right.READ),
+    c.TerminateTransactions: StatementRule(
         ExecutedBy.ALL_SERVERS, Right.READ, audited=True, event="TERMINATE TRANSACTIONS"
     ),
-    c.ShowQueryStatistics: Rule(ExecutedBy.ALL_SERVERS, _P.SHOW_TRANSACTION),
-    c.ResetQueryStatistics: Rule(ExecutedBy.ALL_SERVERS, Right.ADMINISTER, audited=True),
+    c.ShowQueryStatistics: StatementRule(ExecutedBy.ALL_SERVERS, _P.SHOW_TRANSACTION),
+    c.ResetQueryStatistics: StatementRule(ExecutedBy.ALL_SERVERS, Right.ADMINISTER, audited=True),
     c.ShowDatabases: _FOR_EVERYBODY,
     c.ShowAliases: _FOR_EVERYBODY,
     c.CreateDatabase: replace(_DEFERRED, need=_P.CREATE_DATABASE),
@@ -144,12 +156,14 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.ResetBranch: replace(_DEFERRED, need=_P.BRANCH),
     c.DropBranch: replace(_DEFERRED, need=_P.BRANCH),
     c.MergeBranch: replace(_DEFERRED, need=_P.BRANCH),  # and the privileges for its changes
-    c.ShowBranchConflicts: Rule(ExecutedBy.LEADER, Right.READ),
-    c.ShowBranches: Rule(ExecutedBy.LEADER, OpenTo.USER),
-    c.ShowPast: Rule(ExecutedBy.LEADER, OpenTo.USER),
+    c.ShowBranchConflicts: StatementRule(ExecutedBy.LEADER, Right.READ),
+    c.ShowBranches: StatementRule(ExecutedBy.LEADER, OpenTo.USER),
+    c.ShowPast: StatementRule(ExecutedBy.LEADER, OpenTo.USER),
     c.ErasePast: replace(_DEFERRED, need=_P.ALTER_DATABASE),
     c.ResetDatabase: replace(_DEFERRED, need=_P.DROP_DATABASE),  # and CREATE DATABASE
-    c.BackupDatabase: Rule(ExecutedBy.SESSION, _P.BACKUP, InTransaction.REFUSED, audited=True),
+    c.BackupDatabase: StatementRule(
+        ExecutedBy.SESSION, _P.BACKUP, InTransaction.REFUSED, audited=True
+    ),
     c.BackupLog: _ALONE,
     c.RestoreDatabase: _RESTORES,
     c.RestorePart: replace(_RESTORES, audited=False),
@@ -159,25 +173,25 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
 }
 
 # Procedures that need what only a gateway knows, by their names in lower case.
-PROCEDURE_RULES: Final[Mapping[str, Rule]] = {
+PROCEDURE_RULES: Final[Mapping[str, StatementRule]] = {
     "dbms.routing.getroutingtable": _FOR_EVERYBODY,
     "dbms.cluster.routing.getroutingtable": _FOR_EVERYBODY,
     "dbms.showcurrentuser": _ABOUT_ONESELF,
     # Only administrators can see and close other users' connections.
-    "dbms.listconnections": Rule(ExecutedBy.GATEWAY, Right.READ),
+    "dbms.listconnections": StatementRule(ExecutedBy.GATEWAY, Right.READ),
     "dbms.killconnection": _KILLS,
     "dbms.killconnections": _KILLS,
-    "gds.listprogress": Rule(ExecutedBy.ALL_SERVERS, Right.READ),
+    "gds.listprogress": StatementRule(ExecutedBy.ALL_SERVERS, Right.READ),
     "tx.getmetadata": _FOR_EVERYBODY,
     "tx.setmetadata": _FOR_EVERYBODY,
-    "rayft.cluster.events": Rule(ExecutedBy.GATEWAY, Right.READ),
+    "rayft.cluster.events": StatementRule(ExecutedBy.GATEWAY, Right.READ),
     "rayft.follow.begin": replace(_ALONE, event="BEGIN FOLLOWING"),
     "rayft.follow.apply": replace(_ALONE, audited=False),
     "rayft.follow.end": replace(_ALONE, event="TAKE OVER"),
-    "rayft.handle.access": Rule(ExecutedBy.GATEWAY, OpenTo.CLUSTER),
-    "rayft.handle.clients": Rule(ExecutedBy.GATEWAY, Right.READ),
-    "rayft.handle.servers": Rule(ExecutedBy.GATEWAY, Right.READ),
-    "rayft.handle.register": Rule(
+    "rayft.handle.access": StatementRule(ExecutedBy.GATEWAY, OpenTo.CLUSTER),
+    "rayft.handle.clients": StatementRule(ExecutedBy.GATEWAY, Right.READ),
+    "rayft.handle.servers": StatementRule(ExecutedBy.GATEWAY, Right.READ),
+    "rayft.handle.register": StatementRule(
         ExecutedBy.LEADER, OpenTo.CLUSTER, audited=True, event="REGISTER FUNCTION"
     ),
 }

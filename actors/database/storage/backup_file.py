@@ -40,7 +40,7 @@ from uuid import UUID
 from msgspec import structs
 
 from rayft.actors.base import formats
-from rayft.actors.database.databases.directory import FIRST, DatabaseRecord, Directory
+from rayft.actors.database.databases.directory import FIRST, DatabaseDirectory, DatabaseRecord
 from rayft.actors.database.storage.backup_manifest import GroupState, Manifest, graph_records
 from rayft.actors.database.storage.packed_blocks import (
     BlockPacker,
@@ -63,10 +63,10 @@ from rayft.graph.storage.store import Root
 __all__ = [
     "BLOCKS",
     "MAGIC",
+    "BackupContents",
     "BackupHead",
     "BlockList",
     "BlocksHead",
-    "Contents",
     "DatabasesHead",
     "LogPlace",
     "as_part",
@@ -169,11 +169,11 @@ class BlockList:
 
 
 @dataclass(frozen=True, slots=True)
-class Contents:
+class BackupContents:
     """The contents of a backup. A graph without a name counts as the default database."""
 
     head: BackupHead
-    directory: Directory
+    directory: DatabaseDirectory
     sizes: Mapping[int, int]  # of each graph's file of format 1, by the number of its database
     lists: Mapping[int, BlockList] = field(default_factory=dict)  # in place of such files
     manifest: Manifest | None = None
@@ -222,7 +222,7 @@ def _origin(root: Root, place: LogPlace) -> str:
 
 
 def write_databases(
-    directory: Directory,
+    directory: DatabaseDirectory,
     graph_of: Callable[[DatabaseRecord], Root],
     place: LogPlace,
     created: str,
@@ -245,7 +245,7 @@ def write_databases(
 
 
 def write_blocks(
-    directory: Directory,
+    directory: DatabaseDirectory,
     graph_of: Callable[[DatabaseRecord], Root],
     place: LogPlace,
     created: str,
@@ -274,7 +274,7 @@ def write_blocks(
 
 def as_part(
     manifest: Manifest,
-    directory: Directory,
+    directory: DatabaseDirectory,
     saved: Iterable[DatabaseRecord],
     graph_of: Callable[[DatabaseRecord], Root],
     place: LogPlace,
@@ -295,7 +295,7 @@ def as_part(
 
 def write_pieces(
     head: DatabasesHead,
-    directory: Directory,
+    directory: DatabaseDirectory,
     manifest: Manifest,
     pieces: Iterable[tuple[int | None, bytes]],
 ) -> Iterator[bytes]:
@@ -310,7 +310,7 @@ def _stored_head(head: DatabasesHead, manifest: Manifest | None) -> dict[str, An
     return asdict(replace(head, format=_WITH_MANIFEST[head.format]) if manifest else head)
 
 
-def _outline(directory: Directory, manifest: Manifest | None) -> Iterator[bytes]:
+def _outline(directory: DatabaseDirectory, manifest: Manifest | None) -> Iterator[bytes]:
     yield from _numbered(_DIRECTORY, [directory.encode().encode()])
     yield from _numbered(_MANIFEST, [manifest.encode()] if manifest else [])
 
@@ -324,7 +324,7 @@ def _graph_number(section: int) -> int:
 
 
 def _head_fields(
-    directory: Directory,
+    directory: DatabaseDirectory,
     graph_of: Callable[[DatabaseRecord], Root],
     place: LogPlace,
     digest_of: Callable[[Root], bytes],
@@ -370,12 +370,12 @@ def read_backup_head(reader: FileReader) -> BackupHead:
     return typed_head(reader, BlocksHead, BLOCKS if found == BLOCKS else _WITH_MANIFEST[BLOCKS])
 
 
-def read_outline(reader: FileReader) -> Contents:
+def read_outline(reader: FileReader) -> BackupContents:
     """Read only a backup's head, directory and manifest."""
     return _read_outline(read_backup_head(reader), _sections(reader))
 
 
-def read_pieces(reader: FileReader) -> tuple[Contents, Iterator[tuple[int | None, bytes]]]:
+def read_pieces(reader: FileReader) -> tuple[BackupContents, Iterator[tuple[int | None, bytes]]]:
     """A backup's outline, and the rest: pieces of graphs by number, and whole blocks by None."""
     head, sections = read_backup_head(reader), _sections(reader)
 
@@ -391,24 +391,26 @@ def read_pieces(reader: FileReader) -> tuple[Contents, Iterator[tuple[int | None
     return _read_outline(head, sections), rest()
 
 
-def _read_outline(head: BackupHead, sections: Iterator[tuple[int, Iterator[bytes]]]) -> Contents:
+def _read_outline(
+    head: BackupHead, sections: Iterator[tuple[int, Iterator[bytes]]]
+) -> BackupContents:
     def take(expected: int) -> bytes:
         number, pieces = next(sections, (0, iter(())))
         return b"".join(pieces) if number == expected else b""
 
     if not isinstance(head, DatabasesHead):
-        return Contents(
-            head, Directory([structs.replace(FIRST, uuid=uuid_of(head.cluster_id))]), {}
+        return BackupContents(
+            head, DatabaseDirectory([structs.replace(FIRST, uuid=uuid_of(head.cluster_id))]), {}
         )
     try:
-        directory = Directory.decode(take(_DIRECTORY).decode())
+        directory = DatabaseDirectory.decode(take(_DIRECTORY).decode())
     except ValueError as error:
         raise CorruptionError("its directory of databases cannot be read") from error
     manifest = None if head.format in _WITH_MANIFEST else Manifest.decode(take(_MANIFEST))
-    return Contents(head, directory, {}, manifest=manifest)
+    return BackupContents(head, directory, {}, manifest=manifest)
 
 
-def read_contents(reader: FileReader) -> Contents:
+def read_contents(reader: FileReader) -> BackupContents:
     """Verify a backup's checksums, and find out what it holds, without loading a graph."""
     head, sections = read_backup_head(reader), _sections(reader)
     outline = _read_outline(head, sections)

@@ -11,13 +11,13 @@ from typing import Any
 
 from msgspec import MsgspecError, Struct, json, structs, to_builtins
 
-from rayft.actors.database.databases.directory import DatabaseRecord, Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory, DatabaseRecord
 from rayft.graph.errors import CorruptionError
 
-__all__ = ["GroupState", "Job", "Manifest", "Wanted", "graph_records"]
+__all__ = ["BackupJobKind", "BackupRequest", "GroupState", "Manifest", "graph_records"]
 
 
-class Job(Struct, frozen=True):
+class BackupJobKind(Struct, frozen=True):
     """The kind of command that makes a backup. ``backup/retention.py`` decides by it."""
 
     every_seconds: int = 0  # the interval of a schedule; 0 for a single run
@@ -25,12 +25,12 @@ class Job(Struct, frozen=True):
     is_extra: bool = False  # the backup was not due, but the archived log needed it
 
 
-class Wanted(Struct, frozen=True):
+class BackupRequest(Struct, frozen=True):
     """The contents that a client requests for a backup."""
 
     users: bool = False
     branches: bool = False
-    job: Job = Job()
+    job: BackupJobKind = BackupJobKind()
 
     def parameters(self) -> dict[str, Any]:
         """The parameters for BACKUP DATABASE."""
@@ -50,9 +50,9 @@ class GroupState(Struct, frozen=True):
     unknown: tuple[int, ...] = ()
     counts: dict[int, tuple[int, int]] = {}  # nodes and relationships by database, until joined
 
-    def relative_to(self, joined: Directory) -> GroupState:
+    def relative_to(self, joined: DatabaseDirectory) -> GroupState:
         """This state as a backup with the directory ``joined`` stores it."""
-        own = Directory.decode(self.directory)
+        own = DatabaseDirectory.decode(self.directory)
 
         def differs(record: DatabaseRecord) -> bool:
             other = joined.numbered(record.number)
@@ -65,9 +65,9 @@ class GroupState(Struct, frozen=True):
         unknown = tuple(one.number for one in joined if own.numbered(one.number) is None)
         return structs.replace(self, directory=directory, unknown=unknown, counts={})
 
-    def own_directory(self, joined: Directory) -> Directory:
+    def own_directory(self, joined: DatabaseDirectory) -> DatabaseDirectory:
         """The group's whole directory, without branches: the reverse of ``relative_to``."""
-        own = Directory.decode(self.directory)
+        own = DatabaseDirectory.decode(self.directory)
         records = {one.number: one for one in (*joined, *own)}
         return own.with_records(records[number] for number in sorted(records.keys() - self.unknown))
 
@@ -76,7 +76,7 @@ class Manifest(Struct, frozen=True):
     """A backup's metadata. Readers skip the fields that they do not know."""
 
     cluster_id: str  # of the cluster that made it. Unlike the id in the head, no restore keeps it
-    holds: Wanted
+    holds: BackupRequest
     access: str  # all users and roles, or else only the denials (``auth/saved_access.py``)
     branches: tuple[DatabaseRecord, ...] = ()  # those that the backup holds
     omitted_branches: tuple[str, ...] = ()

@@ -16,7 +16,7 @@ from rayft.actors.database.storage.block_files import (
     file_name,
     file_number,
 )
-from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.database.storage.checkpoint import Checkpoint, CheckpointManifest
 from rayft.actors.database.storage.damage import Damage, Keeper
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.file_series import FileSeries
@@ -24,11 +24,11 @@ from rayft.actors.database.storage.merging import lasting_file_bytes
 from rayft.actors.database.storage.spares import Spares
 from rayft.graph.errors import CorruptionError
 
-__all__ = ["BlockDirectory", "Draft"]
+__all__ = ["BlockDirectory", "CheckpointDraft"]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Draft:
+class CheckpointDraft:
     """A checkpoint that is being written or received: the one that it builds on, and its file."""
 
     base: Checkpoint
@@ -56,13 +56,13 @@ class BlockDirectory:
         self.to_renumber: frozenset[int] = frozenset()  # see ``holes.py``
         self._lock = threading.RLock()
         self._base_name = ""
-        self._drafts: set[Draft] = set()
+        self._drafts: set[CheckpointDraft] = set()
         self._series: set[FileSeries] = set()
         self._prepared: FileSeries | None = None
         self._open: WeakValueDictionary[int, BlockFile] = WeakValueDictionary()
         self._next_number = max(self._numbers(), default=0) + 1
 
-    def open(self, manifest: Manifest, *, may_lack: bool = False) -> Checkpoint:
+    def open(self, manifest: CheckpointManifest, *, may_lack: bool = False) -> Checkpoint:
         """Map a manifest's files.
 
         Raises ``CorruptionError`` if one is missing or too short, unless it ``may_lack`` blocks.
@@ -156,14 +156,16 @@ class BlockDirectory:
             if name == self._base_name:
                 self._base_name, self.base = "", Checkpoint.empty()
 
-    def begin(self) -> Draft:
+    def begin(self) -> CheckpointDraft:
         """Begin a checkpoint. Its base's files and its own are kept until ``end``."""
         with self._lock:
-            draft = Draft(self.base, self._new_file(), self.begin_series(), self._prepared)
+            draft = CheckpointDraft(
+                self.base, self._new_file(), self.begin_series(), self._prepared
+            )
             self._drafts.add(draft)
             return draft
 
-    def end(self, draft: Draft) -> None:
+    def end(self, draft: CheckpointDraft) -> None:
         """End a checkpoint whose manifest is in the directory now, or never will be."""
         draft.file.close()
         draft.lasting.close()
@@ -176,7 +178,7 @@ class BlockDirectory:
             number, self._next_number = self._next_number, self._next_number + 1
         return BlockWriter(self._disk, self._directory, number, self._on_bad_block)
 
-    def renumber(self, draft: Draft, file: BlockFile) -> tuple[int, BlockFile | None]:
+    def renumber(self, draft: CheckpointDraft, file: BlockFile) -> tuple[int, BlockFile | None]:
         """Link a file under a new number, which is kept until ``end``, if that is possible."""
         with self._lock:
             number, self._next_number = self._next_number, self._next_number + 1

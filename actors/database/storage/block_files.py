@@ -60,7 +60,7 @@ def file_number(name: str) -> int | None:
     return int(digits) if digits != name and digits.isdecimal() else None
 
 
-class _Missing:
+class _MissingFile:
     """Stands for a file that is gone."""
 
     view = memoryview(b"")
@@ -91,7 +91,7 @@ class BlockFile:
             self._file: MappedFile = disk.map(path)
             self.loss = f"{path} ends too early" if len(self._file.view) < length else ""
         except FileNotFoundError:
-            self._file, self.loss = _Missing(), f"{path} is missing"
+            self._file, self.loss = _MissingFile(), f"{path} is missing"
         self._on_bad_block = on_bad_block
         self._is_verified = is_verified
         self._verified: set[int] = set()  # offsets

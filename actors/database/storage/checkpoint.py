@@ -35,7 +35,7 @@ from rayft.graph.storage.base.blocks import NAME_BYTES, Shared
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import VERSION, Lender, open_root, version_of
 
-__all__ = ["Checkpoint", "Manifest", "StoredGraph", "StoredGraphs"]
+__all__ = ["Checkpoint", "CheckpointManifest", "StoredGraph", "StoredGraphs"]
 
 
 _HEAD = struct.Struct(f"<{NAME_BYTES}s{NAME_BYTES}sqqIQI")
@@ -44,7 +44,7 @@ _NOWHERE: Place = b"", 0, 0, 0
 
 
 @dataclass(frozen=True, slots=True)
-class Manifest:
+class CheckpointManifest:
     """Locates a checkpoint's blocks. The module's docstring describes the fields."""
 
     top: bytes = b""
@@ -55,12 +55,14 @@ class Manifest:
     recent: Mapping[bytes, Row] = field(default_factory=dict)
 
     @staticmethod
-    def of(top: bytes, table: BlockTable, files: Files) -> Manifest:
+    def of(top: bytes, table: BlockTable, files: Files) -> CheckpointManifest:
         lengths = {number: files[number].size for number in table.used}
-        return Manifest(top, table.settled.place, table.size, lengths, table.used, table.recent)
+        return CheckpointManifest(
+            top, table.settled.place, table.size, lengths, table.used, table.recent
+        )
 
     @staticmethod
-    def decode(data: bytes) -> Manifest:
+    def decode(data: bytes) -> CheckpointManifest:
         """Raises ``CorruptionError`` if the bytes are not a manifest."""
         try:
             top, name, file, offset, length, size, count = _HEAD.unpack_from(data)
@@ -75,7 +77,7 @@ class Manifest:
         if not named <= {0, *lengths}:
             raise CorruptionError("its list of blocks does not add up")
         used = {number: used_bytes for number, _, used_bytes in files}
-        return Manifest(top, settled, size, lengths, used, recent)
+        return CheckpointManifest(top, settled, size, lengths, used, recent)
 
     def encode(self) -> bytes:
         head = _HEAD.pack(self.top, *(self.settled or _NOWHERE), self.size, len(self.lengths))
@@ -89,7 +91,9 @@ class Manifest:
 class Checkpoint:
     """A manifest with its open files. It is a graph's ``Source`` of blocks, for any thread."""
 
-    def __init__(self, manifest: Manifest, files: Files, shared: Shared | None = None) -> None:
+    def __init__(
+        self, manifest: CheckpointManifest, files: Files, shared: Shared | None = None
+    ) -> None:
         self.manifest = manifest
         # With this, the forks of one graph share their equal parts in memory, too.
         self.shared = Shared() if shared is None else shared
@@ -97,7 +101,7 @@ class Checkpoint:
 
     @classmethod
     def empty(cls) -> Checkpoint:
-        return cls(Manifest(), {})
+        return cls(CheckpointManifest(), {})
 
     @cached_property
     def table(self) -> BlockTable:

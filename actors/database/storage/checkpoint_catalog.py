@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from msgspec import json
 
 from rayft.actors.database.databases.directory import encode_page
-from rayft.graph.storage.base.blocks import Directory, Listing, Sink, Source, put
+from rayft.graph.storage.base.blocks import BlockSource, DirectoryReader, DirectoryWriter, Sink, put
 
 __all__ = ["CheckpointCatalog"]
 
@@ -45,9 +45,9 @@ class CheckpointCatalog:
     database_pages: Sequence[_DatabasePage] = ()
 
     @staticmethod
-    def read(top: bytes, source: Source) -> CheckpointCatalog:
+    def read(top: bytes, source: BlockSource) -> CheckpointCatalog:
         """Read the top and all pages. Raises ``CorruptionError``."""
-        directory, graph_pages, database_pages = Directory(source, top), {}, []
+        directory, graph_pages, database_pages = DirectoryReader(source, top), {}, []
         while directory.directories:
             page = directory.next_directory()
             numbers = [number for (number,) in _NUMBER.iter_unpack(page.data())]
@@ -89,7 +89,7 @@ class CheckpointCatalog:
             known.get(id(page)) or _DatabasePage(put(sink, encode_page(page)), page)
             for page in databases
         ]
-        top = Listing()
+        top = DirectoryWriter()
         top.directories = [graph_pages[key].name for key in sorted(graph_pages)]
         top.leaves = [page.name for page in database_pages]
         return CheckpointCatalog(top.put(sink), graph_pages, database_pages)
@@ -104,7 +104,7 @@ class CheckpointCatalog:
         for key, changed in changes.items():
             merged = {**pages.pop(key).tops, **changed} if key in pages else changed
             if kept := {number: top for number, top in sorted(merged.items()) if top is not None}:
-                listing = Listing()
+                listing = DirectoryWriter()
                 listing.directories = list(kept.values())
                 listing.data(b"".join(map(_NUMBER.pack, kept)))
                 pages[key] = _GraphPage(listing.put(sink), kept)

@@ -27,7 +27,7 @@ import numpy as np
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import BlockWriter, Place, padded
 from rayft.actors.database.storage.block_table import BlockTable, Row, Settled
-from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.database.storage.checkpoint import Checkpoint, CheckpointManifest
 from rayft.actors.database.storage.damage import placeholder
 from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
 from rayft.graph.errors import CorruptionError
@@ -39,7 +39,7 @@ MAGIC = b"RFTSEND1"
 PREFIX = struct.Struct("<8sQ")
 
 
-def sent_bytes(file_bytes: int, manifest: Manifest) -> int:
+def sent_bytes(file_bytes: int, manifest: CheckpointManifest) -> int:
     """The length of the transfer of a checkpoint whose manifest's file has ``file_bytes``."""
     settled = 0 if manifest.settled is None else manifest.settled[3]
     return PREFIX.size + file_bytes + settled + manifest.size
@@ -109,7 +109,7 @@ class BlockReceiver:
 
     def __init__(
         self,
-        manifest: Manifest,
+        manifest: CheckpointManifest,
         offset: int,
         base: Checkpoint,
         file: BlockWriter,
@@ -176,7 +176,7 @@ class BlockReceiver:
         damage.missing[row.name] = "the server that sent it had no good copy"
         return True
 
-    def finish(self) -> Manifest:
+    def finish(self) -> CheckpointManifest:
         """Make the blocks durable, and return the manifest for this disk.
 
         Raises ``CorruptionError`` if some blocks have not come.
@@ -185,7 +185,10 @@ class BlockReceiver:
             raise CorruptionError("it ends too early")
         self._table.finish(self._file.add)
         files = {**self._base.files, **self._file.finish()}
-        manifest, damage = Manifest.of(self._manifest.top, self._table, files), self._blocks.damage
+        manifest, damage = (
+            CheckpointManifest.of(self._manifest.top, self._table, files),
+            self._blocks.damage,
+        )
         if damage.keeper.may_have_last_copy() and Checkpoint(manifest, files).catalog.suspended:
             raise CorruptionError("it lacks a database of which this server may have a good copy")
         return manifest

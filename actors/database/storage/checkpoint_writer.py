@@ -15,12 +15,12 @@ from typing import Any
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NoDiskRoom
-from rayft.actors.database.storage.block_directory import BlockDirectory, Draft
+from rayft.actors.database.storage.block_directory import BlockDirectory, CheckpointDraft
 from rayft.actors.database.storage.block_files import SYNC_BYTES, BlockFile, MappedBlock, Place
 from rayft.actors.database.storage.block_table import Row
 from rayft.actors.database.storage.checkpoint import (
     Checkpoint,
-    Manifest,
+    CheckpointManifest,
     StoredGraph,
     StoredGraphs,
 )
@@ -32,16 +32,16 @@ from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, St
 from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks, UploadedGraph
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import Directory, MendingSink, Steps, blocks_of
+from rayft.graph.storage.base.blocks import DirectoryReader, MendingSink, Steps, blocks_of
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import searches_of, write_root
 from rayft.graph.storage.stored.searches import mark_damaged_segments
 
-__all__ = ["CheckpointWriter", "Written"]
+__all__ = ["CheckpointWriter", "WrittenCheckpoint"]
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class WrittenCheckpoint:
     """A new checkpoint, and what was done for it."""
 
     checkpoint: Checkpoint
@@ -68,7 +68,7 @@ class CheckpointWriter(MendingSink):
 
     def __init__(
         self,
-        draft: Draft,
+        draft: CheckpointDraft,
         blocks: BlockDirectory,
         rest: Callable[[], None],
         root_version: int,
@@ -109,7 +109,7 @@ class CheckpointWriter(MendingSink):
         place = self._added.get(name)
         return self._base.find(name) if place is None else MappedBlock(self._file, place)
 
-    def write(self, roots: Roots, databases: Sequence[Mapping[Any, Any]]) -> Written:
+    def write(self, roots: Roots, databases: Sequence[Mapping[Any, Any]]) -> WrittenCheckpoint:
         """Write the graphs and the directory of databases durably, but not the manifest.
 
         Raises ``NoDiskRoom`` before the disk is full.
@@ -142,12 +142,16 @@ class CheckpointWriter(MendingSink):
         self._lasting.finish()
         files = {**base.files, **self._file.finish(), **self._lasting.files, **self._renumbered}
         files.update(self._prepared.files if self._prepared else {})
-        checkpoint = Checkpoint(Manifest.of(catalog.top, table, files), files, base.shared)
+        checkpoint = Checkpoint(
+            CheckpointManifest.of(catalog.top, table, files), files, base.shared
+        )
         if table.settled is not base.table.settled:
             table.settled = checkpoint.map_settled()  # in place of the copy in memory
         checkpoint.table, checkpoint.catalog = table, catalog
         oldest = min((file for _, file, _, _ in moved), default=inf)
-        return Written(checkpoint, StoredGraphs(checkpoint), new_bytes, moved_bytes, oldest)
+        return WrittenCheckpoint(
+            checkpoint, StoredGraphs(checkpoint), new_bytes, moved_bytes, oldest
+        )
 
     def _changes(self, roots: Roots) -> Changes:
         """The graphs that may differ from those of the base."""
@@ -176,7 +180,7 @@ class CheckpointWriter(MendingSink):
         """Write a stored graph again if a search index has a damaged block, and return its top."""
         missing, source = self._blocks.damage.missing, graph.checkpoint
         with suppress(CorruptionError):  # the graph itself is damaged, and needs a repair
-            searches = searches_of(Directory(source, graph.top))
+            searches = searches_of(DirectoryReader(source, graph.top))
             if searches and any(name in missing for name in blocks_of(searches, source)):
                 return self._write_graph(graph.open(unfilled_index))
         return None
@@ -186,7 +190,7 @@ class CheckpointWriter(MendingSink):
         row = self._base.table.get(top)
         if (row is not None and row.as_directory) or top in self._copied:
             return
-        listed = Directory(source, top)
+        listed = DirectoryReader(source, top)
         for name in listed.directories:
             self._copy_tree(name, source)
         for name in (*listed.leaves, top):
@@ -225,12 +229,12 @@ class CheckpointWriter(MendingSink):
                 row = self._row(name)
                 self._table.set(row._replace(as_directory=row.as_directory + change))
                 if not row.as_directory:
-                    listed = Directory(self, name)
+                    listed = DirectoryReader(self, name)
                     directories.update(listed.directories)
                     leaves.update(listed.leaves)
                 elif not row.as_directory + change:
                     try:
-                        listed = Directory(self, name)
+                        listed = DirectoryReader(self, name)
                         directories.subtract(listed.directories)
                         leaves.subtract(listed.leaves)
                     except CorruptionError:
@@ -246,7 +250,7 @@ class CheckpointWriter(MendingSink):
         """Count all references, which reads every directory."""
         directories, leaves, waiting = Counter([top]), Counter[bytes](), [top]
         while waiting:
-            listed = Directory(self, waiting.pop())
+            listed = DirectoryReader(self, waiting.pop())
             waiting += dict.fromkeys(name for name in listed.directories if name not in directories)
             directories.update(listed.directories)
             leaves.update(listed.leaves)

@@ -50,7 +50,7 @@ __all__ = [
     "FORMAT_VERSION",
     "WITNESS_FORMAT_VERSION",
     "DataDirectory",
-    "Identity",
+    "ServerIdentity",
     "check_in_place",
     "lock_holder",
     "removed_text",
@@ -74,7 +74,7 @@ _PASSING = (_LOCK, _PID, _IDENTITY + ".tmp", "log")
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class ServerIdentity:
     """Contents of ``identity.json``."""
 
     format: int
@@ -99,7 +99,7 @@ class Identity:
 class DataDirectory:
     """A locked data directory; use ``DataDirectory.open``."""
 
-    def __init__(self, disk: FileDisk, lock: int, identity: Identity) -> None:
+    def __init__(self, disk: FileDisk, lock: int, identity: ServerIdentity) -> None:
         self.disk = disk
         self._lock = lock
         self._writing = threading.Lock()  # the state machine and the server loop both write
@@ -111,7 +111,7 @@ class DataDirectory:
         return self.disk.root.path
 
     @staticmethod
-    def inspect(path: Path, server_id: int) -> Identity | None:
+    def inspect(path: Path, server_id: int) -> ServerIdentity | None:
         """Check a directory without touching it; ``None`` if it is missing or empty.
 
         Raises:
@@ -177,7 +177,7 @@ class DataDirectory:
                 _remove_hnsw_files(root)
             if found is not None and durable:
                 _sync_found_files(root)
-            before = found or Identity(FORMAT_VERSION, server_id, "", 0)
+            before = found or ServerIdentity(FORMAT_VERSION, server_id, "", 0)
             identity = replace(
                 before,
                 format=FORMAT_VERSION,
@@ -363,7 +363,7 @@ def lock_holder(path: Path) -> str:
     return f" Process {process.pid} ({program}) has it open."
 
 
-def _checked(path: Path, server_id: int) -> Identity:
+def _checked(path: Path, server_id: int) -> ServerIdentity:
     file = path / _IDENTITY
     try:
         fields = json.loads(file.read_text("utf-8"))
@@ -373,7 +373,7 @@ def _checked(path: Path, server_id: int) -> Identity:
                 f"{WITNESS_FORMAT_VERSION}. Start the version that wrote it."
             )
         peers = {int(k): v for k, v in fields.pop("peers", {}).items()}
-        identity = Identity(**fields, peers=peers)
+        identity = ServerIdentity(**fields, peers=peers)
         _check_fields(identity)
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
         raise IdentityDamaged(f"{file} cannot be read ({error}). " + DAMAGED) from error
@@ -385,8 +385,8 @@ def _checked(path: Path, server_id: int) -> Identity:
     return identity
 
 
-def _check_fields(identity: Identity) -> None:
-    """Raises ``ValueError`` where a field is not what ``Identity`` says."""
+def _check_fields(identity: ServerIdentity) -> None:
+    """Raises ``ValueError`` where a field is not what ``ServerIdentity`` says."""
     for name in ("server_id", "incarnation"):
         value = getattr(identity, name)
         if type(value) is not int or value < 1:

@@ -157,7 +157,7 @@ class Disk(Protocol):
         """The free space on the disk in bytes. Asking is cheap."""
 
 
-class _File:
+class _DiskFile:
     def __init__(self, descriptor: int, size: int, durable: bool) -> None:
         self._durable = durable
         self._descriptor = descriptor
@@ -290,7 +290,7 @@ class FileDisk:
             raise DiskFailure(f"cannot open {self.root.path / path}: {error}") from error
         if created:
             self._sync_name(path)
-        return _File(descriptor, os.fstat(descriptor).st_size, self._durable)
+        return _DiskFile(descriptor, os.fstat(descriptor).st_size, self._durable)
 
     def truncate(self, path: str, size: int) -> None:
         try:
@@ -339,7 +339,7 @@ class FileDisk:
     def punch(self, path: str, holes: Sequence[range], end: bytes) -> bool:
         with suppress(OSError), self.root.open(path, "r+b") as file:
             if _take_alone(file.fileno(), path):
-                durable = _File(file.fileno(), 0, self._durable)
+                durable = _DiskFile(file.fileno(), 0, self._durable)
                 file.seek(-len(end), os.SEEK_END)
                 file.write(end)
                 file.flush()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from rayft.actors.database.storage.block_directory import BlockDirectory, Draft
-from rayft.actors.database.storage.checkpoint import Manifest
+from rayft.actors.database.storage.block_directory import BlockDirectory, CheckpointDraft
+from rayft.actors.database.storage.checkpoint import CheckpointManifest
 from rayft.actors.database.storage.checkpoint_transfer import MAGIC, PREFIX, BlockReceiver
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.snapshot_file import (
@@ -36,7 +36,7 @@ class Incoming:
         self._is_image = False
         self._beginning = bytearray()  # until it is known to be an image, or the manifest is whole
         self._head: dict[str, Any] = {}
-        self._draft: Draft | None = None
+        self._draft: CheckpointDraft | None = None
         self._receiver: BlockReceiver | None = None
         self._damage: CorruptionError | None = None
 
@@ -77,7 +77,7 @@ class Incoming:
         elif len(beginning) >= (end := PREFIX.size + manifest_bytes):
             reader = FileReader(*read_parts([bytes(beginning[PREFIX.size : end])]), SNAPSHOT_MAGIC)
             self._head = reader.head()
-            manifest = Manifest.decode(b"".join(reader.stream()))
+            manifest = CheckpointManifest.decode(b"".join(reader.stream()))
             self._draft = draft = self._blocks.begin()
             self._receiver = BlockReceiver(manifest, end, draft.base, draft.file, self._blocks)
         else:

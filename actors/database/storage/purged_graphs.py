@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from rayft.actors.base.errors import NoDiskRoom
 from rayft.actors.database.storage.block_files import MappedBlock
 from rayft.actors.database.storage.block_table import Row
-from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest, StoredGraph
+from rayft.actors.database.storage.checkpoint import Checkpoint, CheckpointManifest, StoredGraph
 from rayft.actors.database.storage.roots import StoredRoot
 from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.graph.errors import GraphError
@@ -64,7 +64,7 @@ class PurgedGraphs:
         table, files = base.table.copy(), {**base.files, **series.files}
         for place in series.places.values():
             table.set(Row(*place, as_leaf=1))
-        source = Checkpoint(Manifest.of(base.manifest.top, table, files), files)
+        source = Checkpoint(CheckpointManifest.of(base.manifest.top, table, files), files)
         source.table = table
         return {number: StoredGraph(source, top) for number, top in tops.items()}
 

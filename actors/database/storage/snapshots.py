@@ -29,9 +29,9 @@ from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRoom
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import SYNC_BYTES
-from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest, StoredGraphs
+from rayft.actors.database.storage.checkpoint import Checkpoint, CheckpointManifest, StoredGraphs
 from rayft.actors.database.storage.checkpoint_transfer import Outgoing, sent_bytes
-from rayft.actors.database.storage.checkpoint_writer import CheckpointWriter, Written
+from rayft.actors.database.storage.checkpoint_writer import CheckpointWriter, WrittenCheckpoint
 from rayft.actors.database.storage.damage import Keeper
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.incoming import Incoming
@@ -198,7 +198,7 @@ class SnapshotStore:
         meta: SnapshotMeta,
         roots: Roots,
         rest: Callable[[], None] = lambda: None,
-    ) -> Written | None:
+    ) -> WrittenCheckpoint | None:
         """Write a snapshot of ``meta.format`` durably, and remove the older ones.
 
         ``rest`` is called after each piece of work. Returns None for an image. Raises
@@ -298,7 +298,9 @@ class SnapshotStore:
                 )
                 try:
                     self._checkpoints[name] = (
-                        self.blocks.open(Manifest.decode(b"".join(stream)), may_lack=may_lack)
+                        self.blocks.open(
+                            CheckpointManifest.decode(b"".join(stream)), may_lack=may_lack
+                        )
                         if meta.is_checkpoint
                         else None
                     )

@@ -12,12 +12,12 @@ from dataclasses import dataclass
 from rayft.actors.database.storage.packed_blocks import PackedBlock
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Extent,
-    Listing,
     Shared,
     Sink,
-    Source,
     Steps,
 )
 from rayft.graph.storage.store import Root
@@ -30,7 +30,7 @@ UPLOAD = -(2**39)
 ARRIVAL = UPLOAD - 1  # likewise, for the blocks of a database that is moving here
 
 
-class _Held:
+class _MemoryExtent:
     """The extent of a block in memory. It counts as moved, so that graphs adopt a file's copy."""
 
     moved = True
@@ -43,7 +43,7 @@ class _Held:
 
 
 class UploadedBlocks:
-    """Blocks on their way to a graph, and that graph's ``Source``. One thread changes it.
+    """Blocks on their way to a graph, and that graph's ``BlockSource``. One thread changes it.
 
     ``description`` is the owner's, and is stored with the blocks.
     """
@@ -55,9 +55,9 @@ class UploadedBlocks:
         self._last = b""
 
     @classmethod
-    def stored(cls, top: bytes, source: Source) -> UploadedBlocks:
+    def stored(cls, top: bytes, source: BlockSource) -> UploadedBlocks:
         """The blocks that ``write`` has stored. Raises ``CorruptionError``."""
-        found, directory = cls(), Directory(source, top)
+        found, directory = cls(), DirectoryReader(source, top)
         found.description, found._last = directory.data(), directory.data()
         found._blocks = {name: directory.block(name) for name in directory.leaves}
         return found
@@ -70,7 +70,7 @@ class UploadedBlocks:
         for block in blocks:
             self._last = block.name
             if block.name not in self._blocks:
-                self._blocks[block.name] = Block(block.name, _Held(block))
+                self._blocks[block.name] = Block(block.name, _MemoryExtent(block))
                 self.held_bytes += block.size
 
     def find(self, name: bytes) -> Extent | None:
@@ -94,7 +94,7 @@ class UploadedBlocks:
 
     def write(self, sink: Sink) -> Steps[bytes]:
         """Give a sink the blocks that it lacks, and return the name of their directory."""
-        listing = Listing()
+        listing = DirectoryWriter()
         listing.data(self.description)
         listing.data(self._last)
         for block in self._blocks.values():
@@ -103,12 +103,12 @@ class UploadedBlocks:
             yield
         return listing.put(sink)
 
-    def adopt(self, source: Source) -> None:
+    def adopt(self, source: BlockSource) -> None:
         """Read from ``source`` the blocks that were written to it, which frees their memory."""
         self.held_bytes = 0
         for block in self._blocks.values():
             block.locate(source)
-            if isinstance(block.extent, _Held):
+            if isinstance(block.extent, _MemoryExtent):
                 self.held_bytes += block.extent.block.size
 
 

@@ -34,14 +34,14 @@ from rayft.actors.database.storage.wal_format import (
     RECORD,
     SPARE,
     Header,
-    Position,
     RecordType,
     Spare,
+    WalPosition,
     may_look_torn,
     pair_record,
     segment_name,
 )
-from rayft.actors.database.storage.wal_reader import Recovered, Segment, StoredLog
+from rayft.actors.database.storage.wal_reader import Recovered, StoredLog, WalSegment
 from rayft.actors.raft.messages import Entry
 from rayft.actors.raft.ready import NO_END, HardState, LogEnd, SnapshotMark
 
@@ -70,7 +70,7 @@ class WriteAheadLog:
     def __init__(self, disk: Disk, directory: str = "raft") -> None:
         self._disk = disk
         self._directory = directory
-        self._segments: list[Segment] = []
+        self._segments: list[WalSegment] = []
         self._file: AppendFile | None = None
         self._number = 0
         self._unsynced = 0  # frames since the last sync
@@ -81,7 +81,7 @@ class WriteAheadLog:
         self._committed_news = False  # the commit index is in no frame yet
         self._floor = NO_END  # until the durable log has reached it
         self._end = NO_END
-        self._synced = Position(0, 0), NO_END  # how far the log is durable, and its end there
+        self._synced = WalPosition(0, 0), NO_END  # how far the log is durable, and its end there
         self._spare: Spare | None = None  # as on the disk
 
     def read(self) -> StoredLog:
@@ -229,7 +229,7 @@ class WriteAheadLog:
                 if self._disk.size(self._path(self._segments[-1])) == file.size():
                     self._write_spare()
 
-    def _path(self, segment: Segment) -> str:
+    def _path(self, segment: WalSegment) -> str:
         return f"{self._directory}/{segment_name(segment.first)}"
 
     def _promises(self) -> bytes:
@@ -251,7 +251,7 @@ class WriteAheadLog:
     def _note_synced(self) -> None:
         assert self._file is not None
         self._unsynced, self._may_look_torn = 0, False
-        self._synced = Position(self._segments[-1].first, self._file.size()), self._end
+        self._synced = WalPosition(self._segments[-1].first, self._file.size()), self._end
         if self._end >= self._floor:
             self._floor = NO_END
 
@@ -265,7 +265,7 @@ class WriteAheadLog:
         if self._file is not None:
             self._file.sync()
             self._file.close()
-        self._segments.append(Segment(self._number + 1))
+        self._segments.append(WalSegment(self._number + 1))
         self._reopen_segment()
 
     def _reopen_segment(self) -> None:
@@ -276,14 +276,14 @@ class WriteAheadLog:
             self._file.sync()
             self._note_synced()
 
-    def _rewrite(self, old: Sequence[Segment], recovered: Recovered) -> None:
+    def _rewrite(self, old: Sequence[WalSegment], recovered: Recovered) -> None:
         """Replace all segments by a new one, which gets its name when it is whole.
 
         After a crash, it is found behind the damage, and its reset record cancels what is before.
         """
         named = [segment.first for segment in old] + [self._spare.synced[0] if self._spare else 0]
         self._number, self._crc = max(self._number, *named) + 1, 0
-        self._segments = [Segment(self._number + 1)]
+        self._segments = [WalSegment(self._number + 1)]
         path, temporary = self._path(self._segments[0]), f"{self._directory}/repaired.tmp"
         self._disk.remove(temporary)
         self._file = self._disk.append(temporary)

@@ -38,9 +38,9 @@ __all__ = [
     "RECORD",
     "SPARE",
     "Header",
-    "Position",
     "RecordType",
     "Spare",
+    "WalPosition",
     "find_header",
     "has_blank_sector",
     "may_look_torn",
@@ -111,7 +111,7 @@ class Header(NamedTuple):
         return int.from_bytes(data[end - _CRC.size : end], "little")
 
 
-class Position(NamedTuple):
+class WalPosition(NamedTuple):
     """A place in the log: the number in a segment's name, and a byte of that segment."""
 
     segment: int
@@ -123,7 +123,7 @@ class Spare(NamedTuple):
 
     hard_state: HardState
     floor: LogEnd
-    synced: Position
+    synced: WalPosition
     end: LogEnd
 
     def encode(self) -> bytes:
@@ -135,7 +135,7 @@ class Spare(NamedTuple):
         if len(data) < _SPARE.size or data != _with_crc(data[: _SPARE.size]):
             return None
         state, floor, synced, end = PAIR.iter_unpack(data[: _SPARE.size])
-        return Spare(HardState(*state), LogEnd(*floor), Position(*synced), LogEnd(*end))
+        return Spare(HardState(*state), LogEnd(*floor), WalPosition(*synced), LogEnd(*end))
 
 
 def segment_name(first_frame: int) -> str:

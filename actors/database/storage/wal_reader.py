@@ -32,9 +32,9 @@ from rayft.actors.database.storage.wal_format import (
     RECORD,
     SPARE,
     Header,
-    Position,
     RecordType,
     Spare,
+    WalPosition,
     find_header,
     has_blank_sector,
     segment_name,
@@ -43,7 +43,7 @@ from rayft.actors.raft.membership import Membership
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import NO_END, HardState, LogEnd, SnapshotMark
 
-__all__ = ["Recovered", "Segment", "StoredLog"]
+__all__ = ["Recovered", "StoredLog", "WalSegment"]
 
 # A shorter body can hold a committed record at most, which is no promise to anybody.
 _PROMISE_BYTES_MIN = RECORD.size + PAIR.size
@@ -66,7 +66,7 @@ class Recovered:
 
 
 @dataclass(slots=True)
-class Segment:
+class WalSegment:
     """A file of the log: the number of its first frame, and the index of its last entry."""
 
     first: int
@@ -74,7 +74,7 @@ class Segment:
 
 
 @dataclass(slots=True)
-class _Run:
+class _EntryRun:
     entries: list[Entry] = field(default_factory=list)
     end: LogEnd | None = None  # None until a record says where the log ends
     committed: int = 0
@@ -88,7 +88,7 @@ class StoredLog:
     """
 
     def __init__(self, disk: Disk, directory: str) -> None:
-        self.segments: list[Segment] = []
+        self.segments: list[WalSegment] = []
         self.sound = b""  # the last segment without its torn end
         self.number = self.crc = 0  # of the last frame
         self.damage = ""
@@ -96,12 +96,12 @@ class StoredLog:
         self.spare: Spare | None = None
         self._directory = directory
         self._found = Recovered()
-        self._first = self._last = _Run(end=NO_END)
-        self._damaged_to = Position(0, 0)
+        self._first = self._last = _EntryRun(end=NO_END)
+        self._damaged_to = WalPosition(0, 0)
         self._knows_vote = True
         with suppress(FileNotFoundError):
             self.spare = Spare.decode(disk.read(f"{directory}/{SPARE}"))
-        self._synced = self.spare.synced if self.spare else Position(0, 0)
+        self._synced = self.spare.synced if self.spare else WalPosition(0, 0)
         names = [name for name in disk.names(directory) if name.endswith(".wal")]
         for name in names:
             self._begin_segment(name)
@@ -130,7 +130,7 @@ class StoredLog:
             return found
         found.damage = self.damage or f"the log lacks the entries before {found.entries[0].index}"
         runs = (run for run in (self._last, self._first) if self._follows(run, snapshot))
-        kept = next(runs, _Run())
+        kept = next(runs, _EntryRun())
         found.entries, found.committed = kept.entries, kept.committed
         if spare is not None and spare.hard_state >= found.hard_state:  # it is written first
             found.hard_state, found.floor = spare.hard_state, max(found.floor, spare.floor)
@@ -144,7 +144,7 @@ class StoredLog:
             found.hard_state = HardState(term + 1, 0)
         return found
 
-    def _follows(self, run: _Run, snapshot: SnapshotMark) -> bool:
+    def _follows(self, run: _EntryRun, snapshot: SnapshotMark) -> bool:
         """Whether no entry is missing between a snapshot and a run."""
         if not run.entries or run.entries[0].index > snapshot.index + 1:
             return False
@@ -161,8 +161,8 @@ class StoredLog:
         if first < 1 or name != segment_name(first):
             raise DirectoryRefused(f"{self._directory}/{name} is no log segment. Move it away.")
         if self.segments and first != self.number + 1:
-            self._lose(f"frames before the log segment {name} are missing", Position(first, 0))
-        self.segments.append(Segment(first))
+            self._lose(f"frames before the log segment {name} are missing", WalPosition(first, 0))
+        self.segments.append(WalSegment(first))
         self.number, self.crc = first - 1, 0
 
     def _read_segment(self, data: bytes, *, last: bool) -> None:
@@ -220,7 +220,7 @@ class StoredLog:
         if number == self.number + 1 and 0 <= length < _PROMISE_BYTES_MIN:
             self.damage = self.damage or what
         else:
-            self._lose(what, Position(first, end))
+            self._lose(what, WalPosition(first, end))
         self.number = number
         return end
 
@@ -230,12 +230,12 @@ class StoredLog:
         # A compaction syncs the first frame of a segment before it removes the others.
         is_emptied = len(self.segments) == 1 and first > 1 and not self.sound
         if is_emptied or (first, len(self.sound)) < self._synced:
-            self._lose("the end of the log is missing", Position(_LAST_INDEX, 0))
+            self._lose("the end of the log is missing", WalPosition(_LAST_INDEX, 0))
 
-    def _lose(self, what: str, up_to: Position) -> None:
+    def _lose(self, what: str, up_to: WalPosition) -> None:
         """Begin a new run, because the frames up to a position cannot be read."""
         self.damage = self.damage or what
-        self._last = _Run(committed=self._last.committed)
+        self._last = _EntryRun(committed=self._last.committed)
         self._damaged_to, self._knows_vote = up_to, False
 
     # ----------------------------------------------------------------- records

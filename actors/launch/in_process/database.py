@@ -34,9 +34,9 @@ from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.actors.launch.in_process.gateway import InProcessGateway
 from rayft.actors.launch.in_process.read_only import has_readers, open_read_only
 from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer, belongs_to_cluster
-from rayft.actors.launch.in_process.sharing import ServedElsewhere, Sharing, is_served
+from rayft.actors.launch.in_process.sharing import DirectorySharing, ServedElsewhere, is_served
 
-__all__ = ["LOCKING", "Access", "InProcessDatabase", "User"]
+__all__ = ["LOCKING", "DatabaseHolder", "InProcessDatabase", "OpenMode"]
 
 SWEEP_SECONDS = 0.5
 READY_POLL_SECONDS_MIN, READY_POLL_SECONDS_MAX = 0.0005, 0.02
@@ -55,7 +55,7 @@ _DAMAGED = "The directory is damaged. Keep it for inspection, and restore a back
 LOCKING = threading.Lock()
 
 
-class Access(Enum):
+class OpenMode(Enum):
     """How a directory is opened, with the words for that."""
 
     ALONE = "without shared=True and read_only=True"
@@ -63,7 +63,7 @@ class Access(Enum):
     READ_ONLY = "read_only=True"
 
 
-class User(Protocol):
+class DatabaseHolder(Protocol):
     """A handle's connection pool, which keeps the database open while it lives."""
 
     def is_in_use(self) -> bool:
@@ -80,7 +80,7 @@ class InProcessDatabase:
     gateway: InProcessGateway
 
     def __init__(
-        self, root: Path, settings: Mapping[str, Any], access: Access, *, temporary: bool
+        self, root: Path, settings: Mapping[str, Any], access: OpenMode, *, temporary: bool
     ) -> None:
         self.root = root
         self.settings = dict(settings)
@@ -95,13 +95,13 @@ class InProcessDatabase:
         self.is_open = False
         self.is_released = False  # it is closed because none of its users was in use
         self._directory: DataDirectory | None = None  # while it is locked
-        self._sharing: Sharing | None = None  # likewise
+        self._sharing: DirectorySharing | None = None  # likewise
         self._started = threading.Event()  # it is open, or cannot be opened
         self._server_ended = threading.Event()
-        self._users: WeakSet[User] = WeakSet()
+        self._users: WeakSet[DatabaseHolder] = WeakSet()
         self._users_lock = threading.Lock()
 
-    def add_user(self, user: User) -> bool:
+    def add_user(self, user: DatabaseHolder) -> bool:
         """Stay open while ``user`` lives. Returns False if it is too late for that."""
         with self._users_lock:
             self._users.add(user)
@@ -115,7 +115,7 @@ class InProcessDatabase:
                 self.closing.set()
             return self.closing.is_set()
 
-    def remove_user(self, user: User) -> None:
+    def remove_user(self, user: DatabaseHolder) -> None:
         """Forget a user, and close the database unless another one is in use."""
         with self._users_lock:
             self._users.discard(user)
@@ -209,11 +209,11 @@ class InProcessDatabase:
         if self.temporary:
             cleanup.callback(shutil.rmtree, self.root, ignore_errors=True)
         path = self.root / f"server_{SERVER_ID}"
-        read_only = self.access is Access.READ_ONLY
+        read_only = self.access is OpenMode.READ_ONLY
         _check_root(self.root, path, read_only=read_only)
-        if self.access is Access.SHARED:
+        if self.access is OpenMode.SHARED:
             with LOCKING:
-                self._sharing = Sharing(self.root)
+                self._sharing = DirectorySharing(self.root)
             cleanup.callback(self._stop_sharing, self._sharing)
             self._sharing.announce(self.settings)
         directory = self._lock(path)
@@ -246,7 +246,7 @@ class InProcessDatabase:
                 with LOCKING:
                     self._directory = (
                         open_read_only(path, SERVER_ID)
-                        if self.access is Access.READ_ONLY
+                        if self.access is OpenMode.READ_ONLY
                         else DataDirectory.open(path, SERVER_ID, durable=not self.temporary)
                     )
                     return self._directory
@@ -264,7 +264,7 @@ class InProcessDatabase:
                 self.gateway.share(self._sharing.listen())
             self._sharing.announce(self.settings)
 
-    def _stop_sharing(self, sharing: Sharing) -> None:
+    def _stop_sharing(self, sharing: DirectorySharing) -> None:
         with LOCKING:
             self._sharing = None
             sharing.release()
@@ -289,7 +289,7 @@ class InProcessDatabase:
                 self._share()
         log.info("stopping")
         self.gateway.stop(drain=self.failure is None)
-        is_kept = not (self.temporary or self.access is Access.READ_ONLY)
+        is_kept = not (self.temporary or self.access is OpenMode.READ_ONLY)
         if self.failure is None and is_kept and self.is_in_place():
             assembly.machine_thread.save_before_end(LAST_SNAPSHOT_SECONDS_MAX)
 
@@ -303,13 +303,13 @@ class InProcessDatabase:
             directory.close()
 
 
-def _in_use(root: Path, own: Path, access: Access) -> DirectoryRefused:
+def _in_use(root: Path, own: Path, access: OpenMode) -> DirectoryRefused:
     """The error for a directory that another process has locked, with what would work."""
     holder = lock_holder(own).strip(" .") or "Another process has it open"
-    if access is not Access.READ_ONLY and has_readers(own):
+    if access is not OpenMode.READ_ONLY and has_readers(own):
         text = "Other processes have it open with read_only=True, which keeps writers out. End them"
         text += " first, or open it with shared=True in all processes."
-    elif access is not Access.SHARED and is_served(root):
+    elif access is not OpenMode.SHARED and is_served(root):
         text = f"{holder} with shared=True. Open it with shared=True here, too."
     else:
         text = f"{holder}, and does not share it. Close it there, or open it with shared=True in"

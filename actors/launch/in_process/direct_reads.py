@@ -19,7 +19,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import OwnLog, use_own_log
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
-from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Request
@@ -82,7 +82,7 @@ class DirectReads:
     def _run(
         self,
         context: StatementContext,
-        database: Database,
+        database: ServerDatabase,
         view: View,
         prepared: Prepared,
         values: bytes,

@@ -15,7 +15,11 @@ from typing import Final
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.rpc import requests
-from rayft.actors.database.storage.data_directory import DataDirectory, Identity, check_in_place
+from rayft.actors.database.storage.data_directory import (
+    DataDirectory,
+    ServerIdentity,
+    check_in_place,
+)
 from rayft.actors.database.storage.overlay_disk import OverlayDisk
 
 __all__ = ["READING_REQUESTS", "has_readers", "open_read_only"]
@@ -79,7 +83,7 @@ def open_read_only(path: Path, server_id: int) -> DataDirectory:
     return _ReadOnlyDirectory(OverlayDisk(root), lock, identity)
 
 
-def _identity(path: Path, server_id: int) -> Identity:
+def _identity(path: Path, server_id: int) -> ServerIdentity:
     identity = DataDirectory.inspect(path, server_id)
     if identity is None:
         raise DirectoryRefused(

@@ -17,7 +17,12 @@ from typing import Any
 
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.database.execution.memory_pool import MemoryPool
-from rayft.actors.launch.in_process.database import LOCKING, Access, InProcessDatabase, User
+from rayft.actors.launch.in_process.database import (
+    LOCKING,
+    DatabaseHolder,
+    InProcessDatabase,
+    OpenMode,
+)
 from rayft.actors.platform.program_exit import after_exit_handlers
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 
@@ -33,7 +38,7 @@ class Registry:
         self._inherited: list[InProcessDatabase] = []
 
     def acquire(
-        self, root: Path | None, settings: Mapping[str, Any], user: User, access: Access
+        self, root: Path | None, settings: Mapping[str, Any], user: DatabaseHolder, access: OpenMode
     ) -> InProcessDatabase:
         """Open a directory, or with None a temporary one, for as long as ``user`` lives.
 

@@ -14,7 +14,7 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.config import SEED_RAFT
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, RayftError
 from rayft.actors.base.logs import OwnLog, new_thread
@@ -27,7 +27,7 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.server.assembly import Assembly, Links, Surroundings
+from rayft.actors.database.server.assembly import Assembly, ServerEnvironment, ServerLinks
 from rayft.actors.database.server.info import raft_info, storage_info
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_loop import ServerLoop
@@ -78,7 +78,7 @@ class InProcessServer:
         self,
         directory: DataDirectory,
         queries: QuerySettings,
-        links: Links,
+        links: ServerLinks,
         fail: Callable[[BaseException], None],
         ended: threading.Event,
         cleanup: ExitStack,
@@ -96,7 +96,7 @@ class InProcessServer:
         poller, self._query_threads = Poller(), QueryThreads(fail)
         cleanup.callback(poller.close)
         mailbox = Mailbox(poller.wake)
-        surroundings = Surroundings(
+        surroundings = ServerEnvironment(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
             part_threads=PartThreads(usable_cores()),
@@ -131,7 +131,7 @@ class InProcessServer:
             replica.leading_term
             and replica.cluster_id
             and replica.format == self.assembly.settings.newest_format
-            and Place.of(core.membership.members[0].address).directory
+            and ServerLocation.of(core.membership.members[0].address).directory
         )
 
     def submit(self, gateway: int, message: bytes) -> None:

@@ -27,7 +27,14 @@ from rayft.actors.base.socket_paths import socket_directory
 from rayft.actors.database.rpc.local_sockets import is_private
 from rayft.actors.database.storage.disk import make_directories
 
-__all__ = ["Announcement", "ServedElsewhere", "Sharing", "announcement", "is_served", "was_shared"]
+__all__ = [
+    "Announcement",
+    "DirectorySharing",
+    "ServedElsewhere",
+    "announcement",
+    "is_served",
+    "was_shared",
+]
 
 _FILE = "rayft.shared"  # it is overwritten, so no file of the user may have this name
 _FOLDER_PREFIX = "rayft-shared-"
@@ -75,7 +82,7 @@ def is_served(root: Path) -> bool:
     return False
 
 
-class Sharing:
+class DirectorySharing:
     """This process's right to serve a shared directory, and its socket.
 
     Raises:

@@ -13,8 +13,12 @@ from rayft.actors.database.auth.passwords import blank_hashes
 from rayft.actors.database.auth.restored_access import AccessReport, AccessRequest
 from rayft.actors.database.auth.saved_access import decode_access, denials_on, encode_access
 from rayft.actors.database.auth.users import Users
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord, Directory
-from rayft.actors.database.storage.backup_file import Contents
+from rayft.actors.database.databases.directory import (
+    SYSTEM_DATABASE,
+    DatabaseDirectory,
+    DatabaseRecord,
+)
+from rayft.actors.database.storage.backup_file import BackupContents
 from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.remote_directory import Run, listed, read_directory
 from rayft.bolt import status as codes
@@ -29,7 +33,7 @@ class _OlderServer(BackupRefused):
 class SavedAccess:
     """The users and roles of one backup. Raises ``BackupRefused``, and what ``run`` raises."""
 
-    def __init__(self, contents: Contents, run: Run, *, with_users: bool = False) -> None:
+    def __init__(self, contents: BackupContents, run: Run, *, with_users: bool = False) -> None:
         self._manifest = manifest = contents.manifest
         self._cluster_id = (manifest or contents.head).cluster_id
         self._run = run
@@ -43,7 +47,7 @@ class SavedAccess:
         self.remarks: list[str] = []
         self.warnings: list[str] = []  # somebody may now read what was hidden
 
-    def note_databases(self, present: Directory) -> None:
+    def note_databases(self, present: DatabaseDirectory) -> None:
         """Take the cluster's databases, so that copies of a graph are found in all groups."""
         self._elsewhere = {}
         for record in present:

@@ -23,7 +23,7 @@ from rayft.actors.tools.backup.files import (
     temporary_file,
 )
 from rayft.actors.tools.backup.group_logs import of_group, with_log_of
-from rayft.actors.tools.backup.joining import GroupMissing, Part, join
+from rayft.actors.tools.backup.joining import GroupBackup, GroupMissing, join
 from rayft.actors.tools.backup.listing import (
     Heads,
     backup_heads,
@@ -34,14 +34,14 @@ from rayft.actors.tools.backup.listing import (
 )
 from rayft.actors.tools.backup.locations import Location
 from rayft.actors.tools.backup.point_in_time import (
-    Plan,
+    RestorePlan,
     chains_of,
     moment_text,
     plan_restore,
     replay,
 )
 from rayft.actors.tools.backup.remote_directory import listed
-from rayft.actors.tools.backup.restoring import Choice, check_holds
+from rayft.actors.tools.backup.restoring import RestoreChoice, check_holds
 from rayft.actors.tools.backup.saved import SavedBackup, opened_saved
 from rayft.actors.tools.backup.scratch import Scratch
 
@@ -132,7 +132,7 @@ def last_state_of_group(
         raise BackupRefused(f"no backup in {location.describe()} has group {group}")
     outlines = backup_outlines(location).readable
     manifest = outlines[names[-1]].manifest if names[-1] in outlines else None
-    choice = Choice(branches=bool(manifest and manifest.holds.branches))
+    choice = RestoreChoice(branches=bool(manifest and manifest.holds.branches))
     end = moment or latest_moment(folder, names, choice, group)
     plans = _plans(folder, names, end) if end else [_plan_without_log(folder, names[-1], group)]
     # The server that has made a backup may have been behind.
@@ -142,7 +142,9 @@ def last_state_of_group(
         yield SavedBackup(file, f"group {group} as of {moment_text(end)}"), end
 
 
-def latest_moments(location: Location, names: Sequence[str], choice: Choice) -> dict[int, datetime]:
+def latest_moments(
+    location: Location, names: Sequence[str], choice: RestoreChoice
+) -> dict[int, datetime]:
     """The ``latest_moment`` of each group whose log continues after the newest backup."""
     outlines, ends = backup_outlines(location).readable, {}
     newest = next((outlines[name] for name in reversed(names) if name in outlines), None)
@@ -160,7 +162,7 @@ def latest_moments(location: Location, names: Sequence[str], choice: Choice) -> 
 
 
 def latest_moment(
-    location: Location, names: Sequence[str], choice: Choice, group: int = FIRST_GROUP
+    location: Location, names: Sequence[str], choice: RestoreChoice, group: int = FIRST_GROUP
 ) -> datetime | None:
     """The end of the log after these backups; None if the newest backup is later than that.
 
@@ -199,7 +201,7 @@ def state_at(
     location: Location,
     names: Sequence[str],
     moment: datetime,
-    choice: Choice,
+    choice: RestoreChoice,
     report: Callable[[str], None],
     ends: Mapping[int, datetime] | None = None,
 ) -> Iterator[SavedBackup]:
@@ -241,7 +243,7 @@ def _add_groups(
                 continue
             opened = files.enter_context(file.open("rb"))
             file.unlink()
-            parts[group] = Part(iter(partial(opened.read, _READ_BYTES), b""))
+            parts[group] = GroupBackup(iter(partial(opened.read, _READ_BYTES), b""))
         try:
             rows = join(parts, only)
         except GroupMissing as error:
@@ -253,7 +255,7 @@ def _add_groups(
             joined.writelines(rows)
 
 
-def _plans(location: Location, names: Sequence[str], moment: datetime) -> list[Plan]:
+def _plans(location: Location, names: Sequence[str], moment: datetime) -> list[RestorePlan]:
     logs = log_heads(location)
     try:
         return plan_restore(chains_of(logs.readable.items()), names, moment)
@@ -261,16 +263,20 @@ def _plans(location: Location, names: Sequence[str], moment: datetime) -> list[P
         raise BackupRefused(". ".join([str(error), *logs.unreadable.values()][:2])) from None
 
 
-def _plan_without_log(location: Location, name: str, group: int) -> Plan:
+def _plan_without_log(location: Location, name: str, group: int) -> RestorePlan:
     with damage_refused(name):
         place = outline_of(location, name).log_of(group)
     if place is None:
         raise BackupRefused("that group is newer than the last backup")
-    return Plan(name, place[1], made_at(name), (), place[0])
+    return RestorePlan(name, place[1], made_at(name), (), place[0])
 
 
 def _write_by_any(
-    location: Location, plans: Sequence[Plan], moment: datetime, choice: Choice, file: Path
+    location: Location,
+    plans: Sequence[RestorePlan],
+    moment: datetime,
+    choice: RestoreChoice,
+    file: Path,
 ) -> list[str]:
     """Write the state of a moment by the first plan that works, and return what to report."""
     used, errors = "", []
@@ -289,7 +295,7 @@ def _write_by_any(
 
 
 def _write_state(
-    location: Location, plan: Plan, moment: datetime, choice: Choice, file: Path
+    location: Location, plan: RestorePlan, moment: datetime, choice: RestoreChoice, file: Path
 ) -> tuple[int, bool]:
     """Write the state of a moment to a file; return its log index, and if it has all branches."""
     with opened_saved(location, plan.backup) as saved, Scratch(for_writes=True) as scratch:

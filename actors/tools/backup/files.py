@@ -15,7 +15,7 @@ from typing import BinaryIO
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.database.storage.backup_file import BLOCKS, MAGIC, BackupHead, read_backup_head
-from rayft.actors.database.storage.backup_manifest import Wanted
+from rayft.actors.database.storage.backup_manifest import BackupRequest
 from rayft.actors.database.storage.disk import sync, sync_directory
 from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
 from rayft.graph.errors import CorruptionError
@@ -51,7 +51,7 @@ class InColdStorage(BackupRefused):
     """An object is in a storage class such as GLACIER, and cannot be read until it is restored."""
 
 
-def checked_rows(rows: Iterable[bytes], wanted: Wanted) -> Iterator[bytes]:
+def checked_rows(rows: Iterable[bytes], wanted: BackupRequest) -> Iterator[bytes]:
     """The rows of BACKUP DATABASE. Raises ``BackupRefused`` if the server ignored ``wanted``."""
     for number, row in enumerate(rows):
         if not number and (wanted.users or wanted.branches):

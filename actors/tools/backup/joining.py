@@ -22,7 +22,7 @@ from typing import Any
 from msgspec import structs
 
 from rayft.actors.database.databases.catalog import FIRST_GROUP
-from rayft.actors.database.databases.directory import DatabaseRecord, Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory, DatabaseRecord
 from rayft.actors.database.storage.backup_file import (
     DatabasesHead,
     read_in_order,
@@ -33,7 +33,7 @@ from rayft.actors.database.storage.backup_file import (
 from rayft.actors.database.storage.backup_manifest import Manifest, graph_records
 from rayft.actors.tools.backup.files import BackupRefused, damage_refused, temporary_file
 
-__all__ = ["GroupMissing", "GroupUnavailable", "Part", "cluster_rows", "join"]
+__all__ = ["GroupBackup", "GroupMissing", "GroupUnavailable", "cluster_rows", "join"]
 
 # A moving database is in no group for less than a second, unless a leader fails just then.
 ATTEMPTS_MAX = 60
@@ -60,7 +60,7 @@ class GroupUnavailable(BackupRefused):
     """A further group has not begun its part. A ``Begin`` raises this."""
 
 
-class Part:
+class GroupBackup:
     """One group's backup, of which only the outline has been read. Raises ``CorruptionError``."""
 
     def __init__(self, rows: Iterable[bytes]) -> None:
@@ -70,7 +70,7 @@ class Part:
             raise _Unsettled("a new group does not know the cluster's databases yet")
         self.head, self.manifest, self.saved = head, manifest, outline.directory
         (self.state,) = manifest.groups
-        self.directory = Directory.decode(self.state.directory)
+        self.directory = DatabaseDirectory.decode(self.state.directory)
 
 
 def cluster_rows(
@@ -94,7 +94,7 @@ def cluster_rows(
                 parts = {}
                 for number in [n for n in numbers if n not in (missing or ())]:
                     try:
-                        parts[number] = Part(
+                        parts[number] = GroupBackup(
                             results.enter_context(begin(number, {"group": number}))
                         )
                     except GroupUnavailable as error:
@@ -119,13 +119,13 @@ def _noted(rows: Iterator[bytes], seen: list[bytes]) -> Iterator[bytes]:
         yield row
 
 
-def _check_first_is_newest(parts: Mapping[int, Part]) -> None:
+def _check_first_is_newest(parts: Mapping[int, GroupBackup]) -> None:
     version = parts[FIRST_GROUP].directory.catalog.version
     if any(part.directory.catalog.version > version for part in parts.values()):
         raise _Unsettled("the server that answers for the first group is behind. Ask another one")
 
 
-def _check_none_left_out(parts: Mapping[int, Part]) -> None:
+def _check_none_left_out(parts: Mapping[int, GroupBackup]) -> None:
     """Only a database that was dropped meanwhile, and has no successor, may be left out."""
     first = parts[FIRST_GROUP].directory
     for group, part in parts.items():
@@ -144,7 +144,7 @@ def _check_none_left_out(parts: Mapping[int, Part]) -> None:
 
 
 def join(
-    parts: Mapping[int, Part], only: str = "", missing: Container[int] = ()
+    parts: Mapping[int, GroupBackup], only: str = "", missing: Container[int] = ()
 ) -> Iterator[bytes]:
     """The bytes of one backup with the databases of all parts.
 
@@ -180,10 +180,10 @@ def join(
     return write_pieces(head, directory, manifest, _in_order(parts, graphs))
 
 
-def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, Part]) -> DatabaseRecord | None:
+def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> DatabaseRecord | None:
     """A database's record in the part that counts; None if its group does not know it."""
 
-    def newest(directories: Iterable[Directory]) -> DatabaseRecord | None:
+    def newest(directories: Iterable[DatabaseDirectory]) -> DatabaseRecord | None:
         found = filter(None, (one.numbered(listed.number) for one in directories))
         return max(found, key=lambda record: record.move_count, default=None)
 
@@ -211,7 +211,7 @@ def _with_own_fields(record: DatabaseRecord, held: DatabaseRecord) -> DatabaseRe
     return structs.replace(record, **{name: getattr(held, name) for name in names})
 
 
-def _manifest(parts: Mapping[int, Part], directory: Directory) -> Manifest:
+def _manifest(parts: Mapping[int, GroupBackup], directory: DatabaseDirectory) -> Manifest:
     groups = {record.number: record.group for record in directory}
     branches = (
         branch
@@ -229,7 +229,7 @@ def _manifest(parts: Mapping[int, Part], directory: Directory) -> Manifest:
 
 
 def _in_order(
-    parts: Mapping[int, Part], graphs: Sequence[tuple[int, int]]
+    parts: Mapping[int, GroupBackup], graphs: Sequence[tuple[int, int]]
 ) -> Iterator[tuple[int | None, bytes]]:
     """Yield all blocks as they come, and then the graphs, which are given as (group, number).
 

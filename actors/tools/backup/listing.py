@@ -16,8 +16,8 @@ from typing import Generic, TypeVar
 from rayft.actors.base.thread_pool import ThreadPool
 from rayft.actors.database.storage.backup_file import (
     MAGIC,
+    BackupContents,
     BackupHead,
-    Contents,
     read_backup_head,
     read_outline,
 )
@@ -51,12 +51,12 @@ def backup_heads(location: Location) -> Heads[BackupHead]:
     return _read_heads(location, location.names(), read)
 
 
-def backup_outlines(location: Location) -> Heads[Contents]:
+def backup_outlines(location: Location) -> Heads[BackupContents]:
     """Like ``backup_heads``, with each backup's directory and manifest."""
     return _read_heads(location, location.names(), partial(outline_of, location))
 
 
-def outline_of(location: Location, name: str) -> Contents:
+def outline_of(location: Location, name: str) -> BackupContents:
     """A backup's head, directory and manifest. Raises ``BackupRefused`` or ``CorruptionError``."""
     return read_outline(_reader(location, name))
 

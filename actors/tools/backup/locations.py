@@ -58,7 +58,7 @@ class Location(Protocol):
 
 def location_of(text: str) -> Location:
     """The folder at a path or URL. Raises ``BackupRefused``: the URL cannot be used."""
-    return RemoteFolder(text) if "://" in text else _Directory(Path(text).expanduser())
+    return RemoteFolder(text) if "://" in text else _LocalDirectory(Path(text).expanduser())
 
 
 def resolve(text: str) -> tuple[Location, str]:
@@ -72,11 +72,11 @@ def resolve(text: str) -> tuple[Location, str]:
     path = Path(text).expanduser()
     with _refusing(path):
         if text.endswith("/") or path.is_dir():
-            return _Directory(path), ""
-    return _Directory(path.parent), path.name
+            return _LocalDirectory(path), ""
+    return _LocalDirectory(path.parent), path.name
 
 
-class _Directory:
+class _LocalDirectory:
     def __init__(self, path: Path) -> None:
         self._path = path
 

@@ -17,7 +17,11 @@ from functools import partial
 
 from msgspec import structs
 
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord, Directory
+from rayft.actors.database.databases.directory import (
+    SYSTEM_DATABASE,
+    DatabaseDirectory,
+    DatabaseRecord,
+)
 from rayft.actors.database.storage.backup_manifest import graph_records
 from rayft.actors.tools.backup.choosing import last_state_of_group
 from rayft.actors.tools.backup.files import BackupRefused, ShowProgress
@@ -64,7 +68,7 @@ class GroupArchive(ExitStack):
     def _read(self, group: int) -> datetime:
         state, end = self.enter_context(self._state_of(group))
         for part in state.contents.groups:
-            own = {r.number for r in Directory.decode(part.directory) if r.group == group}
+            own = {r.number for r in DatabaseDirectory.decode(part.directory) if r.group == group}
             for record in state.contents.directory:
                 found = _ArchivedDatabase(record, state, record.number not in own)
                 self._found.setdefault(record.created_ms, []).append(found)

@@ -31,7 +31,7 @@ from rayft.actors.tools.backup.locations import Location
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import NAME_BYTES
 
-__all__ = ["COLD", "FOLDER", "PACK_BYTES", "PackWriter", "Packs", "Place", "index_of"]
+__all__ = ["COLD", "FOLDER", "PACK_BYTES", "PackWriter", "Packs", "RecordLocation", "index_of"]
 
 FOLDER = "blocks"
 PACK_BYTES = 32 * 2**20
@@ -46,7 +46,7 @@ _ENTRY = struct.Struct(f"<{NAME_BYTES}sQ")
 _FILE = re.compile(rf"({FOLDER}/\d{{8}}T\d{{6}}\.\d{{6}}-[0-9a-f]{{8}})\.(pack|index)(\.part)?")
 
 
-class Place(NamedTuple):
+class RecordLocation(NamedTuple):
     """Where the record of a block lies."""
 
     pack: str
@@ -65,10 +65,10 @@ class Packs:
 
     def __init__(self, location: Location) -> None:
         self._location = location
-        self.places: dict[str, list[Place]] = {}  # by pack, the oldest first
+        self.places: dict[str, list[RecordLocation]] = {}  # by pack, the oldest first
         self.troubles: dict[str, str] = {}  # what is known to be wrong with a pack
         self.unfinished: list[str] = []  # files that are being written, or were at a crash
-        self._copies: dict[bytes, list[Place]] = {}  # the best first
+        self._copies: dict[bytes, list[RecordLocation]] = {}  # the best first
         self._sizes: dict[str, int] = {}
         self._cold: set[str] = set()
         self._list()
@@ -84,7 +84,7 @@ class Packs:
         for pack, entries in zip(packs, indexes, strict=True):
             self.places[pack], offset = [], 0
             for name, length in self._scan(pack) if entries is None else entries:
-                self.places[pack].append(Place(pack, offset, length, name))
+                self.places[pack].append(RecordLocation(pack, offset, length, name))
                 offset += length
             if pack not in sizes:
                 self.troubles[pack] = "is missing"
@@ -125,7 +125,7 @@ class Packs:
                 raise
             return b""
 
-    def copies(self, name: bytes) -> Sequence[Place]:
+    def copies(self, name: bytes) -> Sequence[RecordLocation]:
         """The places of a block's copies, the preferred one first."""
         return self._copies.get(name, ())
 
@@ -154,7 +154,9 @@ class Packs:
         for place, block in self.read_places(self.copies(name)[0] for name in names):
             yield block or self._read_any_copy(place.name, backup)
 
-    def read_places(self, places: Iterable[Place]) -> Iterator[tuple[Place, PackedBlock | None]]:
+    def read_places(
+        self, places: Iterable[RecordLocation]
+    ) -> Iterator[tuple[RecordLocation, PackedBlock | None]]:
         """Yield each place with its block, or with None if that cannot be read or is damaged."""
         for run in _runs(sorted(places)):
             start, end, data = run[0].offset, run[-1].offset + run[-1].length, b""
@@ -196,9 +198,9 @@ class Packs:
         return BackupRefused(f"{backup} is not complete: {text}")
 
 
-def _runs(places: Sequence[Place]) -> Iterator[list[Place]]:
+def _runs(places: Sequence[RecordLocation]) -> Iterator[list[RecordLocation]]:
     """Group sorted places into those that one request fetches."""
-    run: list[Place] = []
+    run: list[RecordLocation] = []
     for place in places:
         if run and (
             place.pack != run[0].pack
@@ -212,7 +214,7 @@ def _runs(places: Sequence[Place]) -> Iterator[list[Place]]:
         yield run
 
 
-def _sound(place: Place, data: bytes, start: int) -> PackedBlock | None:
+def _sound(place: RecordLocation, data: bytes, start: int) -> PackedBlock | None:
     """The block at a place if it is sound. ``data`` are the pack's bytes from ``start`` on."""
     with suppress(CorruptionError):
         offset = place.offset - start

@@ -32,8 +32,8 @@ from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = [
     "Chain",
-    "Plan",
     "ReplayStopped",
+    "RestorePlan",
     "chains_of",
     "cut_of",
     "has_changes",
@@ -100,11 +100,13 @@ class Chain:
         """The time up to which the chain holds all committed transactions."""
         return _moment(max(head.latest_ms for _, head in self.files))
 
-    def plan(self, backup: str, moment: datetime | None = None) -> Plan:
+    def plan(self, backup: str, moment: datetime | None = None) -> RestorePlan:
         """Plan a restore from one of the backups to a moment, or else to the chain's end."""
         index, made = self.backups[backup]
         files = [(name, head) for name, head in self.files if head.last > index]
-        return Plan(backup, index, made, tuple(_up_to(files, moment or self.end)), self.cluster_id)
+        return RestorePlan(
+            backup, index, made, tuple(_up_to(files, moment or self.end)), self.cluster_id
+        )
 
 
 def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
@@ -123,7 +125,7 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class RestorePlan:
     """A restore plan: load ``backup``, then apply ``files`` after the index ``after``."""
 
     backup: str
@@ -133,12 +135,14 @@ class Plan:
     cluster_id: str = ""  # of the log, which tells the group
 
 
-def plan_restore(chains: Sequence[Chain], names: Sequence[str], moment: datetime) -> list[Plan]:
+def plan_restore(
+    chains: Sequence[Chain], names: Sequence[str], moment: datetime
+) -> list[RestorePlan]:
     """Plans that restore ``moment``, the shortest first. ``names`` are the existing backups.
 
     Raises ``BackupRefused``: there is none, and which moments can be restored.
     """
-    plans: list[Plan] = []
+    plans: list[RestorePlan] = []
     for chain in chains:
         if not chain.files or moment > chain.end:
             continue
@@ -186,7 +190,7 @@ def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) ->
 
 def replay(
     location: Location,
-    plan: Plan,
+    plan: RestorePlan,
     backup: SavedBackup,
     moment: datetime | None,
     scratch: Scratch,
@@ -236,7 +240,7 @@ def has_changes(location: Location, files: Iterable[tuple[str, LogHead]], after:
         return True
 
 
-def _stage_earlier_parts(replica: Replica, location: Location, plan: Plan) -> None:
+def _stage_earlier_parts(replica: Replica, location: Location, plan: RestorePlan) -> None:
     """Stage the parts from before the backup, whose transaction may come after it."""
     entries = _entries(location, plan.files[:1], 0)
     for command in CommandAssembler().of(entry for entry in entries if entry.index <= plan.after):
@@ -246,7 +250,7 @@ def _stage_earlier_parts(replica: Replica, location: Location, plan: Plan) -> No
             replica.staged.add(part, 0)
 
 
-def _cut(location: Location, plan: Plan, moment: datetime) -> int:
+def _cut(location: Location, plan: RestorePlan, moment: datetime) -> int:
     """Find the index after which to cut the log, reading only the files that may matter."""
     files = plan.files
     early = list(takewhile(lambda file: _moment(file[1].latest_ms) <= moment, files))

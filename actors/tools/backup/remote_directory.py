@@ -9,7 +9,11 @@ from neo4j import Session
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.cypher_dialects import DIALECTS, NEO4J
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord, Directory
+from rayft.actors.database.databases.directory import (
+    SYSTEM_DATABASE,
+    DatabaseDirectory,
+    DatabaseRecord,
+)
 from rayft.bolt import status as codes
 from rayft.graph.storage.cdc.change_log import MODES, OFF
 
@@ -49,7 +53,7 @@ def further_groups(session: Session) -> list[int]:
         return []
 
 
-def read_directory(run: Run) -> Directory:
+def read_directory(run: Run) -> DatabaseDirectory:
     """The databases that SHOW DATABASES lists. Their numbers are not those of the servers.
 
     ``run`` must return records with keys. Earlier releases lack some of the columns.
@@ -78,7 +82,7 @@ def read_directory(run: Run) -> Directory:
             lost_group=options.get("lostGroup", 0),
         )
         records.append(record)
-    return Directory(records, len(records), inherited)
+    return DatabaseDirectory(records, len(records), inherited)
 
 
 def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Iterator[str]:
@@ -105,7 +109,7 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
         yield f"{'START' if wanted.online else 'STOP'} DATABASE $name"
 
 
-def alias_statement(present: Directory, alias: str) -> str:
+def alias_statement(present: DatabaseDirectory, alias: str) -> str:
     """The statement that makes ``$alias`` stand for ``$name``. To replace an alias takes longer."""
     return f"CREATE {'OR REPLACE ' if present.named(alias) else ''}ALIAS $alias FOR DATABASE $name"
 

@@ -22,7 +22,7 @@ from rayft.actors.database.databases.directory import (
     DatabaseRecord,
     DirectoryChange,
 )
-from rayft.actors.database.moves.protocol import Stage
+from rayft.actors.database.moves.protocol import MoveStage
 from rayft.actors.database.state_machine.log_commands import BlocksArrived, MoveAdvanced
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.backup_file import (
@@ -99,13 +99,13 @@ class ReplayedBackup(Replica):
         transit = command.transit if isinstance(command, MoveAdvanced) else None
         database = transit and self.databases.get(transit.move.database)
         record = transit and self.databases.directory.numbered(transit.move.database)
-        if transit and record and transit.stage is Stage.SERVING:
+        if transit and record and transit.stage is MoveStage.SERVING:
             self._departed.pop(transit.move.database, None)
             try:
                 self.arrivals.check(transit.top)
             except CorruptionError:
                 raise GraphError(f"the move of {record.name} began before that backup") from None
-        elif transit and database and transit.stage is Stage.LEFT and not database.is_suspended:
+        elif transit and database and transit.stage is MoveStage.LEFT and not database.is_suspended:
             kept = self._departed[transit.move.database] = {}
             for one in self.databases.with_branches(database):
                 kept[one.record] = one.view()

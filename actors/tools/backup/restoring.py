@@ -26,8 +26,8 @@ from rayft.actors.database.databases.directory import (
     SYSTEM_DATABASE,
     DatabaseRecord,
 )
-from rayft.actors.database.storage.backup_file import BackupHead, Contents, DatabasesHead
-from rayft.actors.database.storage.backup_manifest import Wanted, graph_records
+from rayft.actors.database.storage.backup_file import BackupContents, BackupHead, DatabasesHead
+from rayft.actors.database.storage.backup_manifest import BackupRequest, graph_records
 from rayft.actors.tools.backup.access import SavedAccess
 from rayft.actors.tools.backup.files import BackupRefused, ShowProgress
 from rayft.actors.tools.backup.remote_directory import (
@@ -43,9 +43,9 @@ from rayft.actors.tools.backup.upload import Uploader
 
 __all__ = [
     "NEVER_SAVED",
-    "Choice",
     "PartlyRestored",
-    "Restored",
+    "RestoreChoice",
+    "RestoreSummary",
     "check_holds",
     "reason_of",
     "restore_backup",
@@ -59,7 +59,7 @@ class PartlyRestored(RayftError):
 
 
 @dataclass(frozen=True, slots=True)
-class Choice:
+class RestoreChoice:
     """Which databases of a backup are restored, and how."""
 
     only: str = ""  # one database of the backup; empty for all, and ``system`` for none
@@ -70,7 +70,7 @@ class Choice:
 
 
 @dataclass(frozen=True, slots=True)
-class Restored:
+class RestoreSummary:
     """What a restore has done."""
 
     head: BackupHead
@@ -80,8 +80,11 @@ class Restored:
 
 
 def restore_backup(
-    backup: SavedBackup, run: Run, choice: Choice, progress: ShowProgress = lambda done, size: None
-) -> Restored:
+    backup: SavedBackup,
+    run: Run,
+    choice: RestoreChoice,
+    progress: ShowProgress = lambda done, size: None,
+) -> RestoreSummary:
     """Restore a backup.
 
     Raises ``PartlyRestored``; or else ``BackupRefused`` or what ``run`` raises, and then no
@@ -89,7 +92,7 @@ def restore_backup(
     """
     contents = backup.contents
     check_holds(backup, choice)
-    restore = _Restore(contents, run, choice, progress)
+    restore = _RestoreRun(contents, run, choice, progress)
     records = graph_records(restore.targets, contents.manifest if choice.branches else None)
     graphs = backup.graphs({record.number for record in records})
     restore.check()
@@ -105,11 +108,11 @@ def restore_backup(
         restore.remarks.append(f"not in the backup, and left as they are: {listed(others)}")
     remarks = (*restore.remarks, *restore.access.remarks, *_left_out(contents, choice))
     warnings = (*restore.access.warnings, *_lost_data(contents, restore.targets, choice))
-    return Restored(contents.head, names, remarks, warnings)
+    return RestoreSummary(contents.head, names, remarks, warnings)
 
 
 def _lost_data(
-    contents: Contents, chosen: Iterable[DatabaseRecord], choice: Choice
+    contents: BackupContents, chosen: Iterable[DatabaseRecord], choice: RestoreChoice
 ) -> Iterator[str]:
     for group in () if choice.only else contents.missing_groups:
         yield (
@@ -123,9 +126,9 @@ def _lost_data(
         )
 
 
-def check_holds(backup: SavedBackup, choice: Choice) -> None:
+def check_holds(backup: SavedBackup, choice: RestoreChoice) -> None:
     """Raise ``BackupRefused`` if users or branches are asked for, and a backup lacks them."""
-    holds = backup.contents.manifest.holds if backup.contents.manifest else Wanted()
+    holds = backup.contents.manifest.holds if backup.contents.manifest else BackupRequest()
     for what, is_lacking in (
         ("users", choice.users and not holds.users),
         ("branches", choice.branches and not holds.branches),
@@ -137,9 +140,9 @@ def check_holds(backup: SavedBackup, choice: Choice) -> None:
             )
 
 
-def _left_out(contents: Contents, choice: Choice) -> Iterator[str]:
+def _left_out(contents: BackupContents, choice: RestoreChoice) -> Iterator[str]:
     manifest = contents.manifest
-    holds = manifest.holds if manifest else Wanted()
+    holds = manifest.holds if manifest else BackupRequest()
     if contents.groups and not (choice.only or choice.target):
         yield (
             f"the backup is of {len(contents.groups)} groups, each at its own instant. New "
@@ -160,11 +163,11 @@ def _left_out(contents: Contents, choice: Choice) -> Iterator[str]:
     yield f"not in the backup: {', '.join([*lacking, NEVER_SAVED])}"
 
 
-class _Restore:
+class _RestoreRun:
     """One restore, and how far it has come."""
 
     def __init__(
-        self, contents: Contents, run: Run, choice: Choice, progress: ShowProgress
+        self, contents: BackupContents, run: Run, choice: RestoreChoice, progress: ShowProgress
     ) -> None:
         self._uploader = Uploader(replace=choice.replace, progress=progress)
         self.access = SavedAccess(contents, run, with_users=choice.users)
@@ -315,7 +318,7 @@ def reason_of(error: Exception) -> str:
     return text.removesuffix(" Nothing was done.").rstrip(".")
 
 
-def _targets(contents: Contents, choice: Choice) -> Mapping[DatabaseRecord, str]:
+def _targets(contents: BackupContents, choice: RestoreChoice) -> Mapping[DatabaseRecord, str]:
     """The chosen databases of a backup, with their names in the cluster."""
     if choice.only.lower() == SYSTEM_DATABASE:
         if not choice.users or choice.target or choice.branches:

@@ -26,27 +26,27 @@ from types import MappingProxyType
 
 from msgspec import structs
 
-from rayft.actors.database.storage.backup_file import Contents
-from rayft.actors.database.storage.backup_manifest import Job
+from rayft.actors.database.storage.backup_file import BackupContents
+from rayft.actors.database.storage.backup_manifest import BackupJobKind
 from rayft.actors.database.storage.log_file import LogHead
 from rayft.actors.tools.backup.file_names import made_at
 from rayft.actors.tools.backup.remote_directory import listed
 
-__all__ = ["Policy", "Verdict", "decide_retention", "expired_group_logs"]
+__all__ = ["RetentionPolicy", "RetentionVerdict", "decide_retention", "expired_group_logs"]
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
+class RetentionPolicy:
     """The run that deletes, and what it was asked to keep."""
 
     keep: int
-    job: Job = field(default_factory=Job)
+    job: BackupJobKind = field(default_factory=BackupJobKind)
     log_cluster_id: str = ""  # of the log that leads on from this run's backup; empty for none
     forget_dropped: bool = False  # rule 4 leaves out the databases that this cluster has dropped
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class RetentionVerdict:
     """The files to delete, and sentences that say why more backups stay than were asked for."""
 
     expired: list[str]
@@ -56,12 +56,12 @@ class Verdict:
 
 
 def decide_retention(
-    backups: Mapping[str, Contents],
+    backups: Mapping[str, BackupContents],
     logs: Mapping[str, LogHead],
     newest: str,
-    policy: Policy,
+    policy: RetentionPolicy,
     log_bases: Mapping[int, Container[str]] = MappingProxyType({}),
-) -> Verdict:
+) -> RetentionVerdict:
     """Decide on the readable files of a folder, the oldest first. ``newest`` was just made.
 
     ``log_bases`` names, by further group, the backups from which its archived log leads on.
@@ -104,11 +104,14 @@ def decide_retention(
     others = [*by_maker.values(), *last_copies]
     needed_from = min(backups[name].head.index for name in own[start:])
     old_logs = _expired_logs(logs, policy.log_cluster_id, needed_from, [own[start:], *others])
-    return Verdict([*reversed(expired), *old_logs], reasons, [own[start:], *others])
+    return RetentionVerdict([*reversed(expired), *old_logs], reasons, [own[start:], *others])
 
 
 def expired_group_logs(
-    backups: Mapping[str, Contents], verdict: Verdict, group: int, logs: Mapping[str, LogHead]
+    backups: Mapping[str, BackupContents],
+    verdict: RetentionVerdict,
+    group: int,
+    logs: Mapping[str, LogHead],
 ) -> list[str]:
     """The log files of a further group that only the expired backups have led to."""
     places = {name: place for name, one in backups.items() if (place := one.log_of(group))}
@@ -120,7 +123,9 @@ def expired_group_logs(
     return expired
 
 
-def _other_maker(backup: Contents, log_cluster_id: str, newest: Contents, policy: Policy) -> str:
+def _other_maker(
+    backup: BackupContents, log_cluster_id: str, newest: BackupContents, policy: RetentionPolicy
+) -> str:
     """Describe the origin of a backup; empty if rules 1 and 2 let this run delete it."""
     series, manifest = backup.head.series, backup.manifest
     if series != newest.head.series:
@@ -141,7 +146,9 @@ def _other_maker(backup: Contents, log_cluster_id: str, newest: Contents, policy
     return f"the schedule with --every {interval}{'' if job.archives_log else ' --no_log'}"
 
 
-def _first_kept(own: Sequence[str], backups: Mapping[str, Contents], policy: Policy) -> int:
+def _first_kept(
+    own: Sequence[str], backups: Mapping[str, BackupContents], policy: RetentionPolicy
+) -> int:
     """The place of the oldest backup that rule 3 keeps."""
     half_interval = timedelta(seconds=policy.job.every_seconds / 2)
     counted: list[int] = []
@@ -156,12 +163,12 @@ def _first_kept(own: Sequence[str], backups: Mapping[str, Contents], policy: Pol
     return counted[-policy.keep] if len(counted) >= policy.keep else 0
 
 
-def _state_of(backup: Contents) -> tuple[int, ...]:
+def _state_of(backup: BackupContents) -> tuple[int, ...]:
     """Orders the states of one series. A database that has moved goes on in another log."""
     return backup.chosen.move_count if backup.chosen else 0, backup.head.index
 
 
-def _things(backup: Contents) -> dict[Hashable, str]:
+def _things(backup: BackupContents) -> dict[Hashable, str]:
     """Map the identity of each item in a backup to a description. Renaming keeps identity."""
     things: dict[Hashable, str] = {}
     for record in backup.directory:

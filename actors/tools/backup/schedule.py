@@ -16,7 +16,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_serv
 
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.database.storage.backup_file import BackupHead
-from rayft.actors.database.storage.backup_manifest import Job
+from rayft.actors.database.storage.backup_manifest import BackupJobKind
 from rayft.actors.tools.backup.file_names import made_at
 from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.group_logs import with_log_of
@@ -28,15 +28,19 @@ from rayft.actors.tools.backup.listing import (
 from rayft.actors.tools.backup.locations import Location
 from rayft.actors.tools.backup.log_archive import INTERVAL_SECONDS, LogArchiver
 from rayft.actors.tools.backup.pruning import prune
-from rayft.actors.tools.backup.retention import Policy, decide_retention, expired_group_logs
+from rayft.actors.tools.backup.retention import (
+    RetentionPolicy,
+    decide_retention,
+    expired_group_logs,
+)
 
-__all__ = ["BackupMetrics", "Schedule"]
+__all__ = ["BackupMetrics", "BackupSchedule"]
 
 # The delay before a failed backup is retried, unless the next one is due earlier.
 RETRY = timedelta(minutes=5)
 
 # Makes a backup of that name under a lease on the location, or raises ``BackupRefused``.
-Make = Callable[[str, Lease, Job], BackupHead]
+Make = Callable[[str, Lease, BackupJobKind], BackupHead]
 
 
 class BackupMetrics:
@@ -79,7 +83,7 @@ class BackupMetrics:
         self._failures.inc()
 
 
-class Schedule:
+class BackupSchedule:
     """Makes backups on a schedule, and keeps the last ``keep`` of them, or all with 0.
 
     ``report`` is called with failures. ``archiver`` keeps the log beside the backups; it is
@@ -119,7 +123,7 @@ class Schedule:
         archiver = self._archiver
         if archiver is not None:
             archiver.before_backup()
-        job = Job(int(every.total_seconds()), archiver is not None, is_extra)
+        job = BackupJobKind(int(every.total_seconds()), archiver is not None, is_extra)
         with Lease(self._location) as lease:
             name = lease.claim_name(self._now())
             head = self._make(name, lease, job)
@@ -129,11 +133,11 @@ class Schedule:
                 self._metrics.newest(name)
             log_cluster_id = "" if archiver is None else archiver.backup_made(name, head)
             if self._keep:
-                policy = Policy(self._keep, job, log_cluster_id, self._forget_dropped)
+                policy = RetentionPolicy(self._keep, job, log_cluster_id, self._forget_dropped)
                 self._free_space(lease, name, policy)
         return head
 
-    def _free_space(self, lease: Lease, newest: str, policy: Policy) -> None:
+    def _free_space(self, lease: Lease, newest: str, policy: RetentionPolicy) -> None:
         what = "old backups could not be deleted"
         try:
             self._delete_expired(newest, policy)
@@ -143,7 +147,7 @@ class Schedule:
         except BackupRefused as error:
             self._report(f"{what}: {error}")
 
-    def _delete_expired(self, newest: str, policy: Policy) -> None:
+    def _delete_expired(self, newest: str, policy: RetentionPolicy) -> None:
         backups, logs = backup_outlines(self._location), log_heads(self._location)
         for reason in (*backups.unreadable.values(), *logs.unreadable.values()):
             self._report(f"{reason}. It is not deleted, because its cluster is unknown")
@@ -187,7 +191,7 @@ class Schedule:
 
     def _first_due(self, every: timedelta) -> datetime:
         """When the next backup is due, by this schedule's newest. Raises ``BackupRefused``."""
-        job = Job(int(every.total_seconds()), self._archiver is not None)
+        job = BackupJobKind(int(every.total_seconds()), self._archiver is not None)
         outlines = backup_outlines(self._location).readable
         backups = outlines.items()
         names = [name for name, one in backups if not one.manifest or one.manifest.holds.job == job]

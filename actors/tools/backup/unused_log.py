@@ -7,7 +7,7 @@ from datetime import datetime
 from itertools import count
 
 from rayft.actors.database.databases.catalog import FIRST_GROUP
-from rayft.actors.database.storage.backup_file import Contents
+from rayft.actors.database.storage.backup_file import BackupContents
 from rayft.actors.tools.backup.group_logs import with_log_of
 from rayft.actors.tools.backup.listing import backup_outlines, log_heads
 from rayft.actors.tools.backup.locations import Location
@@ -17,7 +17,9 @@ from rayft.actors.tools.backup.remote_directory import listed
 __all__ = ["dropped_with_their_groups", "later_writes"]
 
 
-def later_writes(location: Location, used: Contents, names: Sequence[str]) -> dict[int, datetime]:
+def later_writes(
+    location: Location, used: BackupContents, names: Sequence[str]
+) -> dict[int, datetime]:
     """The end of each group's archived log that has writes after a state.
 
     The state is one of the backups ``names``, or was replayed from them. Raises ``BackupRefused``.
@@ -47,7 +49,7 @@ def later_writes(location: Location, used: Contents, names: Sequence[str]) -> di
 
 
 def dropped_with_their_groups(
-    location: Location, used: Contents, names: Sequence[str]
+    location: Location, used: BackupContents, names: Sequence[str]
 ) -> Iterator[str]:
     """Sentences about the databases that a state lacks, and that a dropped group's archive has."""
     outlines, catalog = backup_outlines(location).readable, used.directory.catalog

@@ -29,10 +29,10 @@ from rayft.actors.tools.client.interruption import (
     ENDING_SECONDS_MAX,
     UNKNOWN,
     WORK,
-    Work,
+    CancellableWork,
 )
 
-__all__ = ["Aside", "Lane"]
+__all__ = ["Aside", "ConcurrencyLimit"]
 
 # The limit on one handle's concurrent calls on each event loop. Further calls are queued.
 CALLS_MAX = 64
@@ -44,7 +44,9 @@ RETRY_QUEUE_SECONDS_MAX = 3.0
 T = TypeVar("T")
 
 # The lane for the calls in the block of the innermost open transaction.
-_NESTED: contextvars.ContextVar[Lane | None] = contextvars.ContextVar("nested", default=None)
+_NESTED: contextvars.ContextVar[ConcurrencyLimit | None] = contextvars.ContextVar(
+    "nested", default=None
+)
 
 
 class _Turns:
@@ -80,15 +82,17 @@ class _Turns:
                 turn.set_result(None)
 
 
-class Lane:
+class ConcurrencyLimit:
     """Limits the concurrent calls on each event loop. The calls also count in lane ``outer``."""
 
-    def __init__(self, threads: ThreadPool, calls_max: int, outer: Lane | None = None) -> None:
+    def __init__(
+        self, threads: ThreadPool, calls_max: int, outer: ConcurrencyLimit | None = None
+    ) -> None:
         self.threads = threads
         self._calls_max = calls_max
         self._outer = outer
         self._turns: WeakKeyDictionary[asyncio.AbstractEventLoop, _Turns] = WeakKeyDictionary()
-        self._before: Lane | None = None
+        self._before: ConcurrencyLimit | None = None
         self._is_closed = False
 
     @asynccontextmanager
@@ -141,16 +145,16 @@ class Lane:
             yield before_retry
 
     @cached_property
-    def _retrying(self) -> Lane:
-        return Lane(self.threads, 1)
+    def _retrying(self) -> ConcurrencyLimit:
+        return ConcurrencyLimit(self.threads, 1)
 
-    def for_transaction(self) -> Lane:
+    def for_transaction(self) -> ConcurrencyLimit:
         """Make the lane for the statements of a transaction that has had its turn in this one."""
-        return Lane(self.threads, 1, self)
+        return ConcurrencyLimit(self.threads, 1, self)
 
-    def open_nested(self) -> Lane:
+    def open_nested(self) -> ConcurrencyLimit:
         """Make a lane that the calling task and its children use from now on, until ``close``."""
-        nested = Lane(self.threads, NESTED_CALLS_MAX)
+        nested = ConcurrencyLimit(self.threads, NESTED_CALLS_MAX)
         nested._before = _open_nested()
         _NESTED.set(nested)
         return nested
@@ -159,7 +163,7 @@ class Lane:
         self._is_closed = True
 
 
-def _open_nested() -> Lane | None:
+def _open_nested() -> ConcurrencyLimit | None:
     lane = _NESTED.get()
     while lane is not None and lane._is_closed:
         lane = lane._before
@@ -170,9 +174,9 @@ class Aside:
     """The thread pool of one handle, and its limit on concurrent calls."""
 
     def __init__(self) -> None:
-        self._lane = Lane(ThreadPool(), CALLS_MAX)
+        self._lane = ConcurrencyLimit(ThreadPool(), CALLS_MAX)
 
-    def lane(self) -> Lane:
+    def lane(self) -> ConcurrencyLimit:
         """The lane in which the calling task's new queries and transactions take turns."""
         return _open_nested() or self._lane
 
@@ -186,7 +190,7 @@ class Aside:
 
 
 async def _in_thread(threads: ThreadPool, work: Callable[[], T]) -> T:
-    doing = Work(asyncio.current_task())
+    doing = CancellableWork(asyncio.current_task())
 
     def run() -> T:
         WORK.set(doing)

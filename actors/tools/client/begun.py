@@ -17,7 +17,7 @@ from weakref import WeakSet
 from rayft.actors.tools.client.interruption import WORK
 
 if TYPE_CHECKING:
-    from rayft.actors.tools.client.query_runner import Session
+    from rayft.actors.tools.client.query_runner import TransactionSession
 
 __all__ = ["Begun"]
 
@@ -28,7 +28,7 @@ class _Owned:
     """The transactions of one owner, by database."""
 
     def __init__(self) -> None:
-        self.sessions: dict[str | None, Session] = {}
+        self.sessions: dict[str | None, TransactionSession] = {}
 
     def roll_back(self) -> None:
         while self.sessions:
@@ -56,7 +56,7 @@ class Begun:
         self._all: WeakSet[_Owned] = WeakSet()
         self._lock = threading.Lock()
 
-    def callers(self) -> dict[str | None, Session]:
+    def callers(self) -> dict[str | None, TransactionSession]:
         """The transactions of the calling thread or task by database, which it may change."""
         if self._process != os.getpid():
             self._reset()
@@ -69,7 +69,7 @@ class Begun:
                 return owned.sessions
         return {}
 
-    def add(self, database: str | None, session: Session) -> None:
+    def add(self, database: str | None, session: TransactionSession) -> None:
         """Make the calling thread or task the owner of a transaction."""
         if sessions := self.callers():
             sessions[database] = session

@@ -20,7 +20,7 @@ from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from rayft.actors.tools.client.errors import QueryError
-from rayft.actors.tools.client.handle_result import Record, Result, Runner
+from rayft.actors.tools.client.handle_result import Record, Result, ThreadRunner
 
 __all__ = ["Changes"]
 
@@ -47,7 +47,7 @@ class Changes:
     position: str
     _newest: str
     _query: Query
-    _runner: Runner
+    _runner: ThreadRunner
     _selectors: Sequence[Mapping[str, Any]]
     _wait: float | None
     _records: Iterator[list[Record]] | None
@@ -57,7 +57,7 @@ class Changes:
     def _made(
         cls,
         query: Query,
-        runner: Runner,
+        runner: ThreadRunner,
         since: str | None,
         selectors: Sequence[Mapping[str, Any]],
         wait: float | None,

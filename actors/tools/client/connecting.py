@@ -217,13 +217,13 @@ def _pool_of(
     if root is None and (shared or read_only):
         raise _wrong("shared" if shared else "read_only", "it needs a directory", "name one")
     # These modules import the whole server, which ``connect`` does not need.
-    from rayft.actors.launch.in_process.database import Access
+    from rayft.actors.launch.in_process.database import OpenMode
     from rayft.actors.tools.client.opened import OpenedPool
     from rayft.actors.tools.client.shared import SharedPool
 
     if shared and root is not None:
         return SharedPool.open(root, settings)
-    return OpenedPool(root, settings, Access.READ_ONLY if read_only else Access.ALONE)
+    return OpenedPool(root, settings, OpenMode.READ_ONLY if read_only else OpenMode.ALONE)
 
 
 def _check_system(call: str) -> None:

@@ -26,7 +26,7 @@ from rayft.actors.tools.client.bolt_connection import (
 )
 from rayft.actors.tools.client.discovery import AnyOf, Fixed, Place, refused
 from rayft.actors.tools.client.errors import NotReachable
-from rayft.actors.tools.client.handle_result import Rows
+from rayft.actors.tools.client.handle_result import RowStream
 from rayft.actors.tools.client.seen_states import SeenStates
 
 __all__ = ["ConnectionPool"]
@@ -81,7 +81,7 @@ class ConnectionPool:
 
     def read_directly(
         self, text: str, parameters: Mapping[str, Any], database: str | None, timeout_ms: int
-    ) -> tuple[list[str], Rows] | None:
+    ) -> tuple[list[str], RowStream] | None:
         """Run a small read without a connection. Return its fields and rows, or None if unable."""
         return None
 

@@ -149,7 +149,7 @@ def find(address: str | None, auth: Any) -> tuple[Place, BoltConnection]:
         NotReachable: none was found; the message lists where it was looked for.
         QueryError: the database rejected the login.
     """
-    search = _Search(auth)
+    search = _GatewaySearch(auth)
     found = search.at(address) if address else search.anywhere()
     if found is None:
         raise NotReachable(
@@ -160,7 +160,7 @@ def find(address: str | None, auth: Any) -> tuple[Place, BoltConnection]:
     return found
 
 
-class _Search:
+class _GatewaySearch:
     """The search of one call of ``connect``, with its deadline and notes for the error message."""
 
     def __init__(self, auth: Any) -> None:

@@ -36,11 +36,11 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.databases.positions import past_name
 from rayft.actors.database.storage.backup_file import BackupHead
-from rayft.actors.database.storage.backup_manifest import Wanted
+from rayft.actors.database.storage.backup_manifest import BackupRequest
 from rayft.actors.tools.backup.files import checked_rows, receive_backup
 from rayft.actors.tools.backup.joining import cluster_rows
 from rayft.actors.tools.backup.remote_directory import system_of
-from rayft.actors.tools.backup.restoring import Choice, restore_backup
+from rayft.actors.tools.backup.restoring import RestoreChoice, restore_backup
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.client.arrays.array_methods import ArrayMethods
 from rayft.actors.tools.client.asynchronous import Aside
@@ -56,7 +56,7 @@ from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.feedback import with_feedback
 from rayft.actors.tools.client.graph_methods import GraphMethods
 from rayft.actors.tools.client.handle_result import Record, Result
-from rayft.actors.tools.client.query_runner import Options, QueryRunner, retry_pauses
+from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner, retry_pauses
 from rayft.actors.tools.client.refresh_methods import End, RefreshMethods
 from rayft.actors.tools.client.server_methods import ServerMethods
 from rayft.actors.tools.client.transaction import Transaction
@@ -241,7 +241,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             ParameterError: a parameter cannot be sent.
             NotReachable: no server has answered for a minute.
         """
-        options = Options(read, max_staleness, timeout, transaction_id)
+        options = QueryOptions(read, max_staleness, timeout, transaction_id)
         return self._runner.run(text, {**(parameters or {}), **more}, options)
 
     run = query  # as Neo4j's driver calls it
@@ -263,7 +263,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         """
         self.check_open()
         return Transaction._made(
-            self._runner, Options(read, max_staleness, timeout, transaction_id, isolation)
+            self._runner, QueryOptions(read, max_staleness, timeout, transaction_id, isolation)
         )
 
     def execute_write(
@@ -538,7 +538,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             users: also save users, the hashes of their passwords, roles and privileges.
             branches: also save the branches of the databases.
         """
-        wanted = Wanted(users, branches)
+        wanted = BackupRequest(users, branches)
 
         @contextmanager
         def begin(group: int, parameters: dict[str, Any]) -> Iterator[Iterator[bytes]]:
@@ -583,7 +583,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         saved = SavedBackup(Path(path))
         target = "" if self.name in (None, SYSTEM_DATABASE) else str(self.name)
         restored = restore_backup(
-            saved, run, Choice(source or "", target, replace, users, branches)
+            saved, run, RestoreChoice(source or "", target, replace, users, branches)
         )
         for text in restored.warnings:
             warnings.warn(text, stacklevel=2)
@@ -676,7 +676,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         **more: Any,
     ) -> Result:
         """Run a query as ``query`` does, without blocking the event loop."""
-        options = Options(read, max_staleness, timeout, transaction_id)
+        options = QueryOptions(read, max_staleness, timeout, transaction_id)
         values = {**(parameters or {}), **more}
         has_begun = self._pool.begun.is_used and self._pool.begun.pass_to_task()
         run = partial(self._runner.run, text, values, options)

@@ -1,9 +1,9 @@
 """The result of a query: records, fetched as they are read.
 
-``Rows`` is one result on a Bolt connection; ``Result`` is its public interface. The first rows are
-there when a query returns, all others come while they are read: outside of transactions the server
-sends them one after another, as fast as they are taken; inside, where results share a connection,
-by the thousand.
+``RowStream`` is one result on a Bolt connection; ``Result`` is its public interface. The first rows
+are there when a query returns, all others come while they are read: outside of transactions the
+server sends them one after another, as fast as they are taken; inside, where results share a
+connection, by the thousand.
 
 Every way to read a result takes rows from one queue. So a program may mix them, and gets each row
 once. A result that lacks rows raises an error at each later read; it never just ends. Only the
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from rayft.actors.tools.client.display.results import Preview
     from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
 
-__all__ = ["Record", "Result", "Rows", "Runner"]
+__all__ = ["Record", "Result", "RowStream", "ThreadRunner"]
 
 FIRST_ROWS = 1_000
 # The greatest number of rows in one batch of a result.
@@ -122,13 +122,13 @@ class Record(Sequence[Any]):
         return f"<Record {' '.join(f'{k}={v!r}' for k, v in self.items())}>"
 
 
-class Runner(Protocol):
+class ThreadRunner(Protocol):
     """Runs blocking work in a thread, so that a coroutine can await it."""
 
     async def aside(self, work: Callable[[], T]) -> T: ...
 
 
-class Rows:
+class RowStream:
     """The rows of one result on a connection, as messages.
 
     Args:
@@ -140,7 +140,7 @@ class Rows:
     done = True  # for the finalizer, if ``__init__`` was interrupted
 
     def __init__(
-        self, connection: BoltConnection, count: int, qid: int, ended: Callable[[Rows], None]
+        self, connection: BoltConnection, count: int, qid: int, ended: Callable[[RowStream], None]
     ) -> None:
         self.connection = connection
         self.summary: dict[str, Any] = {}
@@ -262,8 +262,8 @@ class Result:
     """
 
     fields: list[str]
-    _rows: Rows
-    _runner: Runner
+    _rows: RowStream
+    _runner: ThreadRunner
     _failure: Callable[[Exception], Exception]  # translates an error of the connection
     _lock: AbstractContextManager[Any]  # held while a thread uses the connection
     _index: dict[str, int]
@@ -280,8 +280,8 @@ class Result:
     def _made(
         cls,
         fields: list[str],
-        rows: Rows,
-        runner: Runner,
+        rows: RowStream,
+        runner: ThreadRunner,
         failure: Callable[[Exception], Exception],
         lock: AbstractContextManager[Any],
     ) -> Result:

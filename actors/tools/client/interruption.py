@@ -37,8 +37,8 @@ __all__ = [
     "STOPPED",
     "UNKNOWN",
     "WORK",
+    "CancellableWork",
     "GivenUp",
-    "Work",
     "attach",
     "await_command",
     "check_not_given_up",
@@ -66,7 +66,7 @@ class GivenUp(BaseException):
     """Ends the work of a thread whose coroutine was cancelled, as Ctrl-C ends a blocking call."""
 
 
-class Work:
+class CancellableWork:
     """Blocking work that a coroutine waits for, and may cancel. Thread-safe."""
 
     def __init__(self, task: asyncio.Task[Any] | None) -> None:
@@ -98,17 +98,17 @@ class Work:
                 self._connection.hang_up()
 
 
-WORK: ContextVar[Work | None] = ContextVar("work", default=None)
+WORK: ContextVar[CancellableWork | None] = ContextVar("work", default=None)
 
 
 def attach(connection: BoltConnection | None, *, writes: bool = False) -> None:
-    """Call ``Work.attach``, if a coroutine waits for this thread."""
+    """Call ``CancellableWork.attach``, if a coroutine waits for this thread."""
     if (work := WORK.get()) is not None:
         work.attach(connection, writes=writes)
 
 
 def detach(connection: BoltConnection) -> None:
-    """Call ``Work.detach``, if a coroutine waits for this thread."""
+    """Call ``CancellableWork.detach``, if a coroutine waits for this thread."""
     if (work := WORK.get()) is not None:
         work.detach(connection)
 

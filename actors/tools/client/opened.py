@@ -15,7 +15,7 @@ from typing import Any
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.config import PORT_MAX, ConfigurationError
 from rayft.actors.base.errors import explain_disk_error
-from rayft.actors.launch.in_process.database import Access, InProcessDatabase
+from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
 from rayft.actors.launch.in_process.direct_reads import DIALECT, DirectResult
 from rayft.actors.launch.in_process.gateway import CALL_SECONDS_MAX, HOST, InProcessGateway
 from rayft.actors.launch.in_process.registry import REGISTRY
@@ -29,7 +29,7 @@ from rayft.actors.tools.client.connection_pool import ConnectionPool
 from rayft.actors.tools.client.discovery import Fixed, Place, refused, secret_endpoint
 from rayft.actors.tools.client.errors import NotReachable
 from rayft.actors.tools.client.handle import Database
-from rayft.actors.tools.client.handle_result import Rows
+from rayft.actors.tools.client.handle_result import RowStream
 from rayft.actors.tools.client.parameters import packed
 from rayft.bolt.framing import Deframer
 from rayft.bolt.limits import RESULTS
@@ -65,7 +65,7 @@ class _SocketPair(Endpoint):
         return self.connect()
 
 
-class _Connection(BoltConnection):
+class _InProcessConnection(BoltConnection):
     """A connection whose errors name the arguments of ``rayft.open`` that have caused them."""
 
     read_only = False
@@ -82,7 +82,7 @@ class _Connection(BoltConnection):
             raise
 
 
-class _DirectRows(Rows):
+class _DirectRows(RowStream):
     """The fully buffered rows of a direct read. ``connection`` supplies only the dialect."""
 
     def __init__(self, connection: BoltConnection, result: DirectResult, bookmark: int) -> None:
@@ -115,7 +115,7 @@ class DirectoryPool(ConnectionPool):
 
     def read_directly(
         self, text: str, parameters: Mapping[str, Any], database: str | None, timeout_ms: int
-    ) -> tuple[list[str], Rows] | None:
+    ) -> tuple[list[str], RowStream] | None:
         server, connection = self.own_server(), self._greeted
         reads = None if server is None else server.direct_reads
         if reads is None or connection is None or self.closed:
@@ -137,7 +137,7 @@ class DirectoryPool(ConnectionPool):
         """Open a connection. Raises ``ConnectionLost`` or ``QueryError``."""
         endpoint = _SocketPair(str(self.root), connect=self.open_socket)
         try:
-            connection = _Connection(endpoint, seconds)
+            connection = _InProcessConnection(endpoint, seconds)
         except Refused as error:
             raise refused(error, endpoint) from None
         connection.read_only, self._greeted = self.read_only, connection
@@ -163,10 +163,10 @@ class DirectoryPool(ConnectionPool):
 class OpenedPool(DirectoryPool):
     """Keeps a database of this process open, and connects to it. See ``Registry.acquire``."""
 
-    def __init__(self, root: Path | None, settings: Mapping[str, Any], access: Access) -> None:
+    def __init__(self, root: Path | None, settings: Mapping[str, Any], access: OpenMode) -> None:
         super().__init__(Fixed(()), root or Path())
         self._settings = settings
-        self.read_only = access is Access.READ_ONLY
+        self.read_only = access is OpenMode.READ_ONLY
         self._database = REGISTRY.acquire(root, settings, self, access)
         self.root = self._database.root
 
@@ -248,7 +248,7 @@ class _ReadOnlyPlace:
         return []
 
     def new_pool(self) -> OpenedPool:
-        return OpenedPool(self.root, self.settings, Access.READ_ONLY)
+        return OpenedPool(self.root, self.settings, OpenMode.READ_ONLY)
 
 
 def listen(gateway: InProcessGateway, port: int) -> str:

@@ -41,7 +41,7 @@ from rayft.actors.tools.client.bolt_connection import (
 )
 from rayft.actors.tools.client.connection_pool import ConnectionPool
 from rayft.actors.tools.client.errors import NotReachable, QueryError
-from rayft.actors.tools.client.handle_result import FIRST_ROWS, Result, Rows, Runner
+from rayft.actors.tools.client.handle_result import FIRST_ROWS, Result, RowStream, ThreadRunner
 from rayft.actors.tools.client.interruption import (
     ROLLED_BACK,
     STOPPED,
@@ -55,7 +55,7 @@ from rayft.actors.tools.client.parameters import packed
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.commands import TransactionControl
 
-__all__ = ["NOT_OPEN", "Options", "QueryRunner", "Session", "retry_pauses"]
+__all__ = ["NOT_OPEN", "QueryOptions", "QueryRunner", "TransactionSession", "retry_pauses"]
 
 # The timeout for reconnecting to a lost database. It allows for a restart of all servers.
 RECONNECT_SECONDS_MAX = 60.0
@@ -81,7 +81,7 @@ _NAMELESS = re.compile(
 _OUTCOME = re.compile(r"\s*SHOW\s+TRANSACTION\s+OUTCOME\b", re.IGNORECASE)
 
 
-class Options(NamedTuple):
+class QueryOptions(NamedTuple):
     """The options of a query or transaction, as ``Database.query`` takes them."""
 
     read: bool | str = False
@@ -89,7 +89,8 @@ class Options(NamedTuple):
     timeout: float | None = None
     transaction_id: str | None = None
     isolation: str | None = None
-    # Whether others may read this transaction's snapshot, by the name in ``Session.snapshot``.
+    # Whether others may read this transaction's snapshot, by the name in
+    # ``TransactionSession.snapshot``.
     snapshot: bool = False
     part: tuple[str, int, int] | None = None  # snapshot name, part number, number of parts
 
@@ -125,7 +126,7 @@ class QueryRunner:
         """The number of the pool's newest bookmark in the group of this runner's database."""
         return self.pool.seen.newest(self._group)
 
-    def run(self, text: str, parameters: Mapping[str, Any], options: Options) -> Result:
+    def run(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:
         """Run a query in the caller's transaction if BEGIN has opened one, and else in its own.
 
         Raises ``QueryError`` or ``NotReachable``.
@@ -150,13 +151,13 @@ class QueryRunner:
             if read := self.pool.read_directly(text, parameters, self.database, timeout_ms):
                 return Result._made(*read, self.asynchronous, _failed_reading, threading.RLock())
         if keyword == "BEGIN":
-            begun.add(self.database, session := Session(self, options))
+            begun.add(self.database, session := TransactionSession(self, options))
             return session.empty_result()
         changes = command is not None and not all(rule.read_mode for rule in rules_of(command))
         return self._run_alone(text, parameters, options, changes and not options.only_reads)
 
     def _run_alone(
-        self, text: str, parameters: Mapping[str, Any], options: Options, is_command: bool
+        self, text: str, parameters: Mapping[str, Any], options: QueryOptions, is_command: bool
     ) -> Result:
         repeats = options.only_reads or options.transaction_id is not None or _OUTCOME.match(text)
         own_key = ""
@@ -217,7 +218,7 @@ class QueryRunner:
         """Whether a request's time is up, and the only server that could answer it hangs."""
         return isinstance(error, Unresponsive) and not self.pool.fails_over
 
-    def _take(self, deadline: float, options: Options, sent: bool) -> BoltConnection:
+    def _take(self, deadline: float, options: QueryOptions, sent: bool) -> BoltConnection:
         try:
             connection = self.pool.take(max(0.0, deadline - time.monotonic()))
         except RayftError as error:
@@ -236,7 +237,7 @@ class QueryRunner:
         self.pool.give(connection)
 
     def _run_on(
-        self, connection: BoltConnection, text: str, values: bytes, options: Options
+        self, connection: BoltConnection, text: str, values: bytes, options: QueryOptions
     ) -> Result:
         """Run a query on one connection. Raises ``ConnectionLost`` or ``QueryError``."""
         answers = 0
@@ -248,7 +249,7 @@ class QueryRunner:
             connection.reset(answers)
             self.give(connection)
             raise QueryError(error.code, error.message) from None
-        rows = Rows(connection, -1, -1, self._ended)
+        rows = RowStream(connection, -1, -1, self._ended)
         try:
             rows.keep(FIRST_ROWS)
         except Refused as error:
@@ -256,7 +257,7 @@ class QueryRunner:
         lock = threading.RLock()
         return Result._made(head["fields"], rows, self.asynchronous, _failed_reading, lock)
 
-    def _ended(self, rows: Rows) -> None:
+    def _ended(self, rows: RowStream) -> None:
         """Give a result's connection back once it is complete, failed or abandoned."""
         self.saw(rows.summary)
         if not rows.summary:
@@ -268,7 +269,7 @@ class QueryRunner:
         if (group := self.pool.seen.add_bookmark(summary.get("bookmark"))) is not None:
             self._group = group
 
-    def request_fields(self, options: Options) -> dict[str, Any]:
+    def request_fields(self, options: QueryOptions) -> dict[str, Any]:
         """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
         metadata: dict[str, Any] = {}
         extra: dict[str, Any] = {"db": self.database} if self.database else {}
@@ -306,13 +307,15 @@ class QueryRunner:
         text, values = "SHOW TRANSACTION OUTCOME $name", {"name": name}
         if since is not None:
             text, values["since"] = f"{text} SINCE $since", bookmark_of(since)
-        return self._run_alone(text, values, Options(), is_command=False)
+        return self._run_alone(text, values, QueryOptions(), is_command=False)
 
 
-class Session:
+class TransactionSession:
     """An explicit transaction on a connection of its own. Threads take turns on it."""
 
-    def __init__(self, runner: QueryRunner, options: Options, lane: Runner | None = None) -> None:
+    def __init__(
+        self, runner: QueryRunner, options: QueryOptions, lane: ThreadRunner | None = None
+    ) -> None:
         """Begin the transaction, whose results a coroutine reads in ``lane``.
 
         Raises ``QueryError`` or ``NotReachable``, and then nothing was done.
@@ -328,7 +331,7 @@ class Session:
         self._name = options.transaction_id or runner.new_name()
         self._own_key = "" if options.transaction_id else self._name
         self._only_reads = options.only_reads
-        self._open: list[Rows] = []  # results that have rows left
+        self._open: list[RowStream] = []  # results that have rows left
         if not options.only_reads:
             options = options._replace(transaction_id=self._name)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
@@ -392,7 +395,7 @@ class Session:
             answers = 1
             head = connection.succeeded()
             answers = 0
-            rows = Rows(connection, FIRST_ROWS, head["qid"], lambda rows: None)
+            rows = RowStream(connection, FIRST_ROWS, head["qid"], lambda rows: None)
             rows.keep(FIRST_ROWS)
         except (Refused, ConnectionLost) as error:
             raise self._fail(error, answers) from None
@@ -401,7 +404,7 @@ class Session:
 
     def empty_result(self) -> Result:
         """The result of BEGIN, COMMIT or ROLLBACK as a statement."""
-        rows = Rows(self._connection, -1, -1, lambda rows: None)
+        rows = RowStream(self._connection, -1, -1, lambda rows: None)
         rows.summary, rows.done = self._summary, True
         return Result._made([], rows, self._lane, _failed_reading, self._lock)
 

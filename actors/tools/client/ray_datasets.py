@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bulk.batch_writer import row_batches
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary, WriteTally
-from rayft.actors.tools.client.query_runner import Options, QueryRunner, Session
+from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner, TransactionSession
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.frame import Frame
 from rayft.actors.tools.data_frames.numpy_columns import ListSurvey, survey_lists
@@ -87,7 +87,9 @@ class ReadPlanner:
             return self._plan
 
     def _make_plan(self) -> ReadPlan:
-        session = Session(self._runner, Options(read=True, timeout=self._timeout, snapshot=True))
+        session = TransactionSession(
+            self._runner, QueryOptions(read=True, timeout=self._timeout, snapshot=True)
+        )
         threading.Thread(target=_keep_open, args=(session, self._ended), daemon=True).start()
         result = self._runner.run(*self._query, _part_options(session.snapshot, 0, 1))
         surveys = [ListSurvey() for _ in result.fields if self._tensors]
@@ -98,11 +100,11 @@ class ReadPlanner:
         return ReadPlan(session.snapshot, columns.types, surveys=surveys)
 
 
-def _part_options(snapshot: str, number: int, count: int) -> Options:
-    return Options(read=True, part=(snapshot, number, count) if snapshot else None)
+def _part_options(snapshot: str, number: int, count: int) -> QueryOptions:
+    return QueryOptions(read=True, part=(snapshot, number, count) if snapshot else None)
 
 
-def _keep_open(session: Session, ended: threading.Event) -> None:
+def _keep_open(session: TransactionSession, ended: threading.Event) -> None:
     try:
         while not ended.wait(ALIVE_SECONDS):
             session.run("RETURN 1", {})

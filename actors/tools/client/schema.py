@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from rayft.actors.tools.client.display.notebook import NO_FORMULAS
 from rayft.actors.tools.client.errors import QueryError
-from rayft.actors.tools.client.query_runner import Options, QueryRunner
+from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
 
@@ -108,7 +108,7 @@ def _rule(rule: Mapping[str, Any]) -> list[str]:
 
 def read_schema(runner: QueryRunner) -> Schema:
     """Read the schema, for ``Database.schema``."""
-    survey = runner.run(_SURVEY, {}, Options(read=True)).single()
+    survey = runner.run(_SURVEY, {}, QueryOptions(read=True)).single()
     counts, nodes, relationships, of_nodes, of_relationships = survey
     labels = _groups(counts["nodes"], "label")
     types = _groups(counts["relationships"], "relationshipType")
@@ -138,7 +138,7 @@ def _add_property(group: dict[str, Any] | None, key: str | None, kinds: list[str
 
 def _listed(runner: QueryRunner, statement: str) -> list[dict[str, Any]]:
     try:
-        return runner.run(statement, {}, Options(read=True)).data()
+        return runner.run(statement, {}, QueryOptions(read=True)).data()
     except QueryError as error:
         if error.code != codes.FORBIDDEN:
             raise

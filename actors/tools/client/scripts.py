@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from rayft.actors.tools.client.feedback import with_feedback
 from rayft.actors.tools.client.handle_result import Result
-from rayft.actors.tools.client.query_runner import Options, QueryRunner
+from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner
 from rayft.actors.tools.client.transaction import Transaction
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 
@@ -37,7 +37,7 @@ def run_script(runner: QueryRunner, script: str, parameters: Mapping[str, Any]) 
         for word, statement in steps:
             try:
                 if word == "begin":
-                    transaction = stack.enter_context(Transaction._made(runner, Options()))
+                    transaction = stack.enter_context(Transaction._made(runner, QueryOptions()))
                     begun = statement.line
                 elif word and transaction is not None:
                     transaction._end(commit=word == "commit")
@@ -58,7 +58,7 @@ def run_script(runner: QueryRunner, script: str, parameters: Mapping[str, Any]) 
 def _query(on: Transaction | QueryRunner, text: str, parameters: Mapping[str, Any]) -> Result:
     if isinstance(on, Transaction):
         return on.query(text, parameters)
-    return on.run(text, parameters, Options())
+    return on.run(text, parameters, QueryOptions())
 
 
 def _where(line: int, begun: int) -> str:

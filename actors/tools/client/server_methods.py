@@ -7,7 +7,7 @@ from typing import Any
 
 from rayft.actors.tools.client.asynchronous import Aside
 from rayft.actors.tools.client.handle_result import Record, Result
-from rayft.actors.tools.client.query_runner import Options, QueryRunner
+from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner
 from rayft.graph.cypher.syntax.commands import (
     AddServer,
     DemoteServer,
@@ -29,7 +29,7 @@ class ServerMethods:
     _runner: QueryRunner
 
     def _ask(self, statement: str, *, read: bool = False) -> Result:
-        return self._runner.run(statement, {}, Options(read))
+        return self._runner.run(statement, {}, QueryOptions(read))
 
     def storage_info(self) -> list[Record]:
         """Return the rows of SHOW STORAGE INFO: a server id, an item and its value."""

@@ -21,7 +21,7 @@ from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
 from rayft.actors.database.gateway.security.handle_access import is_ours
 from rayft.actors.database.rpc.local_sockets import is_private
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.in_process.database import Access, InProcessDatabase
+from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
 from rayft.actors.launch.in_process.registry import REGISTRY
 from rayft.actors.launch.in_process.server import SERVER_ID
 from rayft.actors.launch.in_process.sharing import Announcement, ServedElsewhere, announcement
@@ -154,7 +154,7 @@ class SharedPool(DirectoryPool):
                 "replaced, or this is another host. Nothing was done."
             )
         try:
-            served = REGISTRY.acquire(self.root, self.place.settings, self, Access.SHARED)
+            served = REGISTRY.acquire(self.root, self.place.settings, self, OpenMode.SHARED)
         except ServedElsewhere:
             found = announcement(self.root)
             if found is None or not found.socket:

@@ -8,11 +8,16 @@ from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.tools.client.asynchronous import Lane
+from rayft.actors.tools.client.asynchronous import ConcurrencyLimit
 from rayft.actors.tools.client.feedback import with_feedback
 from rayft.actors.tools.client.handle_result import Result
 from rayft.actors.tools.client.interruption import ROLLED_BACK
-from rayft.actors.tools.client.query_runner import NOT_OPEN, Options, QueryRunner, Session
+from rayft.actors.tools.client.query_runner import (
+    NOT_OPEN,
+    QueryOptions,
+    QueryRunner,
+    TransactionSession,
+)
 
 __all__ = ["Transaction"]
 
@@ -29,14 +34,14 @@ class Transaction:
     """
 
     _runner: QueryRunner
-    _options: Options
-    _session: Session | None
-    _lane: Lane | None = None  # in which coroutines' calls run
-    _nested: Lane | None = None
+    _options: QueryOptions
+    _session: TransactionSession | None
+    _lane: ConcurrencyLimit | None = None  # in which coroutines' calls run
+    _nested: ConcurrencyLimit | None = None
     _has_turn = False  # its coroutine need not wait before it begins
 
     @classmethod
-    def _made(cls, runner: QueryRunner, options: Options) -> Transaction:
+    def _made(cls, runner: QueryRunner, options: QueryOptions) -> Transaction:
         self = cls()
         self._runner, self._options, self._session = runner, options, None
         return self
@@ -96,7 +101,7 @@ class Transaction:
             session.end(commit=commit)
 
     def __enter__(self) -> Transaction:
-        self._session = Session(self._runner, self._options, self._lane)
+        self._session = TransactionSession(self._runner, self._options, self._lane)
         return self
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:

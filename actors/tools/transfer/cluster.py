@@ -15,8 +15,8 @@ from rayft.graph.notifications import VECTOR_NOT_INDEXED
 
 __all__ = [
     "Cluster",
-    "Database",
     "ImportStopped",
+    "ImportTarget",
     "ScriptDatabase",
     "rows_if_allowed",
     "stores_nested",
@@ -35,13 +35,13 @@ class ImportStopped(Exception):
     """An import stopped early. Its rows so far stay, and the same command resumes it."""
 
 
-class Database(Protocol):
+class ImportTarget(Protocol):
     """The interface through which an import runs statements; ``Cluster`` implements it."""
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]: ...
 
 
-class ScriptDatabase(Database, Protocol):
+class ScriptDatabase(ImportTarget, Protocol):
     """The further methods that Cypher scripts need. ``Cluster`` describes them."""
 
     def run_once(self, text: str) -> None: ...
@@ -49,7 +49,7 @@ class ScriptDatabase(Database, Protocol):
     def transact(self, name: str, work: Callable[[Any], None]) -> None: ...
 
 
-class _Batch(bytes):
+class _OpaqueBytes(bytes):
     """Bytes with a short repr. The driver formats all parameters, even with logging off."""
 
     def __repr__(self) -> str:
@@ -76,7 +76,7 @@ class Cluster:
             ImportStopped: no answer in time.
         """
         query = neo4j.Query(text, metadata=_metadata(name))
-        parameters = {k: _Batch(v) if type(v) is bytes else v for k, v in parameters.items()}
+        parameters = {k: _OpaqueBytes(v) if type(v) is bytes else v for k, v in parameters.items()}
 
         def work(session: neo4j.Session) -> list[list[Any]]:
             result = session.run(query, parameters)
@@ -157,7 +157,7 @@ def warnings_of_rows(summary: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [n for n in notes if n.get("neo4j_code", n.get("code", "")).endswith(VECTOR_NOT_INDEXED)]
 
 
-def rows_if_allowed(database: Database, query: str) -> list[list[Any]]:
+def rows_if_allowed(database: ImportTarget, query: str) -> list[list[Any]]:
     """The rows of a query about the schema; none if the user lacks the privilege to run it."""
     try:
         return database.run(query, {})
@@ -167,7 +167,7 @@ def rows_if_allowed(database: Database, query: str) -> list[list[Any]]:
         return []
 
 
-def stores_nested(database: Database | None) -> bool:
+def stores_nested(database: ImportTarget | None) -> bool:
     """Whether a database stores maps and nested lists. One that cannot be asked does not."""
     if database is None:
         return False

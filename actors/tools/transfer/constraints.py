@@ -12,7 +12,7 @@ from typing import Any, Final
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.tools.transfer.cluster import Database, rows_if_allowed
+from rayft.actors.tools.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.actors.tools.transfer.entity_batches import Batch
 from rayft.graph.cypher.syntax.literals import quoted_name, shown
 from rayft.graph.storage.base.keys import key_of
@@ -61,7 +61,7 @@ class Constraint:
         return ", ".join(f"{name} = {shown(value)[:_SHOWN_CHARS]}" for name, value in pairs)
 
     def holders(
-        self, database: Database, rows: Sequence[Sequence[Any]]
+        self, database: ImportTarget, rows: Sequence[Sequence[Any]]
     ) -> Iterator[tuple[int, int]]:
         """Yield the index of each row whose values a stored entity has, and that entity's id."""
         owner = quoted_name(self.owner)
@@ -83,7 +83,7 @@ def unique_key(values: Sequence[Any]) -> Hashable | None:
     return key_of(list(values))
 
 
-def read_constraints(database: Database) -> list[Constraint]:
+def read_constraints(database: ImportTarget) -> list[Constraint]:
     """The constraints on properties that the user may see, the oldest first."""
     rows = sorted(rows_if_allowed(database, _CONSTRAINTS), key=lambda row: row[0])
     return [
@@ -101,7 +101,7 @@ def read_constraints(database: Database) -> list[Constraint]:
     ]
 
 
-def checkable_constraints(database: Database) -> list[Constraint]:
+def checkable_constraints(database: ImportTarget) -> list[Constraint]:
     """The constraints that can be checked on the rows alone.
 
     Existence and type checks are omitted if a trigger may still set or convert a property.
@@ -112,7 +112,7 @@ def checkable_constraints(database: Database) -> list[Constraint]:
     return found
 
 
-def _may_have_triggers(database: Database) -> bool:
+def _may_have_triggers(database: ImportTarget) -> bool:
     try:
         phases = database.run("SHOW TRIGGERS YIELD phase", {})
     except Neo4jError as error:
@@ -123,7 +123,7 @@ def _may_have_triggers(database: Database) -> bool:
 class BatchCheck:
     """Finds the rows that constraints would keep out of an import. It sees each batch once."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: ImportTarget) -> None:
         self._database = database
         self._constraints = checkable_constraints(database)
         # For each constraint: the values of earlier rows, and the entities that those rows update.

@@ -26,10 +26,10 @@ __all__ = [
     "GRAPH_IDS",
     "KEY_SEPARATOR",
     "Batch",
-    "Identity",
+    "ImportInput",
     "Keys",
     "Matching",
-    "Source",
+    "NodeIdentity",
     "batches_of",
     "id_text",
 ]
@@ -50,7 +50,7 @@ class Matching(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class NodeIdentity:
     """The label and the key properties that identify nodes in the graph."""
 
     label: str  # empty: the first label of each row
@@ -65,7 +65,9 @@ class Keys:
     space: str
     # Texts, where a row is kept; or an array of integers, each of which stands for its text.
     values: Sequence[Any] | IntArray
-    identity: Identity | None = None  # how these nodes are found if the import has not made them
+    identity: NodeIdentity | None = (
+        None  # how these nodes are found if the import has not made them
+    )
 
     def text(self, row: int) -> str:
         """The id of one row."""
@@ -181,7 +183,7 @@ class Batch:
         return changes
 
 
-class Source(Protocol):
+class ImportInput(Protocol):
     """The input of an import, which yields the same batches of rows each time it is read."""
 
     def nodes(self) -> Iterator[Batch]: ...

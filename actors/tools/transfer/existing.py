@@ -22,14 +22,14 @@ from typing import Any, Final
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import (
     KEY_SEPARATOR,
     Batch,
-    Identity,
+    ImportInput,
     Keys,
     Matching,
-    Source,
+    NodeIdentity,
     id_text,
 )
 from rayft.actors.tools.transfer.id_table import NOWHERE
@@ -41,7 +41,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["SEVERAL", "Existing", "Matches", "has_first_nodes"]
+__all__ = ["SEVERAL", "Existing", "ExistingMatches", "has_first_nodes"]
 
 _IDS_A_QUERY: Final = 50_000
 _KEYS_A_QUERY: Final = 20_000
@@ -71,7 +71,7 @@ RETURN collect(id(r)), collect(id(a)), collect(id(b)), {properties}
 
 
 @dataclass(slots=True)
-class Matches:
+class ExistingMatches:
     """The existing nodes or relationships that match the rows of a batch."""
 
     ids: IntArray  # of each row's node or relationship; NOWHERE for a new one
@@ -81,10 +81,10 @@ class Matches:
 class Existing:
     """Looks an import's rows up in the graph. It must see each batch once, in order."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: ImportTarget) -> None:
         self._database = database
         self._last_ids: dict[str, int] = {}
-        self._asked_in_cypher: set[Identity] = set()  # for which the procedure has no answer
+        self._asked_in_cypher: set[NodeIdentity] = set()  # for which the procedure has no answer
         self._keyless: dict[str, dict[int, list[int]]] = {}  # by label and hash of properties
         self._taken: set[int] = set()  # relationships that a row without a key has found
 
@@ -110,7 +110,7 @@ class Existing:
             start += len(found)
         return ids[places]
 
-    def _by_column(self, identity: Identity, keys: Vector) -> IntArray | None:
+    def _by_column(self, identity: NodeIdentity, keys: Vector) -> IntArray | None:
         """Look keys up through the procedure; None if the caller must fall back to ``_by_key``."""
         is_plain = keys.kind is Kind.INT or identity.types == ("string",)
         if len(identity.properties) > 1 or not is_plain or identity in self._asked_in_cypher:
@@ -129,8 +129,8 @@ class Existing:
         query = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND {has} RETURN collect(i)"
         return list(self._database.run(query, {"ids": ids.tolist()})[0][0])
 
-    def matches(self, batch: Batch) -> Matches:
-        found = Matches(np.full(len(batch), NOWHERE, np.int64))
+    def matches(self, batch: Batch) -> ExistingMatches:
+        found = ExistingMatches(np.full(len(batch), NOWHERE, np.int64))
         if len(batch.names) > _ASKED_NAMES_MAX:
             self._note_new_names(batch)
         for kind, names in enumerate(batch.names):
@@ -148,7 +148,7 @@ class Existing:
             else:
                 (keys,) = some.keys
                 assert keys.identity is not None
-                identity = Identity(names[0], keys.identity.properties, keys.identity.types)
+                identity = NodeIdentity(names[0], keys.identity.properties, keys.identity.types)
                 ids = self.nodes_with(replace(keys, identity=identity))
                 found.ids[rows] = np.where(ids > lasts[0], NOWHERE, ids)
         return found
@@ -167,7 +167,7 @@ class Existing:
             self._last_ids[pattern] = NOWHERE if last is None else last
         return self._last_ids[pattern]
 
-    def _by_key(self, identity: Identity, texts: Sequence[str]) -> IntArray:
+    def _by_key(self, identity: NodeIdentity, texts: Sequence[str]) -> IntArray:
         names = [f"x.{quoted_name(name)}" for name in identity.properties]
         parts = [text.split(KEY_SEPARATOR, len(names) - 1) for text in set(texts)]
         # Lists for several properties would be looked up in all their combinations.
@@ -199,7 +199,7 @@ class Existing:
         return [ids.pop() if ids else NOWHERE for ids in likes]
 
     def _relationships(
-        self, batch: Batch, kind: str, last: int, rows: IntArray, found: Matches
+        self, batch: Batch, kind: str, last: int, rows: IntArray, found: ExistingMatches
     ) -> None:
         match_by = batch.match_by
         own, other_label = batch.single or (_scattered_end(batch), "")
@@ -231,7 +231,7 @@ class Existing:
                 found.stale[row] = at_node.pop(pair[own])
 
 
-def has_first_nodes(database: Database, source: Source) -> bool:
+def has_first_nodes(database: ImportTarget, source: ImportInput) -> bool:
     """Whether the graph has nodes that equal the first ones of a source."""
     batch = next(source.nodes(), None)
     if batch is None:

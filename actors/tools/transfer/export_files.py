@@ -13,7 +13,7 @@ from typing import IO, Final
 from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.tools.transfer.cypher_writer import CypherWriter
 from rayft.actors.tools.transfer.entities import GraphWriter
-from rayft.actors.tools.transfer.exporter import GraphReader
+from rayft.actors.tools.transfer.exporter import ExportReader
 from rayft.actors.tools.transfer.graphml import GraphMLWriter
 from rayft.actors.tools.transfer.json_lines import JsonLinesWriter
 from rayft.actors.tools.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter, is_export_file
@@ -60,7 +60,7 @@ def _check_target(target: Path, replace: bool, way_to_replace: str, force: bool)
 
 
 def write_graph(
-    reader: GraphReader, form: str, path: Path, raw: bool, progress: Callable[[], None]
+    reader: ExportReader, form: str, path: Path, raw: bool, progress: Callable[[], None]
 ) -> Sequence[str]:
     """Write the whole graph, and return notes for the user. The path ``-`` is standard output."""
     if form in ("csv", "parquet"):

@@ -15,7 +15,7 @@ import neo4j
 from rayft.actors.tools.transfer.driver_values import with_local_times
 from rayft.actors.tools.transfer.entities import GraphWriter
 
-__all__ = ["GraphReader", "one_state"]
+__all__ = ["ExportReader", "one_state"]
 
 FETCH_ROWS: Final = 2_000
 
@@ -39,16 +39,16 @@ def one_state(driver: neo4j.Driver, database: str | None) -> Iterator[neo4j.Tran
         yield transaction
 
 
-class _Transaction(Protocol):
+class _ExportTransaction(Protocol):
     """A transaction of the driver or of the handle."""
 
     def run(self, text: str, /) -> Iterable[Any]: ...
 
 
-class GraphReader:
+class ExportReader:
     """Reads the whole graph within a transaction."""
 
-    def __init__(self, transaction: _Transaction) -> None:
+    def __init__(self, transaction: _ExportTransaction) -> None:
         self._transaction = transaction
         self.nodes = self._count("MATCH (n) WHERE NOT n:RayftImport RETURN count(n)")
         self.relationships = self._count("MATCH ()-[r]->() RETURN count(r)")

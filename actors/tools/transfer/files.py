@@ -16,9 +16,14 @@ from typing import Final
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.graphml import GraphMLSource
 from rayft.actors.tools.transfer.json_lines import JsonLinesSource, is_graph_record
-from rayft.actors.tools.transfer.kuzu.schema import Declared, is_export, read_export
+from rayft.actors.tools.transfer.kuzu.schema import DeclaredTable, is_export, read_export
 from rayft.actors.tools.transfer.kuzu.tables import KuzuTable
-from rayft.actors.tools.transfer.mapping.options import NODES, RELATIONSHIPS, NamedTable, Options
+from rayft.actors.tools.transfer.mapping.options import (
+    NODES,
+    RELATIONSHIPS,
+    MappingOptions,
+    NamedTable,
+)
 from rayft.actors.tools.transfer.sources.address import SourceAddress, is_address
 from rayft.actors.tools.transfer.sources.external import ExternalSources
 from rayft.actors.tools.transfer.sources.sql_tables import TableRequest, means_table
@@ -72,10 +77,10 @@ class Files:
     notes: list[str] = field(default_factory=list)
     nested: bool = False  # whether the database stores maps and nested lists
     # The delimiters and dialects that a mapping has saved, by the name of a file or table.
-    layouts: dict[str, Options] = field(default_factory=dict)
+    layouts: dict[str, MappingOptions] = field(default_factory=dict)
     queries: dict[Path, Mapping[str, str]] = field(default_factory=dict)  # of SQLite files, by name
     external: ExternalSources | None = None  # without it, only plain local files are read
-    _exports: dict[Path, dict[Path, Declared]] = field(default_factory=dict)
+    _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
     @property
     def is_empty(self) -> bool:
@@ -86,7 +91,11 @@ class Files:
         return self.external.shown(text) if self.external else text
 
     def add(
-        self, group: Sequence[Location], options: Options, kind: str = "", names: Sequence[str] = ()
+        self,
+        group: Sequence[Location],
+        options: MappingOptions,
+        kind: str = "",
+        names: Sequence[str] = (),
     ) -> None:
         """Open one input: a group of files, a folder, or a database.
 
@@ -132,7 +141,7 @@ class Files:
         return self.external.local_path(location)
 
     def _add_files(
-        self, group: list[Path], options: Options, kind: str = "", names: Sequence[str] = ()
+        self, group: list[Path], options: MappingOptions, kind: str = "", names: Sequence[str] = ()
     ) -> None:
         if self.external:
             if len(group) == 1 and (lake := self.external.lake_table(group[0], self.nested)):
@@ -172,7 +181,7 @@ class Files:
                 raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
             self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
 
-    def _export(self, folder: Path) -> dict[Path, Declared]:
+    def _export(self, folder: Path) -> dict[Path, DeclaredTable]:
         """The tables of a folder that Kuzu has exported, by their files; empty for any other."""
         if folder not in self._exports:
             if self.external and is_export(folder):
@@ -182,12 +191,12 @@ class Files:
             self.notes += notes
         return self._exports[folder]
 
-    def _add_declared(self, declared: Declared) -> None:
+    def _add_declared(self, declared: DeclaredTable) -> None:
         kind = RELATIONSHIPS if declared.ends else NODES
         self.paths.append(declared.path)
         self.tables.append(NamedTable(KuzuTable(declared, self.nested), kind, (declared.name,)))
 
-    def _open(self, path: Path, form: str, options: Options) -> list[Table]:
+    def _open(self, path: Path, form: str, options: MappingOptions) -> list[Table]:
         if form == "Parquet":
             return [ParquetTable([path], self.nested)]
         if form == "SQLite":
@@ -211,7 +220,7 @@ def find_files(
     paths: Iterable[Location],
     nodes: Iterable[str],
     relationships: Iterable[str],
-    options: Options,
+    options: MappingOptions,
     nested: bool = False,
     external: ExternalSources | None = None,
 ) -> Files:
@@ -241,7 +250,9 @@ def find_files(
     return files
 
 
-def _chosen(tables: list[Table], path: Path, options: Options, *, is_named: bool) -> list[Table]:
+def _chosen(
+    tables: list[Table], path: Path, options: MappingOptions, *, is_named: bool
+) -> list[Table]:
     """The sheets or tables of a file that ``--table`` names, or all."""
     if not tables or not tables[0].part:
         return tables

@@ -138,7 +138,7 @@ class _Element:
     data: list[tuple[str, str]] = field(default_factory=list)  # id of the key, text
 
 
-class _Parser:
+class _GraphmlParser:
     """An incremental parser that yields the nodes and edges of a GraphML file."""
 
     def __init__(self, file: str) -> None:
@@ -249,7 +249,7 @@ class GraphMLSource:
 
     def _elements(self, kind: str) -> Iterator[tuple[Origin, _Element, Any]]:
         """Yield the file's nodes or edges, each with its properties or the error in them."""
-        parser = _Parser(str(self._path))
+        parser = _GraphmlParser(str(self._path))
         with open_bytes(self._path) as file:
             while True:
                 piece = file.read(_PIECE)

@@ -24,18 +24,18 @@ import numpy as np
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.thread_pool import ThreadPool
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget
 from rayft.actors.tools.transfer.constraints import BatchCheck
 from rayft.actors.tools.transfer.entities import Skipped
 from rayft.actors.tools.transfer.entity_batches import (
     GRAPH_IDS,
     KEY_SEPARATOR,
     Batch,
+    ImportInput,
     Keys,
     Matching,
-    Source,
 )
-from rayft.actors.tools.transfer.existing import SEVERAL, Existing, Matches
+from rayft.actors.tools.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.tools.transfer.tables.table import BLOCK_ROWS
 from rayft.actors.tools.transfer.unfinished import forget
@@ -51,8 +51,8 @@ __all__ = [
     "BATCH_BYTES",
     "OF_ROWS",
     "SHOWN_MAX",
+    "ImportReport",
     "Importer",
-    "Report",
     "check",
     "distinct_nodes",
     "not_found",
@@ -100,7 +100,7 @@ _OF_SIZE: Final = (
 
 
 @dataclass
-class Report:
+class ImportReport:
     """The counts of an import's rows, including those of its earlier runs."""
 
     nodes: int = 0  # that were created
@@ -155,11 +155,11 @@ class Report:
 
 
 @dataclass(slots=True)
-class _Work:
+class _BatchWork:
     """A batch of an import, with its matches in the graph and its rejected rows."""
 
     batch: Batch
-    matches: Matches  # ``ids`` also takes those of the nodes that are created
+    matches: ExistingMatches  # ``ids`` also takes those of the nodes that are created
     lost: dict[int, str]  # rows that are left out, and why
     ends_were_there: bool = False  # whether deleting the import's nodes would leave relationships
     # The rows whose node gets the values of their foreign key.
@@ -184,7 +184,7 @@ class Importer:
 
     def __init__(
         self,
-        cluster: Database,
+        cluster: ImportTarget,
         name: str,
         files: str,
         *,
@@ -199,9 +199,9 @@ class Importer:
         self._existing = Existing(cluster)
         self._has_old_nodes = False  # whether rows have found nodes that were there
         self._sends_matrices = True  # until a server has refused them
-        self.report = Report()
+        self.report = ImportReport()
 
-    def run(self, sources: Sequence[Source], *, tracks_ids: bool = True) -> Report:
+    def run(self, sources: Sequence[ImportInput], *, tracks_ids: bool = True) -> ImportReport:
         """Import everything that was not imported yet.
 
         Without ``tracks_ids``, the nodes' ids must be distinct, and no row may refer to them.
@@ -258,7 +258,7 @@ class Importer:
                 table.add_graph_ids(np.maximum(work.matches.ids, NOWHERE))
             place += len(batch)
 
-    def _rows_that_keep_keys(self, work: _Work, nodes: IntArray) -> IntArray:
+    def _rows_that_keep_keys(self, work: _BatchWork, nodes: IntArray) -> IntArray:
         """The rows whose foreign key refers to nothing, or is a property of their node already."""
         keeps = np.zeros(len(nodes), np.bool_)
         keeps[list(work.lost)] = True
@@ -269,7 +269,7 @@ class Importer:
                 keeps |= np.isin(nodes, self._existing.nodes_having(nodes, name))
         return np.flatnonzero(keeps & (nodes >= 0))
 
-    def _resume(self, record: dict[str, Any], work: _Work, start: int) -> int:
+    def _resume(self, record: dict[str, Any], work: _BatchWork, start: int) -> int:
         """Apply an earlier run's record to the rows from ``start`` on, and return their number."""
         count: int = record["count"]
         if "reason" in record:
@@ -282,7 +282,7 @@ class Importer:
         self.report.resumed += count
         return count
 
-    def _send(self, phase: int, place: int, work: _Work, start: int, stop: int) -> None:
+    def _send(self, phase: int, place: int, work: _BatchWork, start: int, stop: int) -> None:
         """Write the rows ``start`` to ``stop`` of the batch that begins at row ``place`` of its
         phase.
         """
@@ -335,7 +335,7 @@ class Importer:
             work.matches.ids[new] = first + np.arange(len(new))
         self._count(record)
 
-    def _send_halves(self, phase: int, place: int, work: _Work, start: int, stop: int) -> None:
+    def _send_halves(self, phase: int, place: int, work: _BatchWork, start: int, stop: int) -> None:
         middle = (start + stop) // 2
         self._send(phase, place, work, start, middle)
         self._send(phase, place, work, middle, stop)
@@ -350,9 +350,9 @@ class Importer:
         self.report.replaced += record["replaced"]
 
 
-def check(sources: Sequence[Source], database: Database | None) -> Report:
+def check(sources: Sequence[ImportInput], database: ImportTarget | None) -> ImportReport:
     """Report what an import would do, without writing."""
-    report = Report()
+    report = ImportReport()
     existing = Existing(database) if database else None
     constraints = BatchCheck(database) if database else None
 
@@ -407,9 +407,9 @@ def with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
         yield replace(batch, ends=ends)
 
 
-def _looked_up(batch: Batch, existing: Existing | None, report: Report) -> _Work:
+def _looked_up(batch: Batch, existing: Existing | None, report: ImportReport) -> _BatchWork:
     """Look up in the graph a batch's unknown end nodes, and then its rows."""
-    work = _Work(batch, Matches(np.full(len(batch), NOWHERE, np.int64)), {})
+    work = _BatchWork(batch, ExistingMatches(np.full(len(batch), NOWHERE, np.int64)), {})
     for end, (keys, ids) in enumerate(zip(batch.keys, batch.ends, strict=False)):
         work.ends_were_there |= keys.space == GRAPH_IDS
         missing = np.flatnonzero(ids == NOWHERE)
@@ -437,7 +437,7 @@ def _matrix_bytes(batch: Batch, start: int, stop: int) -> int:
 
 
 def _write_set(
-    work: _Work, new: IntArray, old: IntArray, stale: Sequence[int], keeping: IntArray
+    work: _BatchWork, new: IntArray, old: IntArray, stale: Sequence[int], keeping: IntArray
 ) -> WriteSet:
     batch = work.batch
     changes = (batch if len(new) == len(batch) else batch.take(new)).write_set()

@@ -1,7 +1,7 @@
 """An import of files from its mappings to its report, for the command, the handle and the page.
 
-``files.find_files`` opens the files, ``propose_for`` proposes their mappings, ``Plan.of`` takes a
-proposal without questions, and ``carried_out`` imports. Nothing here prints or asks.
+``files.find_files`` opens the files, ``propose_for`` proposes their mappings, ``ImportPlan.of``
+takes a proposal without questions, and ``carried_out`` imports. Nothing here prints or asks.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from typing import Final
 import msgspec
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped, ScriptDatabase
+from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.entity_batches import Source
+from rayft.actors.tools.transfer.entity_batches import ImportInput
 from rayft.actors.tools.transfer.existing import has_first_nodes
 from rayft.actors.tools.transfer.files import Files, name_of
-from rayft.actors.tools.transfer.importer import Importer, Report
+from rayft.actors.tools.transfer.importer import Importer, ImportReport
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile, save_mapping
-from rayft.actors.tools.transfer.mapping.options import Choice, Options
+from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions
 from rayft.actors.tools.transfer.mapping.proposal import Proposal, propose
 from rayft.actors.tools.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.tools.transfer.table_import import constrain_keys, sources_of
@@ -31,7 +31,7 @@ from rayft.actors.tools.transfer.unfinished import unfinished
 
 __all__ = [
     "SKIPPED_MAX",
-    "Plan",
+    "ImportPlan",
     "carried_out",
     "goes_on",
     "import_rows",
@@ -49,7 +49,7 @@ ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
 
 
 def propose_for(
-    files: Files, options: Options, database: Database | None, *, refreshes: bool = False
+    files: Files, options: MappingOptions, database: ImportTarget | None, *, refreshes: bool = False
 ) -> Proposal:
     return propose(
         files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
@@ -66,12 +66,12 @@ def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
 
 
 @dataclass(frozen=True)
-class Plan:
+class ImportPlan:
     """The files of an import, and the mappings of its tables."""
 
     files: Files
     tables: list[MappedTable]
-    options: Options
+    options: MappingOptions
     is_guessed: bool
     append: bool
     notes: list[str]
@@ -82,11 +82,11 @@ class Plan:
         cls,
         files: Files,
         proposal: Proposal,
-        options: Options,
+        options: MappingOptions,
         *,
         append: bool,
         spelling: Callable[[Choice], str] = str,
-    ) -> Plan:
+    ) -> ImportPlan:
         """Raises ``FileProblem`` if the proposal has questions, with the flag for each answer."""
         if proposal.questions:
             lines = ["nothing was imported, because the files leave this open:"]
@@ -101,7 +101,7 @@ class Plan:
         return cls(files, mapped, options, proposal.is_guessed, append, notes, proposal.offers)
 
     @property
-    def sources(self) -> list[Source]:
+    def sources(self) -> list[ImportInput]:
         return sources_of(self.tables, self.files.graphs)
 
     def late_notes(self) -> list[str]:
@@ -131,9 +131,9 @@ class Plan:
         """Write the mappings to a file. Raises ``FileProblem`` if another kind of file is there."""
         save_mapping(path, [(one.table, one.mapping) for one in self.tables], self.options)
 
-    def refuse_doubles(self, database: Database) -> None:
+    def refuse_doubles(self, database: ImportTarget) -> None:
         """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""
-        exports: list[Source] = [*self.files.graphs, *(t for t in self.tables if t.is_export)]
+        exports: list[ImportInput] = [*self.files.graphs, *(t for t in self.tables if t.is_export)]
         if not self.append and any(has_first_nodes(database, source) for source in exports):
             raise FileProblem(
                 "nothing was imported: the graph has the first nodes of these files already, and "
@@ -144,13 +144,13 @@ class Plan:
 @contextmanager
 def carried_out(
     cluster: ScriptDatabase,
-    plan: Plan,
+    plan: ImportPlan,
     show_progress: ShowProgress,
     *,
     skipped_max: int = SKIPPED_MAX,
-    confirm: Callable[[Plan], None] = lambda plan: None,
+    confirm: Callable[[ImportPlan], None] = lambda plan: None,
     is_upload: bool = False,
-) -> Iterator[Report]:
+) -> Iterator[ImportReport]:
     """Import by a plan, or go on with it, and yield the report.
 
     The records of the progress are deleted when the block ends: by then the user has the report.
@@ -180,7 +180,7 @@ def carried_out(
         plan.refuse_doubles(cluster)
     confirm(plan)
     constrain_keys(cluster, plan.tables)
-    report = Report()
+    report = ImportReport()
     runs: list[Importer | ScriptRunner] = [*scripts]
     if plan.sources:
         with show_progress(plan.row_count) as progress:
@@ -208,7 +208,7 @@ def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
     return bool(cut_off)
 
 
-def import_rows(importer: Importer, sources: Sequence[Source]) -> Report:
+def import_rows(importer: Importer, sources: Sequence[ImportInput]) -> ImportReport:
     try:
         return importer.run(sources)
     except Neo4jError:

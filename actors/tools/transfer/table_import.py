@@ -8,11 +8,11 @@ from uuid import uuid4
 
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped, rows_if_allowed
+from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, rows_if_allowed
 from rayft.actors.tools.transfer.constraints import read_constraints
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.entity_batches import Batch, Source
-from rayft.actors.tools.transfer.importer import Importer, Report
+from rayft.actors.tools.transfer.entity_batches import Batch, ImportInput
+from rayft.actors.tools.transfer.importer import Importer, ImportReport
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import TableMapping
 from rayft.actors.tools.transfer.tables.table import Table
@@ -49,13 +49,13 @@ class _ImpliedNodes:
 
 
 def import_tables(
-    database: Database,
+    database: ImportTarget,
     tables: Sequence[tuple[Table, TableMapping]],
     *,
     append: bool = False,
     tracks_ids: bool = True,
     progress: Callable[[int], None] = lambda rows: None,
-) -> Report:
+) -> ImportReport:
     """Import tables in one run, which cannot be resumed. If it stops, its rows so far stay.
 
     Args:
@@ -79,7 +79,7 @@ def import_tables(
         importer.forget()
 
 
-def _stopped(report: Report, error: Exception) -> str:
+def _stopped(report: ImportReport, error: Exception) -> str:
     reason = str(error)
     for row in report.skipped:
         reason = f"row {row.origin.line} of {row.origin.file}: {row.reason}"
@@ -88,22 +88,24 @@ def _stopped(report: Report, error: Exception) -> str:
     return f"{reason.rstrip('.')}. {outcome if written else 'No rows were written'}."
 
 
-def sources_of(tables: Sequence[MappedTable], others: Sequence[Source] = ()) -> list[Source]:
+def sources_of(
+    tables: Sequence[MappedTable], others: Sequence[ImportInput] = ()
+) -> list[ImportInput]:
     """Order the sources so that references create only the nodes that no table has."""
     return [*tables, *others, _ImpliedNodes(tables)] if tables else [*others]
 
 
-def unique_keys(database: Database) -> list[Key]:
+def unique_keys(database: ImportTarget) -> list[Key]:
     """The keys of nodes that the graph has constraints for."""
     constraints = read_constraints(database)
     return [(one.owner, one.properties) for one in constraints if one.of_nodes and one.is_unique]
 
 
-def has_range_index(database: Database, label: str, key: Sequence[str]) -> bool:
+def has_range_index(database: ImportTarget, label: str, key: Sequence[str]) -> bool:
     return [[label], list(key)] in rows_if_allowed(database, _INDEXES)
 
 
-def _unconstrained_keys(database: Database, tables: Sequence[MappedTable]) -> list[Key]:
+def _unconstrained_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> list[Key]:
     keys: dict[Key, None] = {}
     for mapping in (table.mapping for table in tables):
         if mapping.unique and mapping.labels and mapping.key_properties:
@@ -114,7 +116,7 @@ def _unconstrained_keys(database: Database, tables: Sequence[MappedTable]) -> li
     return [key for key in keys if key not in known]
 
 
-def repeated_keys(database: Database, tables: Sequence[MappedTable]) -> Iterator[str]:
+def repeated_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Iterator[str]:
     """For a dry run, yield a line for each key that ``constrain_keys`` would fail on."""
     for label, key in _unconstrained_keys(database, tables):
         if has_range_index(database, label, key):
@@ -129,7 +131,7 @@ def repeated_keys(database: Database, tables: Sequence[MappedTable]) -> Iterator
             yield f"{', '.join(key)} cannot be the key of :{label}: several nodes have {repeated}"
 
 
-def constrain_keys(database: Database, tables: Sequence[MappedTable]) -> None:
+def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> None:
     """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one."""
     for label, key in _unconstrained_keys(database, tables):
         properties = ", ".join(f"n.{quoted_name(name)}" for name in key)

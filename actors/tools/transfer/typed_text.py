@@ -41,7 +41,7 @@ __all__ = [
     "TYPE_KEY",
     "UNKNOWN_DECIMAL",
     "VALUE_KEY",
-    "Reading",
+    "TextConventions",
     "checked_nested",
     "parse_json_form",
     "parse_list",
@@ -95,7 +95,7 @@ def text_of(value: Any) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class TextConventions:
     """The conventions for reading lists, dates and numbers from text."""
 
     array_delimiter: str = ";"
@@ -105,7 +105,7 @@ class Reading:
     nulls: frozenset[str] = frozenset()  # cells that stand for a missing value
 
 
-DEFAULT_READING: Final = Reading()
+DEFAULT_READING: Final = TextConventions()
 # As the ``decimal`` of a column of integers: 2.000 may be 2 or 2000, and is refused.
 UNKNOWN_DECIMAL: Final = "?"
 # As an array delimiter: a semicolon without a backslash before it. Other backslashes are text.
@@ -136,7 +136,7 @@ _TRUE: Final = ("true", "yes", "1", "t", "y")
 _FALSE: Final = ("false", "no", "0", "f", "n")
 
 
-def _integer(text: str, reading: Reading) -> int:
+def _integer(text: str, reading: TextConventions) -> int:
     text = _GROUPS.sub("", text.strip()).replace("\u2212", "-")
     if not _INTEGER.fullmatch(text):
         whole = _WHOLE.fullmatch(text)  # as spreadsheets and pandas write columns with gaps
@@ -151,7 +151,7 @@ def _integer(text: str, reading: Reading) -> int:
     return number
 
 
-def _grouped_integer(text: str, reading: Reading) -> int:
+def _grouped_integer(text: str, reading: TextConventions) -> int:
     if reading.decimal == UNKNOWN_DECIMAL:
         raise ValueError(
             f"{text!r} may be a fraction or have separators of thousands: give the column "
@@ -163,7 +163,7 @@ def _grouped_integer(text: str, reading: Reading) -> int:
     return int(number)
 
 
-def _float(text: str, reading: Reading) -> float:
+def _float(text: str, reading: TextConventions) -> float:
     text = _GROUPS.sub("", text.strip()).replace("\u2212", "-")
     if _NUMBER.fullmatch(text) and not (reading.decimal == "," and "." in text):
         return float(text)
@@ -184,14 +184,14 @@ def _float(text: str, reading: Reading) -> float:
     return float(plain)
 
 
-def _boolean(text: str, reading: Reading) -> bool:
+def _boolean(text: str, reading: TextConventions) -> bool:
     word = text.strip().lower()
     if word not in _TRUE + _FALSE:
         raise ValueError(f"{text!r} is neither true nor false")
     return word in _TRUE
 
 
-def _iso_date(text: str, reading: Reading) -> str:
+def _iso_date(text: str, reading: TextConventions) -> str:
     """Convert a date as people write it to ISO 8601."""
     text = text.strip()
     named = _NAMED_MONTH.fullmatch(text)
@@ -220,7 +220,7 @@ def _iso_date(text: str, reading: Reading) -> str:
     return f"{year}-{month:02}-{day:02}" + (f"T{rest}" if rest else "")
 
 
-def _date(text: str, reading: Reading) -> Date:
+def _date(text: str, reading: TextConventions) -> Date:
     iso = _iso_date(text, reading)
     if re.fullmatch(r"\d{5}", iso):
         raise ValueError(
@@ -230,12 +230,12 @@ def _date(text: str, reading: Reading) -> Date:
     return temporal_parse.parse_date(re.sub(r"(?<=\d)T00:00(:00(\.0+)?)?$", "", iso))
 
 
-def _date_time(text: str, reading: Reading) -> DateTime:
+def _date_time(text: str, reading: TextConventions) -> DateTime:
     zone = temporal_parse.parse_zone(reading.timezone)
     return temporal_parse.parse_date_time(_iso_date(text, reading), zone)
 
 
-def _point(text: str, reading: Reading) -> Point:
+def _point(text: str, reading: TextConventions) -> Point:
     body = text.strip().removeprefix("{").removesuffix("}")
     fields: dict[str, Any] = {}
     for name, double, single, bare in _PAIR.findall(body):
@@ -247,7 +247,7 @@ def _point(text: str, reading: Reading) -> Point:
     return found
 
 
-def _json(text: str, reading: Reading) -> Any:
+def _json(text: str, reading: TextConventions) -> Any:
     try:
         return parse_json_form(json.loads(text))
     except RecursionError:
@@ -282,7 +282,7 @@ def _typed(form: Any) -> Any:
     return _any((form[TYPE_KEY], form[VALUE_KEY]), DEFAULT_READING)
 
 
-_PARSERS: Final[Mapping[str, Callable[[str, Reading], Any]]] = {
+_PARSERS: Final[Mapping[str, Callable[[str, TextConventions], Any]]] = {
     **dict.fromkeys(("int", "long", "short", "byte", "integer"), _integer),
     **dict.fromkeys(("float", "double"), _float),
     "boolean": _boolean,
@@ -305,7 +305,7 @@ _PARSERS: Final[Mapping[str, Callable[[str, Reading], Any]]] = {
 TYPES: Final = frozenset((*_PARSERS, "vector", ANY))
 
 
-def parse_scalar(text: str, name: str, reading: Reading) -> Any:
+def parse_scalar(text: str, name: str, reading: TextConventions) -> Any:
     """Parse a text as the type ``name``. Raises ``ValueError`` if it is not of that type."""
     try:
         value = _PARSERS[name](text, reading)
@@ -315,7 +315,7 @@ def parse_scalar(text: str, name: str, reading: Reading) -> Any:
     return value
 
 
-def parse_list(texts: Sequence[Any], name: str, reading: Reading) -> Any:
+def parse_list(texts: Sequence[Any], name: str, reading: TextConventions) -> Any:
     """A list, a byte array (``byte[]``) or a vector, from the texts of its members."""
     base, _, options = name.partition("{")
     if base == "vector":
@@ -333,11 +333,11 @@ def parse_list(texts: Sequence[Any], name: str, reading: Reading) -> Any:
     return [parse_scalar(text, member, reading) for text in texts]
 
 
-def _number(text: str, whole: bool, reading: Reading) -> float:
+def _number(text: str, whole: bool, reading: TextConventions) -> float:
     return _integer(text, reading) if whole else _float(text, reading)
 
 
-def _any(pair: Any, reading: Reading) -> Any:
+def _any(pair: Any, reading: TextConventions) -> Any:
     """Parse a value that is given as its type and its text, as the members of ``any[]`` are."""
     name, text = json.loads(pair) if isinstance(pair, str) else pair
     if isinstance(text, list):

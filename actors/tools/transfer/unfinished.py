@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 
 __all__ = [
     "DELETE_NODES",
@@ -52,17 +52,17 @@ class Undone:
     scripts: dict[str, int] = field(default_factory=dict)  # statements that each has committed
 
 
-def unfinished(cluster: Database) -> dict[str, str]:
+def unfinished(cluster: ImportTarget) -> dict[str, str]:
     """The files of each interrupted import, by the import's name."""
     return {name: files for name, files, _ in cluster.run(_OTHERS, {})}
 
 
-def id_at_start(cluster: Database, name: str) -> int:
+def id_at_start(cluster: ImportTarget, name: str) -> int:
     """The id of an import's first record. All nodes that the import has made have greater ones."""
     return int(cluster.run(_START, {"import": name})[0][0])
 
 
-def first_imported_id(cluster: Database, *, of_nodes: bool = True) -> int:
+def first_imported_id(cluster: ImportTarget, *, of_nodes: bool = True) -> int:
     """The lowest id of a node that an interrupted import has created; without one, above all ids.
 
     A proposal ignores such nodes, so that the next run of that import gets the same mapping.
@@ -72,17 +72,17 @@ def first_imported_id(cluster: Database, *, of_nodes: bool = True) -> int:
     return 2**62 if first is None else int(first)
 
 
-def forget(cluster: Database, name: str) -> None:
+def forget(cluster: ImportTarget, name: str) -> None:
     """Delete one import's records, so that the same files would be imported anew."""
     cluster.run(_FORGET, {"import": name})
 
 
-def forget_all(cluster: Database) -> None:
+def forget_all(cluster: ImportTarget) -> None:
     """Delete the records of all interrupted imports, and keep what they imported."""
     cluster.run(_FORGET_ALL, {})
 
 
-def undo_all(cluster: Database) -> Undone:
+def undo_all(cluster: ImportTarget) -> Undone:
     """Delete the nodes and relationships that interrupted imports have created.
 
     A script's changes cannot be undone, so its record stays, and the script can still go on.

@@ -1,8 +1,8 @@
 """The process that proposes or imports the files of one upload (``gateway/http/uploads.py``).
 
-Its input is a line of JSON from the gateway (``_Login``), a line from the page (``_Request``), and
-the contents of the files, one after another. Its output is lines of JSON: any number with
-``progress``, and then one with ``proposal``, ``report`` or ``error``.
+Its input is a line of JSON from the gateway (``_UploadLogin``), a line from the page
+(``_UploadRequest``), and the contents of the files, one after another. Its output is lines of JSON:
+any number with ``progress``, and then one with ``proposal``, ``report`` or ``error``.
 
 The files come from a client, and are read on a server's host. So the process yields to the server,
 and has limits on its memory and on the size of its files.
@@ -32,38 +32,38 @@ from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.files import find_files
 from rayft.actors.tools.transfer.mapping.description import describe
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
-from rayft.actors.tools.transfer.mapping.options import Choice, Options
-from rayft.actors.tools.transfer.plan import Plan, carried_out, propose_for
+from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions
+from rayft.actors.tools.transfer.plan import ImportPlan, carried_out, propose_for
 
 _FILES_MAX: Final = 200
 _SWITCHED: Final = ("create_nodes", "ignore_extra_columns", "trim_strings")
 _SWITCHES: Final = {f"--{name.replace('_', '-')}": name for name in ("append", *_SWITCHED)}
-_FLAGS: Final = {one.name for one in fields(Options)} - {"start", "end", *_SWITCHED} | {
+_FLAGS: Final = {one.name for one in fields(MappingOptions)} - {"start", "end", *_SWITCHED} | {
     "from",
     "to",
 }
 
 
-class _Login(msgspec.Struct):
+class _UploadLogin(msgspec.Struct):
     address: str
     database: str
     token: dict[str, str]
 
 
-class _File(msgspec.Struct):
+class _UploadedFile(msgspec.Struct):
     name: Annotated[str, msgspec.Meta(pattern=r"\A[^/\x00]+\Z")]
     size: Annotated[int, msgspec.Meta(ge=0, le=limits.UPLOAD_BYTES_MAX)]
 
 
-class _Request(msgspec.Struct):
-    files: Annotated[list[_File], msgspec.Meta(min_length=1, max_length=_FILES_MAX)]
+class _UploadRequest(msgspec.Struct):
+    files: Annotated[list[_UploadedFile], msgspec.Meta(min_length=1, max_length=_FILES_MAX)]
     flags: str = ""  # as for the command
     run: bool = False  # otherwise the mapping is only proposed
 
 
 def _answer(given: IO[bytes]) -> None:
-    login = msgspec.json.decode(given.readline(), type=_Login)
-    request = msgspec.json.decode(given.readline(), type=_Request)
+    login = msgspec.json.decode(given.readline(), type=_UploadLogin)
+    request = msgspec.json.decode(given.readline(), type=_UploadRequest)
     os.mkdir("files")
     os.chdir("files")  # so that messages name the files as their user does
     for file in request.files:
@@ -82,7 +82,7 @@ def _answer(given: IO[bytes]) -> None:
             first = proposal.questions[0]  # its answer may settle others
             _say(proposal={"question": first.text, "choices": list(map(_choice, first.choices))})
             return
-        plan = Plan.of(files, proposal, options, append=append)
+        plan = ImportPlan.of(files, proposal, options, append=append)
         if not request.run:
             _say(proposal=_described(plan))
             return
@@ -91,7 +91,7 @@ def _answer(given: IO[bytes]) -> None:
         _say(report={"summary": report.summary(), "problems": report.problems() + cluster.warnings})
 
 
-def _options(text: str) -> tuple[Options, bool]:
+def _options(text: str) -> tuple[MappingOptions, bool]:
     """The options that flags give, and whether ``--append`` is among them."""
     words = shlex.split(text)
     rest, flags = (word for word in words if word not in _SWITCHES), []
@@ -104,14 +104,14 @@ def _options(text: str) -> tuple[Options, bool]:
         flags.append((name, value))
     switched: dict[str, Any] = {name: flag in words for flag, name in _SWITCHES.items()}
     append = switched.pop("append")
-    return Options(**switched).answered(Choice("", tuple(flags))).checked(), append
+    return MappingOptions(**switched).answered(Choice("", tuple(flags))).checked(), append
 
 
 def _choice(choice: Choice) -> dict[str, str]:
     return {"meaning": choice.meaning, "flags": str(choice)}
 
 
-def _described(plan: Plan) -> dict[str, Any]:
+def _described(plan: ImportPlan) -> dict[str, Any]:
     in_tables = {path for mapped in plan.tables for path in mapped.table.paths}
     others = [
         f"{path} is a script, and is run" if path in plan.files.scripts else f"{path} is a graph"

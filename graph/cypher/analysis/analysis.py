@@ -21,7 +21,7 @@ from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import ProcedureSignature, Scope
 from rayft.graph.cypher.analysis.expressions import STORED, is_volatile_builtin
 from rayft.graph.cypher.analysis.remarks import Remark, old_alternatives
-from rayft.graph.cypher.analysis.subqueries import Place, SubqueryAnalysis
+from rayft.graph.cypher.analysis.subqueries import QueryPosition, SubqueryAnalysis
 from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,
@@ -131,7 +131,7 @@ def analyse(
         columns = analysis.show(statement)
         return Analysed(statement, columns, Access.SHOW, frozenset(analysis.parameters))
     analysis.version = statement.version
-    columns = analysis.query(statement, {}, Place.STATEMENT)
+    columns = analysis.query(statement, {}, QueryPosition.STATEMENT)
     gds_writes = any(
         name.startswith(GDS) and procedures is not None and procedures[name].writes
         for name in analysis.called
@@ -177,7 +177,7 @@ class _Analysis(SubqueryAnalysis):
         begin = part.clauses[0].position
         return self.text.upper().rfind("UNION", 0, max(begin, 0))
 
-    def query(self, query: Query, imported: Scope, place: Place) -> tuple[str, ...]:
+    def query(self, query: Query, imported: Scope, place: QueryPosition) -> tuple[str, ...]:
         self.place = place
         if len(set(query.union_all)) > 1:
             self.fail(
@@ -188,7 +188,7 @@ class _Analysis(SubqueryAnalysis):
         first: tuple[str, ...] | None = None
         for part in query.parts:
             self.standalone = (
-                len(query.parts) == len(part.clauses) == 1 and place is Place.STATEMENT
+                len(query.parts) == len(part.clauses) == 1 and place is QueryPosition.STATEMENT
             )
             columns = self._single_query(part, imported)
             if first is None:
@@ -199,7 +199,7 @@ class _Analysis(SubqueryAnalysis):
                     "All sub queries in an UNION must have the same return column names",
                     self._union_before(part),
                 )
-            if len(query.parts) > 1 and self.in_transactions and place is Place.STATEMENT:
+            if len(query.parts) > 1 and self.in_transactions and place is QueryPosition.STATEMENT:
                 self.fail(
                     "InvalidClauseComposition",
                     "CALL { ... } IN TRANSACTIONS in a UNION is not supported",
@@ -242,7 +242,7 @@ class _Analysis(SubqueryAnalysis):
         self._check_before_batches(clauses)
         last = clauses[-1]
         called_alone = self.standalone and isinstance(last, CallProcedure)
-        if not (concludes(last) or called_alone or self.place is Place.EXPRESSION):
+        if not (concludes(last) or called_alone or self.place is QueryPosition.EXPRESSION):
             self.fail(
                 "InvalidClauseComposition",
                 f"Query cannot conclude with {_name(last)} (must be a RETURN clause, "
@@ -298,7 +298,7 @@ class _Analysis(SubqueryAnalysis):
         self.columns = ()
 
     def _return(self, clause: Return) -> None:
-        if self.place is Place.CALL:
+        if self.place is QueryPosition.CALL:
             for item in clause.projection.items:
                 if not item.aliased and not isinstance(item.expression, Variable):
                     self.fail(
@@ -306,7 +306,7 @@ class _Analysis(SubqueryAnalysis):
                         "Expression in CALL { RETURN ... } must be aliased (use AS)",
                         item.position,
                     )
-        own = self.place in (Place.CALL, Place.COLLECT)
+        own = self.place in (QueryPosition.CALL, QueryPosition.COLLECT)
         columns = self.projection(clause, self.scope, self.imported, own)
         self.scope = columns
         self.columns = tuple(columns)

@@ -41,7 +41,7 @@ from rayft.graph.cypher.syntax.label_logic import dynamic_terms, mentioned
 from rayft.graph.cypher.syntax.replacements import replacement
 from rayft.graph.cypher.syntax.trees import AGGREGATES
 
-__all__ = ["Aggregation", "ExpressionAnalysis"]
+__all__ = ["AggregateContext", "ExpressionAnalysis"]
 
 _BOOLEAN: Final = frozenset({"boolean"})
 _PREDICATES: Final = frozenset({"boolean", "list"})  # a list holds if it has elements
@@ -84,7 +84,7 @@ _WITH_VARIABLE: Final = {
 }
 
 
-class Aggregation(Enum):
+class AggregateContext(Enum):
     """What an aggregate would be at a place; the value completes "cannot be used"."""
 
     ALLOWED = ""
@@ -95,7 +95,7 @@ class Aggregation(Enum):
 class ExpressionAnalysis(Base):
     """Checks expressions."""
 
-    aggregation = Aggregation.MISPLACED
+    aggregation = AggregateContext.MISPLACED
     # Whether an aggregate was met since the caller last cleared it.
     aggregates = False
 
@@ -142,7 +142,7 @@ class ExpressionAnalysis(Base):
     def without_aggregates(self, expression: Expression, scope: Scope) -> str:
         """The kind of an expression that is evaluated for each row."""
         before = self.aggregation
-        self.aggregation = Aggregation.MISPLACED
+        self.aggregation = AggregateContext.MISPLACED
         kind = self.kind_of(expression, scope)
         self.aggregation = before
         return kind
@@ -376,8 +376,8 @@ class ExpressionAnalysis(Base):
         return "integer"
 
     def _enter_aggregate(self, name: str, position: int) -> None:
-        if self.aggregation is not Aggregation.ALLOWED:
-            nested = self.aggregation is Aggregation.NESTED
+        if self.aggregation is not AggregateContext.ALLOWED:
+            nested = self.aggregation is AggregateContext.NESTED
             self.fail(
                 "NestedAggregation" if nested else "InvalidAggregation",
                 f"Invalid use of aggregating function {name}(...): "
@@ -398,9 +398,9 @@ class ExpressionAnalysis(Base):
         if name in AGGREGATES:
             self._enter_aggregate(name, position)
             self._check_arity(expression)
-            self.aggregation = Aggregation.NESTED
+            self.aggregation = AggregateContext.NESTED
             kinds = [self.kind_of(argument, scope) for argument in expression.arguments]
-            self.aggregation = Aggregation.ALLOWED
+            self.aggregation = AggregateContext.ALLOWED
         else:
             self._check_function(expression)
             if name == "id" and position >= 0:  # SEARCH adds a call that nobody wrote
@@ -469,7 +469,7 @@ class ExpressionAnalysis(Base):
                 f"DISTINCT cannot be used with {name}(...), which does not aggregate",
                 position,
             )
-        if self.aggregation is Aggregation.NESTED and is_volatile_builtin(name):
+        if self.aggregation is AggregateContext.NESTED and is_volatile_builtin(name):
             self.fail(
                 "NonConstantExpression",
                 f"{name}() cannot be used inside an aggregating function: "
@@ -507,8 +507,8 @@ class ExpressionAnalysis(Base):
         if expression is None:
             return ANY
         before = self.aggregation
-        if before is Aggregation.ALLOWED:
-            self.aggregation = Aggregation.MISPLACED
+        if before is AggregateContext.ALLOWED:
+            self.aggregation = AggregateContext.MISPLACED
         if predicate:
             self._boolean(expression, scope, "WHERE")
             kind = "boolean"
@@ -569,7 +569,7 @@ class ExpressionAnalysis(Base):
         self, expression: syntax.PatternPredicate | syntax.PatternCount, scope: Scope
     ) -> str:
         before = self.aggregation
-        self.aggregation = Aggregation.MISPLACED
+        self.aggregation = AggregateContext.MISPLACED
         inner = self.merged(scope)
         self.bind_subquery_patterns(expression.patterns, inner)
         self.condition(expression.where, inner)
@@ -588,7 +588,7 @@ class ExpressionAnalysis(Base):
                     )
         inner = self.merged(scope)
         before = self.aggregation
-        self.aggregation = Aggregation.MISPLACED
+        self.aggregation = AggregateContext.MISPLACED
         self.bind_subquery_patterns((expression.pattern,), inner)
         self.aggregation = before
         self._body(expression.predicate, inner, True)

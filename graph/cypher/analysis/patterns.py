@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from rayft.graph.cypher.analysis.base import Scope
-from rayft.graph.cypher.analysis.expressions import Aggregation, ExpressionAnalysis
+from rayft.graph.cypher.analysis.expressions import AggregateContext, ExpressionAnalysis
 from rayft.graph.cypher.analysis.remarks import hinted
 from rayft.graph.cypher.syntax import (
     Direction,
@@ -254,7 +254,7 @@ class PatternAnalysis(ExpressionAnalysis):
     ) -> None:
         """Check properties, label expression and WHERE of a node or relationship."""
         before = self.aggregation
-        self.aggregation = Aggregation.MISPLACED
+        self.aggregation = AggregateContext.MISPLACED
         if clause == "MATCH":
             self._remark_on_part(part)
         if part.properties is not None:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import Scope
-from rayft.graph.cypher.analysis.expressions import Aggregation
+from rayft.graph.cypher.analysis.expressions import AggregateContext
 from rayft.graph.cypher.analysis.patterns import PatternAnalysis, names_in
 from rayft.graph.cypher.syntax import Expression, Literal, ProjectionItem, Property, Variable
 from rayft.graph.cypher.syntax.kinds import is_one_of
@@ -91,10 +91,10 @@ class ProjectionAnalysis(PatternAnalysis):
 
         :param word: of a clause whose columns need names; else empty.
         """
-        self.aggregation = Aggregation.ALLOWED
+        self.aggregation = AggregateContext.ALLOWED
         self.aggregates = False
         kind = self.kind_of(item.expression, scope)
-        self.aggregation = Aggregation.MISPLACED
+        self.aggregation = AggregateContext.MISPLACED
         if word and not item.aliased and not isinstance(item.expression, Variable):
             self.fail(
                 "NoExpressionAlias",
@@ -160,10 +160,12 @@ class ProjectionAnalysis(PatternAnalysis):
         projected = {item.expression for item in projection.items}
         remaining = self.merged(imported, columns)
         for sort in projection.order_by:
-            self.aggregation = Aggregation.ALLOWED if aggregating else Aggregation.MISPLACED
+            self.aggregation = (
+                AggregateContext.ALLOWED if aggregating else AggregateContext.MISPLACED
+            )
             self.aggregates = False
             self.kind_of(sort.expression, visible)
-            self.aggregation = Aggregation.MISPLACED
+            self.aggregation = AggregateContext.MISPLACED
             if sort.expression not in projected:
                 self._check_narrow(
                     sort.expression, projected, visible, remaining, _NO_NAMES, self.aggregates

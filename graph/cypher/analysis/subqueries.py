@@ -13,7 +13,7 @@ from enum import Enum
 from typing import Final
 
 from rayft.graph.cypher.analysis.base import Scope
-from rayft.graph.cypher.analysis.expressions import Aggregation
+from rayft.graph.cypher.analysis.expressions import AggregateContext
 from rayft.graph.cypher.analysis.projections import ProjectionAnalysis
 from rayft.graph.cypher.syntax import (
     CallSubquery,
@@ -31,12 +31,12 @@ from rayft.graph.cypher.syntax.clauses import REPLACING
 from rayft.graph.cypher.syntax.kinds import ANY, element, is_one_of
 from rayft.graph.cypher.syntax.trees import declared_anew, returns_rows, walk
 
-__all__ = ["Place", "SubqueryAnalysis", "imported_names"]
+__all__ = ["QueryPosition", "SubqueryAnalysis", "imported_names"]
 
 _LIST: Final = frozenset({"list"})
 
 
-class Place(Enum):
+class QueryPosition(Enum):
     """Where a query stands."""
 
     STATEMENT = "the statement"
@@ -68,7 +68,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
     imported: Scope
     columns: tuple[str, ...] = ()
     standalone = False
-    place = Place.STATEMENT
+    place = QueryPosition.STATEMENT
     # Inside an expression, where nothing may be changed.
     read_only = False
     writes = False
@@ -77,7 +77,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
     _around: Scope | None = None
 
     @abstractmethod
-    def query(self, query: Query, imported: Scope, place: Place) -> tuple[str, ...]:
+    def query(self, query: Query, imported: Scope, place: QueryPosition) -> tuple[str, ...]:
         """Check a query that stands in ``place`` and sees ``imported``, and return its columns."""
 
     @abstractmethod
@@ -85,13 +85,13 @@ class SubqueryAnalysis(ProjectionAnalysis):
         """Check one clause in ``self.scope``."""
 
     def _inner(
-        self, query: Query, imported: Scope, place: Place, around: Scope | None = None
+        self, query: Query, imported: Scope, place: QueryPosition, around: Scope | None = None
     ) -> tuple[tuple[str, ...], Scope]:
         """Check a query inside the one being walked: its columns, and what is known of them."""
         saved = (self.scope, self.imported, self.columns, self.standalone, self.place)
         flags = (self.aggregation, self.aggregates, self.read_only, self._around)
-        self.aggregation = Aggregation.MISPLACED
-        self.read_only = self.read_only or place is not Place.CALL
+        self.aggregation = AggregateContext.MISPLACED
+        self.read_only = self.read_only or place is not QueryPosition.CALL
         self._around = around
         columns = self.query(query, imported, place)
         kinds = {} if len(query.parts) > 1 else self.scope
@@ -102,7 +102,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
     # ------------------------------------------------------------------ expressions
 
     def check_subquery(self, query: Query, scope: Scope) -> None:
-        self._inner(query, scope, Place.EXPRESSION)
+        self._inner(query, scope, QueryPosition.EXPRESSION)
 
     def check_collect(self, query: Query, scope: Scope, position: int) -> str:
         """Check ``COLLECT { query }``, and return the kind of its elements."""
@@ -112,7 +112,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
                 "A COLLECT subquery must end with a RETURN clause",
                 position,
             )
-        columns, kinds = self._inner(query, scope, Place.COLLECT)
+        columns, kinds = self._inner(query, scope, QueryPosition.COLLECT)
         if len(columns) != 1:
             self.fail(
                 "InvalidNumberOfColumns",
@@ -139,7 +139,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
         around = scope if clause.imports is None else None
         if clause.imports is None and not clause.everything:
             self.remark("import", "", clause.position)
-        columns, kinds = self._inner(clause.query, imported, Place.CALL, around)
+        columns, kinds = self._inner(clause.query, imported, QueryPosition.CALL, around)
         if returns_rows(clause.query):
             for name in columns:
                 if name in scope:
@@ -156,7 +156,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
     def begin_part(self, part: SingleQuery) -> tuple[Clause, ...]:
         """The clauses of a part that are left when its importing WITH, if any, has been done."""
         around = self._around
-        if self.place is not Place.CALL or around is None:
+        if self.place is not QueryPosition.CALL or around is None:
             return part.clauses
         first = part.clauses[0]
         if not isinstance(first, With):
@@ -209,7 +209,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
 
     def _check_transactions(self, clause: CallSubquery, batches: InTransactions) -> None:
         what = "CALL { ... } IN TRANSACTIONS"
-        if self.place is not Place.STATEMENT:
+        if self.place is not QueryPosition.STATEMENT:
             self.fail(
                 "InvalidClauseComposition",
                 f"Nested {what} is not supported: it must stand in the outermost query",

@@ -31,7 +31,7 @@ from rayft.graph.cypher.expressions.expressions import (
     is_element_id,
 )
 from rayft.graph.cypher.expressions.lambdas import quantify
-from rayft.graph.cypher.expressions.membership import Members, is_member
+from rayft.graph.cypher.expressions.membership import MemberSet, is_member
 from rayft.graph.cypher.expressions.regex import matches_regex
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Compiled, Scope
@@ -476,11 +476,11 @@ def _is_member(run: FunctionRun, value: Any, items: Any) -> bool | None:
     return is_member(value, items, fall_back)
 
 
-def _members(run: FunctionRun, items: Any) -> Members | None:
+def _members(run: FunctionRun, items: Any) -> MemberSet | None:
     if items is None:
         return None
     run.spend(len(as_list(items)) >> 4)
-    return Members(as_list(items))
+    return MemberSet(as_list(items))
 
 
 def _call(g: Generator, expression: syntax.FunctionCall, row: Row) -> Value:

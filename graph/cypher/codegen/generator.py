@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from rayft.graph.cypher.codegen.run import FIRST_STEPS, FallbackError, fall_back
-from rayft.graph.cypher.codegen.source import Source, tuple_of
+from rayft.graph.cypher.codegen.source import SourceCode, tuple_of
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.runtime.procedure import Procedures
@@ -69,7 +69,7 @@ class Enclosing:
 Producer = Callable[["Generator", Any, Enclosing], AbstractContextManager[Row]]
 
 
-class Generator(Source):
+class Generator(SourceCode):
     """Generates the Python function for one plan."""
 
     def __init__(

@@ -33,7 +33,7 @@ __all__ = ["run_piece"]
 _ROWS = f"{p.HIDDEN}rows"  # the parameter by which the function gets its rows
 
 
-class _Program(NamedTuple):
+class _PieceProgram(NamedTuple):
     """``function`` gives the input row of each output row, and its values for ``added``."""
 
     function: Callable[..., Any]
@@ -55,7 +55,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
             write.programs[kinds] = _generate(write, dict(kinds))
         except (NotGeneratedError, RecursionError):
             write.programs[kinds] = None
-    program: _Program | None = write.programs[kinds]
+    program: _PieceProgram | None = write.programs[kinds]
     if program is None or writer.root.dangling:
         return None
     columns = [vector.to_list() for vector in rows.columns.values()]
@@ -75,7 +75,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
     return pick(rows, np.array(origins, dtype=np.int64), chunk_of(program.added, values).columns)
 
 
-def _generate(write: RowByRow, kinds: dict[str, Kind]) -> _Program:
+def _generate(write: RowByRow, kinds: dict[str, Kind]) -> _PieceProgram:
     plan = replace(write.plan, input=p.Argument())
     if has_state(plan) or any(isinstance(node, p.Delete) for node in walk(plan)):
         raise NotGeneratedError("the operators keep track of counters and of deleted entities")
@@ -89,4 +89,4 @@ def _generate(write: RowByRow, kinds: dict[str, Kind]) -> _Program:
         g.line(f"{values}.append({tuple_of(value.code for value in added.values())})")
     g.line(f"return {origins}, {values}")
     columns = {name: v.kind if v.kind in ENTITIES else None for name, v in added.items()}
-    return _Program(g.function(), columns, break_even_steps(plan))
+    return _PieceProgram(g.function(), columns, break_even_steps(plan))

@@ -15,7 +15,7 @@ from typing import Any
 
 from rayft.graph.values.references import NodeRef, RelationshipRef
 
-__all__ = ["NotGeneratedError", "Source", "tuple_of"]
+__all__ = ["NotGeneratedError", "SourceCode", "tuple_of"]
 
 # CPython refuses more than 20 nested loops and 100 levels of indentation.
 _LOOPS_MAX = 18
@@ -42,7 +42,7 @@ def tuple_of(codes: Iterable[str]) -> str:
     return f"({''.join([f'{code}, ' for code in codes])})"
 
 
-class Source:
+class SourceCode:
     """The source text of the function ``statement(run, graph, parameters)``, as it is built."""
 
     def __init__(self) -> None:

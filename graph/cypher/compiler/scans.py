@@ -15,7 +15,7 @@ from rayft.graph.cypher.operators import (
 from rayft.graph.cypher.operators.access_union import AccessUnionOperator
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.gather import GatherOperator
-from rayft.graph.cypher.operators.index_scans import Members
+from rayft.graph.cypher.operators.index_scans import IndexTarget
 from rayft.graph.cypher.operators.parts import InPartOperator
 from rayft.graph.storage.schema import POINT, RANGE
 from rayft.graph.values.vector import Kind
@@ -62,8 +62,8 @@ def _dynamic_type(
     return operator, {**columns, plan.variable: Kind.RELATIONSHIP}
 
 
-def _members(plan: Any, *keys: str, kind: str = RANGE) -> Members:
-    return Members(plan.variable, plan.entity, plan.label, keys, kind, plan.timing)
+def _members(plan: Any, *keys: str, kind: str = RANGE) -> IndexTarget:
+    return IndexTarget(plan.variable, plan.entity, plan.label, keys, kind, plan.timing)
 
 
 def _index_seek(compiler: Compiler, plan: p.IndexSeek, outer: Columns) -> tuple[Operator, Columns]:

@@ -32,7 +32,7 @@ def _properties(
 
 def _blueprint(compiler: Compiler, plan: p.Create | p.Merge, columns: Columns) -> create.Blueprint:
     nodes = tuple(
-        create.NewNode(
+        create.NodeTemplate(
             n.variable,
             n.labels,
             _properties(compiler, n.properties, columns),
@@ -41,7 +41,7 @@ def _blueprint(compiler: Compiler, plan: p.Create | p.Merge, columns: Columns) -
         for n in plan.nodes
     )
     relationships = tuple(
-        create.NewRelationship(
+        create.RelationshipTemplate(
             r.variable,
             r.type,
             r.source,

@@ -64,14 +64,14 @@ def rows_by_names(values: Iterable[Any]) -> dict[tuple[str, ...], IntArray]:
     return {names: np.array(found, dtype=np.int64) for names, found in rows.items()}
 
 
-class _Entities(Protocol):
+class _EntityColumn(Protocol):
     """A column of ids, none of them null, that can be asked for labels or types."""
 
     def known(self, name: str) -> bool: ...
     def has(self, name: str) -> BoolArray: ...
     def has_each(self, names: list[str]) -> BoolArray: ...
     def any(self) -> BoolArray: ...
-    def take(self, rows: IntArray) -> _Entities: ...
+    def take(self, rows: IntArray) -> _EntityColumn: ...
 
 
 class _Nodes:
@@ -100,7 +100,7 @@ class _Nodes:
         return _Nodes(self.ids[rows], self.root)
 
 
-class _Relationships:
+class _RelationshipColumn:
     __slots__ = ("root", "types")
 
     def __init__(self, types: IntArray, root: GraphReads) -> None:
@@ -108,7 +108,7 @@ class _Relationships:
         self.root = root
 
     @staticmethod
-    def of(ids: IntArray, context: Context) -> _Relationships:
+    def of(ids: IntArray, context: Context) -> _RelationshipColumn:
         types: IntArray = context.root.relationship_types(ids)
         deleted = context.deleted_relationships
         if deleted is not None and (types < 0).any():
@@ -117,7 +117,7 @@ class _Relationships:
             for row in np.flatnonzero(types < 0).tolist():
                 name = deleted.type_of(ids.item(row))
                 types[row] = -1 if name is None else context.root.type_names.ids[name]
-        return _Relationships(types, context.root)
+        return _RelationshipColumn(types, context.root)
 
     def known(self, name: str) -> bool:
         return self.root.type_id(name) is not None
@@ -138,8 +138,8 @@ class _Relationships:
     def any(self) -> BoolArray:
         return np.ones(len(self.types), dtype=np.bool_)
 
-    def take(self, rows: IntArray) -> _Relationships:
-        return _Relationships(self.types[rows], self.root)
+    def take(self, rows: IntArray) -> _RelationshipColumn:
+        return _RelationshipColumn(self.types[rows], self.root)
 
 
 class _Virtual:
@@ -195,7 +195,7 @@ class MatchesLabelsNode(Compiled):
         return Vector(Kind.BOOL, holds, None if valid.all() else valid)
 
     def _holds(
-        self, term: LabelTerm, entities: _Entities, chunk: Chunk, context: Context
+        self, term: LabelTerm, entities: _EntityColumn, chunk: Chunk, context: Context
     ) -> BoolArray:
         if isinstance(term, LabelName):
             return entities.has(term.name)
@@ -215,7 +215,7 @@ class MatchesLabelsNode(Compiled):
         return found
 
     def _named(
-        self, term: DynamicLabels, entities: _Entities, chunk: Chunk, context: Context
+        self, term: DynamicLabels, entities: _EntityColumn, chunk: Chunk, context: Context
     ) -> BoolArray:
         values = boxed(self.names[term].operand(chunk, context))
         if len(values) == 1:
@@ -232,7 +232,7 @@ class MatchesLabelsNode(Compiled):
 
 
 def _has_names(
-    entities: _Entities, names: tuple[str, ...], every: bool, length: int, context: Context
+    entities: _EntityColumn, names: tuple[str, ...], every: bool, length: int, context: Context
 ) -> BoolArray:
     """Which entities have all of the labels or types, or without ``every`` any of them."""
     known = [name for name in names if entities.known(name)]
@@ -246,11 +246,13 @@ def _has_names(
     return found
 
 
-def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | None, _Entities]]:
+def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | None, _EntityColumn]]:
     """The nodes, relationships and virtual entities of a column, with their rows (None: all)."""
 
-    def stored(kind: Kind, ids: IntArray) -> _Entities:
-        return _Nodes(ids, context.root) if kind is Kind.NODE else _Relationships.of(ids, context)
+    def stored(kind: Kind, ids: IntArray) -> _EntityColumn:
+        return (
+            _Nodes(ids, context.root) if kind is Kind.NODE else _RelationshipColumn.of(ids, context)
+        )
 
     if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
         if vector.valid is None or vector.valid.all():

@@ -24,7 +24,7 @@ from rayft.graph.values.sizes import check_size
 from rayft.graph.values.text_vector import CODED_ROWS_MIN
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["Members", "MembershipNode", "is_member"]
+__all__ = ["MemberSet", "MembershipNode", "is_member"]
 
 # Values of these types are their own group keys.
 _OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
@@ -32,7 +32,7 @@ _OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
 _COMPARED_MEMBERS_MAX = 24
 
 
-class Members:
+class MemberSet:
     """A list prepared for IN, as a set of group keys.
 
     Equality and equivalence agree but for NaN and null. So only the lists and maps that hold one of
@@ -163,12 +163,12 @@ class MembershipNode(BinaryNode):
                     found.append(is_member(value, items, context.deadline_check))
                     continue
                 if members is None:
-                    members = Members(semantics.as_list(items), context.deadline_check)
+                    members = MemberSet(semantics.as_list(items), context.deadline_check)
                 found.append(members.contains(value))
         context.cache[(self, "latest")] = before, members
         return found
 
-    def _by_codes(self, left: Vector, members: Members, context: Context) -> Vector | None:
+    def _by_codes(self, left: Vector, members: MemberSet, context: Context) -> Vector | None:
         """IN for many integers, or strings that come as codes; None for other values."""
         if is_coded(left):
             codes = text_codes(self, left, lambda: members.of_type(str), context)
@@ -189,7 +189,7 @@ class MembershipNode(BinaryNode):
         return Vector(Kind.BOOL, found, None if valid.all() or not members.size else valid)
 
     def _constant(
-        self, left: Vector, members: Members | None, length: int, context: Context
+        self, left: Vector, members: MemberSet | None, length: int, context: Context
     ) -> Vector:
         if members is None:
             return Vector.nulls(Kind.BOOL, length)
@@ -216,11 +216,11 @@ def _among(values: IntArray, members: IntArray) -> BoolArray:
     return found
 
 
-def _members(items: Any, context: Context) -> tuple[Members | None]:
+def _members(items: Any, context: Context) -> tuple[MemberSet | None]:
     """The prepared list, boxed so that a null list can be cached as well."""
     if items is None:
         return (None,)
-    return (Members(semantics.as_list(items), context.deadline_check),)
+    return (MemberSet(semantics.as_list(items), context.deadline_check),)
 
 
 def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -> bool | None:

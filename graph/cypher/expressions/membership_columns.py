@@ -54,11 +54,11 @@ def members_by_columns(
         fields = [compare_vectors("=", left, field, length, context) for field in right.fields]
         return with_nulls(junction(fields, conjunction=False), right.present)
     lists = _lists(node, right, length, context)
-    total, index = int(lists.sizes.sum()), context.cache.get((node, _Index))
+    total, index = int(lists.sizes.sum()), context.cache.get((node, _ElementIndex))
     if total <= _COMPARED_PER_ROW * length:
         return _compared(left, lists, context)
     if index is None or index.table is not lists.table or index.is_full:
-        index = context.cache[node, _Index] = _Index(lists.table)
+        index = context.cache[node, _ElementIndex] = _ElementIndex(lists.table)
     index.credit -= total
     if index.credit >= 0:
         return _compared(left, lists, context)
@@ -90,7 +90,7 @@ def _compared(left: Vector, lists: ListVector, context: Context) -> Vector:
     return Vector(Kind.BOOL, found, found | ~unknown if unknown.any() else None)
 
 
-class _Index:
+class _ElementIndex:
     """A hash index of the elements of a table's lists. Each list is added on first use."""
 
     __slots__ = (

@@ -39,7 +39,7 @@ from rayft.graph.cypher.functions.aggregates_state import (
     present,
 )
 from rayft.graph.cypher.functions.libraries import load_libraries
-from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.evaluation import EvaluationBudget
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.storage.base.distinct import distinct
@@ -87,11 +87,11 @@ class CountAggregate(Aggregate):
     class CountState(AggregateState):
         __slots__ = ("counts",)
 
-        def __init__(self, budget: Budget | None) -> None:
+        def __init__(self, budget: EvaluationBudget | None) -> None:
             super().__init__(budget)
             self.counts: IntArray = np.zeros(0, dtype=np.int64)
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return self.CountState(budget)
 
     def update(
@@ -124,7 +124,7 @@ class ExtremeAggregate(Aggregate):
 
         __slots__ = ("best", "cells", "keys", "kind", "seen", "values")
 
-        def __init__(self, budget: Budget | None) -> None:
+        def __init__(self, budget: EvaluationBudget | None) -> None:
             super().__init__(budget)
             self.kind: Kind | None = None
             self.best: npt.NDArray[Any] = np.zeros(0)
@@ -136,7 +136,7 @@ class ExtremeAggregate(Aggregate):
     def __init__(self, greatest: bool) -> None:
         self.greatest = greatest
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return self.ExtremeState(budget)
 
     def update(
@@ -298,7 +298,7 @@ class DistinctAggregate(Aggregate):
     class DistinctState(AggregateState):
         __slots__ = ("grouper", "inner")
 
-        def __init__(self, budget: Budget | None, inner: AggregateState) -> None:
+        def __init__(self, budget: EvaluationBudget | None, inner: AggregateState) -> None:
             super().__init__(budget)
             self.inner = inner
             self.grouper = Grouper(2, budget, keeps_keys=False)
@@ -309,7 +309,7 @@ class DistinctAggregate(Aggregate):
     def __init__(self, inner: Aggregate) -> None:
         self.inner = inner
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return self.DistinctState(budget, self.inner.create(budget))
 
     def update(
@@ -334,7 +334,7 @@ class DistinctAggregate(Aggregate):
         return self.inner.of_values(list(first.values()))
 
 
-class Definition(NamedTuple):
+class AggregateDefinition(NamedTuple):
     """All that operators and rules know of an aggregate function.
 
     Attributes:
@@ -353,30 +353,34 @@ class Definition(NamedTuple):
 
 
 _DEFINITIONS = {
-    "avg": Definition(AverageAggregate, ("sum", "count"), "avg_of_sums"),
-    "avg_of_means": Definition(AverageOfMeansAggregate, ignores_order=False),
-    "avg_of_sums": Definition(AverageOfSumsAggregate, ("sum", "count"), "avg_of_sums"),
-    "collect": Definition(CollectAggregate, ignores_order=False),
-    "count": Definition(CountAggregate, ("count",), "sum"),
-    "count(*)": Definition(CountAggregate, ("count",), "sum"),
-    "max": Definition(
+    "avg": AggregateDefinition(AverageAggregate, ("sum", "count"), "avg_of_sums"),
+    "avg_of_means": AggregateDefinition(AverageOfMeansAggregate, ignores_order=False),
+    "avg_of_sums": AggregateDefinition(AverageOfSumsAggregate, ("sum", "count"), "avg_of_sums"),
+    "collect": AggregateDefinition(CollectAggregate, ignores_order=False),
+    "count": AggregateDefinition(CountAggregate, ("count",), "sum"),
+    "count(*)": AggregateDefinition(CountAggregate, ("count",), "sum"),
+    "max": AggregateDefinition(
         partial(ExtremeAggregate, greatest=True), ("max",), "max", ignores_duplicates=True
     ),
-    "min": Definition(
+    "min": AggregateDefinition(
         partial(ExtremeAggregate, greatest=False), ("min",), "min", ignores_duplicates=True
     ),
-    "partial_sum": Definition(PartialSumAggregate, ignores_order=False),
-    "path_count": Definition(PathCountAggregate, ("path_count",), "path_count"),
-    "percentilecont": Definition(partial(PercentileAggregate, continuous=True)),
-    "percentiledisc": Definition(partial(PercentileAggregate, continuous=False)),
-    "stdev": Definition(partial(DeviationAggregate, population=False), ignores_order=False),
-    "stdevp": Definition(partial(DeviationAggregate, population=True), ignores_order=False),
-    "sum": Definition(SumAggregate, ("sum",), "sum"),
+    "partial_sum": AggregateDefinition(PartialSumAggregate, ignores_order=False),
+    "path_count": AggregateDefinition(PathCountAggregate, ("path_count",), "path_count"),
+    "percentilecont": AggregateDefinition(partial(PercentileAggregate, continuous=True)),
+    "percentiledisc": AggregateDefinition(partial(PercentileAggregate, continuous=False)),
+    "stdev": AggregateDefinition(
+        partial(DeviationAggregate, population=False), ignores_order=False
+    ),
+    "stdevp": AggregateDefinition(
+        partial(DeviationAggregate, population=True), ignores_order=False
+    ),
+    "sum": AggregateDefinition(SumAggregate, ("sum",), "sum"),
 }
-_OF_A_LIBRARY = Definition(ignores_order=False)
+_OF_A_LIBRARY = AggregateDefinition(ignores_order=False)
 
 
-def definition_of(name: str) -> Definition:
+def definition_of(name: str) -> AggregateDefinition:
     """The definition of the aggregate with this name in lower case."""
     return _DEFINITIONS.get(GQL_NAMES.get(name, name), _OF_A_LIBRARY)
 

@@ -13,7 +13,7 @@ import numpy as np
 
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState, present
 from rayft.graph.cypher.functions.definition import argument_error, wrong_type
-from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.evaluation import EvaluationBudget
 from rayft.graph.cypher.runtime.grouping import first_rows
 from rayft.graph.storage.base.sorting import sorted_in_pieces
 from rayft.graph.values.nested.list_operations import lists_by_group
@@ -39,7 +39,7 @@ class ListsState(AggregateState):
 
     __slots__ = ("_joined", "count", "fractions", "pieces")
 
-    def __init__(self, budget: Budget | None) -> None:
+    def __init__(self, budget: EvaluationBudget | None) -> None:
         super().__init__(budget)
         self.pieces: list[tuple[IntArray, Vector]] = []  # the group of each value, and the values
         self.count = self._joined = 0
@@ -99,7 +99,7 @@ class _FreedInPieces:
 class CollectAggregate(Aggregate):
     """``collect(value)``: a list of the values that are not null."""
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return ListsState(budget)
 
     def update(
@@ -123,7 +123,7 @@ class PercentileAggregate(Aggregate):
         self.continuous = continuous
         self.name = "percentileCont" if continuous else "percentileDisc"
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return ListsState(budget)
 
     def update(

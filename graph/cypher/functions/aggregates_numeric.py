@@ -31,7 +31,7 @@ from rayft.graph.cypher.functions.aggregates_state import (
     present,
 )
 from rayft.graph.cypher.functions.definition import wrong_type
-from rayft.graph.cypher.runtime.evaluation import Budget, with_nulls
+from rayft.graph.cypher.runtime.evaluation import EvaluationBudget, with_nulls
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.references import boxed, tighten
@@ -76,7 +76,7 @@ class SumState(AggregateState):
         "integers",
     )
 
-    def __init__(self, budget: Budget | None, *, precise: bool = False) -> None:
+    def __init__(self, budget: EvaluationBudget | None, *, precise: bool = False) -> None:
         super().__init__(budget)
         self.counts: IntArray = np.zeros(0, dtype=np.int64)
         self.float_counts: IntArray = np.zeros(0, dtype=np.int64)
@@ -228,7 +228,7 @@ class SumAggregate(Aggregate):
 
     name = "sum"
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return SumState(budget)
 
     def update(
@@ -307,7 +307,7 @@ class AverageAggregate(SumAggregate):
 
     name = "avg"
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return SumState(budget, precise=True)
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
@@ -400,7 +400,7 @@ class DeviationState(AggregateState):
 
     __slots__ = ("counts", "means", "squares")
 
-    def __init__(self, budget: Budget | None) -> None:
+    def __init__(self, budget: EvaluationBudget | None) -> None:
         super().__init__(budget)
         self.counts: IntArray = np.zeros(0, dtype=np.int64)
         self.means: FloatArray = np.zeros(0, dtype=np.float64)
@@ -413,7 +413,7 @@ class DeviationAggregate(Aggregate):
     def __init__(self, population: bool) -> None:
         self.population = population
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         return DeviationState(budget)
 
     def update(

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.evaluation import EvaluationBudget
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -20,7 +20,7 @@ class AggregateState:
 
     __slots__ = ("budget", "charged")
 
-    def __init__(self, budget: Budget | None) -> None:
+    def __init__(self, budget: EvaluationBudget | None) -> None:
         self.budget = budget
         self.charged = 0
 
@@ -38,7 +38,7 @@ class AggregateState:
 class Aggregate:
     """An aggregate function. Immutable; see ``aggregates.py`` for the order of calls."""
 
-    def create(self, budget: Budget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
         """Create the aggregate's state for one run."""
         raise NotImplementedError
 

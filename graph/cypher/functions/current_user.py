@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from rayft.graph.cypher.functions.definition import Family, expect_string
-from rayft.graph.cypher.runtime.budget import Budget, Caller
+from rayft.graph.cypher.runtime.budget import Budget, StatementCaller
 from rayft.graph.cypher.runtime.evaluation import Context
 
 __all__ = ["FAMILY"]
@@ -22,8 +22,8 @@ username() :: STRING
 )
 
 
-def _caller(context: Context) -> Caller:
-    caller = context.budget.caller if isinstance(context.budget, Budget) else Caller()
+def _caller(context: Context) -> StatementCaller:
+    caller = context.budget.caller if isinstance(context.budget, Budget) else StatementCaller()
     return caller.invoker or caller
 
 

@@ -9,7 +9,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, pick, slices
 from rayft.graph.cypher.operators.scans import cross
-from rayft.graph.cypher.operators.writes.procedure_writes import Changes
+from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
 from rayft.graph.cypher.operators.writes.statement_writer import consume
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
@@ -48,7 +48,7 @@ class ProcedureCallOperator(Operator):
             call = Call(context.root, execution.budget, wanted, execution=execution)
             yield from self._rows(execution, call, self.input.stream(execution))
             return
-        changes = Changes(execution)
+        changes = ProcedureWrites(execution)
         call = Call(context.root, execution.budget, wanted, execution=execution, changes=changes)
         chunks = iter(consume(self.input, execution))
         if self.procedure.runs_statements and execution.partition is not None:

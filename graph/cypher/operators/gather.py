@@ -22,7 +22,7 @@ from msgspec import Struct, msgpack, structs
 from rayft.graph.cypher.operators.base import Execution, Operator, slices
 from rayft.graph.cypher.operators.parts import (
     IdRange,
-    Outcome,
+    PartOutcome,
     PartRun,
     id_ranges,
     in_range,
@@ -66,7 +66,7 @@ class Task(Struct, array_like=True):
     takes_columns: bool = False  # see ``pack_chunk``
 
 
-class Trial(Protocol):
+class DivisionTrial(Protocol):
     """Decides from the middle part whether dividing pays. Its methods raise ``NotDivided``."""
 
     is_doubtful: bool  # no other part is begun before that one has been judged
@@ -74,7 +74,7 @@ class Trial(Protocol):
     def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
         """Called repeatedly while the trial part, one of ``count``, is still running."""
 
-    def judge(self, plan: Gather, count: int, outcome: Outcome | None) -> None: ...
+    def judge(self, plan: Gather, count: int, outcome: PartOutcome | None) -> None: ...
 
 
 class _Flag:
@@ -91,7 +91,7 @@ class DividedRun:
     queue: PartQueue
     limits: QueryLimits
     thread_seconds: Callable[[], float]
-    trial: Trial | None  # None: the statement is divided whether that pays or not
+    trial: DivisionTrial | None  # None: the statement is divided whether that pays or not
     seconds: float  # the time of a serial run; 0 if unknown
     workers_seconds: float = 0.0  # of processor time
     stops: list[_Flag] = field(default_factory=list)  # of each gather
@@ -124,7 +124,7 @@ class GatherOperator(Operator):
             gathering.stop_workers()
 
 
-class _Part:
+class _GatherPart:
     """A part as workers see it (``runtime/workers.py``)."""
 
     __slots__ = ("_gathering", "_outcome", "_run", "_sent", "ids", "is_back", "is_put", "worker")
@@ -132,7 +132,7 @@ class _Part:
     def __init__(self, gathering: _Gathering, ids: IdRange) -> None:
         self._gathering = gathering
         self._run: PartRun | None = None
-        self._outcome: Outcome | None = None
+        self._outcome: PartOutcome | None = None
         self._sent = b""
         self.ids = ids
         self.is_put = self.is_back = False
@@ -159,11 +159,11 @@ class _Part:
     def finish(self, worker: str, outcome: bytes) -> None:
         self.worker, self._sent = worker, outcome
 
-    def outcome(self) -> Outcome | None:
+    def outcome(self) -> PartOutcome | None:
         """The result of a returned part; None if the worker did not complete it."""
         if self._sent and self._outcome is None:
             with suppress(GraphError, ValueError):
-                self._outcome = Outcome.decode(self._sent)
+                self._outcome = PartOutcome.decode(self._sent)
         return self._outcome
 
 
@@ -184,7 +184,7 @@ class _Gathering:
             disk_bytes_max=0,  # a part that does not fit comes back, and spills in this thread
             memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
         )
-        self._parts: list[_Part] = []  # those whose rows have not been yielded yet
+        self._parts: list[_GatherPart] = []  # those whose rows have not been yielded yet
         self._undone = 0
 
     @cached_property
@@ -212,7 +212,7 @@ class _Gathering:
         if shared.seconds:
             count = min(count, max(int(shared.seconds / _PART_SECONDS_MIN), 2 * self._size))
         ranges = id_ranges(execution, plan.entity, plan.label, min(count, _PARTS_MAX))
-        parts = [_Part(self, ids) for ids in ranges]
+        parts = [_GatherPart(self, ids) for ids in ranges]
         if shared.trial is not None:
             self._try(shared.trial, parts)
         self._parts = parts
@@ -229,7 +229,7 @@ class _Gathering:
                 seconds = max(shared.thread_seconds() - began, 0.0)
                 execution.profile.add_part(self._operator.number, "", seconds)
 
-    def _try(self, trial: Trial, parts: list[_Part]) -> None:
+    def _try(self, trial: DivisionTrial, parts: list[_GatherPart]) -> None:
         middle, plan, now = (
             parts[len(parts) // 2],
             self._operator.plan,
@@ -248,7 +248,7 @@ class _Gathering:
                 if values.kind not in (Kind.INT, Kind.STRING) or values.null_mask().any():
                     raise NotDivided
 
-    def _rows_of(self, outcome: Outcome, worker: str) -> Iterator[Chunk]:
+    def _rows_of(self, outcome: PartOutcome, worker: str) -> Iterator[Chunk]:
         budget, profile = self._execution.budget, self._execution.profile
         self.shared.workers_seconds += outcome.seconds
         if profile is not None:
@@ -262,7 +262,7 @@ class _Gathering:
             yield from slices(chunk, self._execution.chunk_rows)
         budget.returned(outcome.values_bytes, holdings)
 
-    def _supply(self, needed: _Part | None) -> None:
+    def _supply(self, needed: _GatherPart | None) -> None:
         """Put parts into the queue, so that each worker has one more than it runs."""
         queue, parts = self.shared.queue, self._parts
         room = 2 * queue.size
@@ -275,7 +275,9 @@ class _Gathering:
                 part.is_put = True
                 queue.put(part)
 
-    def _await(self, needed: _Part, watch: Callable[[], None] = lambda: None) -> Outcome | None:
+    def _await(
+        self, needed: _GatherPart, watch: Callable[[], None] = lambda: None
+    ) -> PartOutcome | None:
         """Wait for a part. None: it is left to this thread."""
         budget, charged = self._execution.budget, 0
         try:
@@ -285,7 +287,7 @@ class _Gathering:
                 if not needed.is_put:
                     return None
                 for part in self.shared.queue.take(_LOOK_SECONDS):
-                    assert isinstance(part, _Part), "a queue gives back what it was given"
+                    assert isinstance(part, _GatherPart), "a queue gives back what it was given"
                     part.is_back = True
                 held = sum([part.held_bytes for part in self._parts])
                 if held - charged > budget.left_bytes:

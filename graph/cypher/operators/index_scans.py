@@ -50,7 +50,7 @@ __all__ = [
     "IndexRangeOperator",
     "IndexSearchOperator",
     "IndexSeekOperator",
-    "Members",
+    "IndexTarget",
 ]
 
 _TAKEN: dict[str, type] = {TEXT: str, POINT: Point}
@@ -58,7 +58,7 @@ _TAKEN: dict[str, type] = {TEXT: str, POINT: Point}
 _PAGED_ROWS = 64
 
 
-class Members:
+class IndexTarget:
     """The label and keys of an index, the output column, and the timing of the lookup."""
 
     __slots__ = ("entity", "keys", "kind", "label", "timing", "variable", "vector")
@@ -102,7 +102,7 @@ class _RowsOperator(Operator):
 
     __slots__ = ("given", "input", "members")
 
-    def __init__(self, input: Operator, members: Members, given: tuple[Compiled, ...]) -> None:
+    def __init__(self, input: Operator, members: IndexTarget, given: tuple[Compiled, ...]) -> None:
         self.input = input
         self.members = members
         self.given = given
@@ -234,7 +234,7 @@ class IndexRangeOperator(_RowsOperator):
     __slots__ = ("shape",)
 
     def __init__(
-        self, input: Operator, members: Members, given: tuple[Compiled, ...], shape: RangeShape
+        self, input: Operator, members: IndexTarget, given: tuple[Compiled, ...], shape: RangeShape
     ) -> None:
         super().__init__(input, members, given)
         self.shape = shape
@@ -262,7 +262,9 @@ class IndexSearchOperator(_RowsOperator):
 
     __slots__ = ("comparison",)
 
-    def __init__(self, input: Operator, members: Members, comparison: str, value: Compiled) -> None:
+    def __init__(
+        self, input: Operator, members: IndexTarget, comparison: str, value: Compiled
+    ) -> None:
         super().__init__(input, members, (value,))
         self.comparison = comparison
 
@@ -285,7 +287,7 @@ class IndexAreaOperator(_RowsOperator):
     __slots__ = ("shape",)
 
     def __init__(
-        self, input: Operator, members: Members, shape: str, values: tuple[Compiled, ...]
+        self, input: Operator, members: IndexTarget, shape: str, values: tuple[Compiled, ...]
     ) -> None:
         super().__init__(input, members, values)
         self.shape = shape

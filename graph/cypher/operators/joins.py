@@ -28,7 +28,7 @@ _TABLE_BYTES = 80
 
 
 @dataclass(slots=True)
-class _Held:
+class _BuildSide:
     """All rows of the right side of a join, and what they take in memory."""
 
     rows: Chunk | None
@@ -59,7 +59,7 @@ class _EarlyKey(Compiled):
         return scatter(found, chunk.length) if found else Vector.nulls(Kind.OBJECT, chunk.length)
 
 
-def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()) -> _Held:
+def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()) -> _BuildSide:
     """The rows of an input that depends on no row. The caller releases ``size_bytes``.
 
     An inner plan runs again for each chunk of outer rows. It reads them only once, unless the
@@ -67,7 +67,7 @@ def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()
     """
     budget, cache = execution.budget, execution.context.cache
     writes = 0 if execution.writer is None else execution.writer.applied
-    held: _Held | None = cache.get((right, "held"))
+    held: _BuildSide | None = cache.get((right, "held"))
     if held is not None and held.writes == writes:
         budget.charge(held.size_bytes)
         return held
@@ -82,9 +82,9 @@ def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()
             rows.spill()
     if rows.has_spilled:
         rows.spill()
-        held = _Held(None, budget.used_bytes - before, writes, spilled=rows)
+        held = _BuildSide(None, budget.used_bytes - before, writes, spilled=rows)
     else:
-        held = _Held(
+        held = _BuildSide(
             concat_chunks(rows.held) if rows.held else None, budget.used_bytes - before, writes
         )
     # Generated code writes to an overlay in place of a root, and its writes are not counted here.
@@ -106,7 +106,7 @@ class CartesianOperator(Operator):
         self.right = right
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        held: _Held | None = None
+        held: _BuildSide | None = None
         first = execution.soon > 0 and (self.right, "held") not in execution.context.cache
         try:
             for whole in self.input.stream(execution):
@@ -155,7 +155,7 @@ class HashJoinOperator(Operator):
         self.timing = timing
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        held: _Held | None = None
+        held: _BuildSide | None = None
         failed: list[Chunk] = []
         keys = self._keys(self.left_keys, execution, failed)
         for chunk in (chunks := self.input.stream(execution)):
@@ -176,7 +176,7 @@ class HashJoinOperator(Operator):
                 yield from _products(failed.pop(), self.right.stream(execution.alone()), execution)
         execution.budget.release(0 if held is None else held.size_bytes)
 
-    def _build(self, execution: Execution) -> _Held:
+    def _build(self, execution: Execution) -> _BuildSide:
         """The right side, with its table unless it is empty or has spilled."""
         failed: list[Chunk] = []
         keys = self._keys(self.right_keys, execution, failed)

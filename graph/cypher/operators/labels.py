@@ -25,7 +25,7 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
-from rayft.graph.cypher.operators.index_scans import IndexSeekOperator, Members
+from rayft.graph.cypher.operators.index_scans import IndexSeekOperator, IndexTarget
 from rayft.graph.cypher.operators.scans import NodeScanOperator, cross
 from rayft.graph.cypher.operators.writes.merge import index_for, row_keys
 from rayft.graph.cypher.runtime.evaluation import Compiled
@@ -142,7 +142,7 @@ class DynamicLabelOperator(Operator):
         index = None if label is None else index_for(execution.context.root, (label,), self.values)
         if index is not None:
             values = tuple(self.values[key] for key in index[1])
-            members = Members(self.variable, NODE, index[0], index[1])
+            members = IndexTarget(self.variable, NODE, index[0], index[1])
             seek = IndexSeekOperator(rows, members, values)
             yield from seek.run(inner)
         elif self.values and chunk.length > _CROSSED_ROWS_MAX:

@@ -36,7 +36,7 @@ _FILTERING = (ExtendOperator, FilterOperator, PruneOperator)
 _ORDER_KEEPING = (*_FILTERING, DegreeOperator, ExpandOperator, MemoizeOperator, SemiApplyOperator)
 
 
-class _Identity(NamedTuple):
+class _IdentifyingKeys(NamedTuple):
     """The grouping keys that may tell some nodes apart, which have all ``labels``.
 
     ``keys`` has the place of each one that is a property of the node, and its name; None for the
@@ -58,8 +58,8 @@ class NodeOrder:
 
     source: Operator
     node: str
-    of_node: _Identity
-    of_row: tuple[_Identity, ...]
+    of_node: _IdentifyingKeys
+    of_row: tuple[_IdentifyingKeys, ...]
 
     def _holds(self, execution: Execution) -> bool:
         if execution.writer is not None or execution.carried or execution.argument.length != 1:
@@ -114,7 +114,7 @@ def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeO
     if type(below) is not ArgumentOperator or node in replaced:
         return None
 
-    def identity(variable: str) -> _Identity:
+    def identity(variable: str) -> _IdentifyingKeys:
         found: list[tuple[int, str | None]] = []
         for place, (_, value) in enumerate(keys):
             subject, key = (
@@ -122,7 +122,9 @@ def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeO
             )
             if type(subject) is VariableNode and subject.name == variable:
                 found.append((place, key))
-        return _Identity(tuple(label for name, label in labels if name == variable), tuple(found))
+        return _IdentifyingKeys(
+            tuple(label for name, label in labels if name == variable), tuple(found)
+        )
 
     of_row = tuple(map(identity, counted)) if only_filters and replaced.isdisjoint(counted) else ()
     return NodeOrder(input, node, identity(node), of_row) if identity(node).keys else None

@@ -31,7 +31,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind
 __all__ = [
     "IdRange",
     "InPartOperator",
-    "Outcome",
+    "PartOutcome",
     "PartRun",
     "equal_range",
     "id_ranges",
@@ -121,7 +121,7 @@ class _PackedOutcome(Struct, array_like=True):
     measured: dict[int, Measured]
 
 
-class Outcome(Struct):
+class PartOutcome(Struct):
     """The result of one part."""
 
     rows: list[Chunk]
@@ -135,11 +135,11 @@ class Outcome(Struct):
         return msgpack.encode(_PackedOutcome(rows, self.values_bytes, self.seconds, self.measured))
 
     @staticmethod
-    def decode(data: bytes) -> Outcome:
+    def decode(data: bytes) -> PartOutcome:
         """Raises ``GraphError`` or ``ValueError`` if the bytes are malformed."""
         packed = msgpack.decode(data, type=_PackedOutcome)
         rows = [unpack_chunk(chunk) for chunk in packed.rows]
-        return Outcome(rows, packed.values_bytes, packed.seconds, packed.measured)
+        return PartOutcome(rows, packed.values_bytes, packed.seconds, packed.measured)
 
 
 class PartRun:
@@ -155,7 +155,9 @@ class PartRun:
         context = replace(context, deadline_check=budget.check, budget=budget, check_deleted=False)
         self._execution = Execution(context, budget, ONE_ROW, limits.chunk_rows, profile=profile)
 
-    def outcome(self, operator: Operator, ids: IdRange, seconds: Callable[[], float]) -> Outcome:
+    def outcome(
+        self, operator: Operator, ids: IdRange, seconds: Callable[[], float]
+    ) -> PartOutcome:
         """Run the part to its end. Raises what its operators raise, and ``LimitError``."""
         began, budget, profile = seconds(), self.budget, self._execution.profile
         rows, size_bytes = [], 0
@@ -169,7 +171,9 @@ class PartRun:
             raise LimitError("A part has kept a row for which a predicate failed.")
         budget.lift()  # lists among the rows ask it for the deadline when they become objects
         measured = {} if profile is None else profile.operators
-        return Outcome(rows, max(budget.used_bytes - size_bytes, 0), seconds() - began, measured)
+        return PartOutcome(
+            rows, max(budget.used_bytes - size_bytes, 0), seconds() - began, measured
+        )
 
 
 def _weighed_bytes(chunk: Chunk) -> int:

@@ -20,7 +20,7 @@ from rayft.graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED, Tokens, 
 from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.storage.base.nested_values import joined_path
 
-__all__ = ["CONSTANTS", "DEPTH_MAX", "NUMBER_NAMES", "Brackets", "Cursor"]
+__all__ = ["CONSTANTS", "DEPTH_MAX", "NUMBER_NAMES", "Brackets", "TokenCursor"]
 
 # Words that are numbers where no variable has their name.
 NUMBER_NAMES: Final = {"INF": math.inf, "INFINITY": math.inf, "NAN": math.nan}
@@ -65,7 +65,7 @@ class Brackets:
                 self.bar[opened[-1]] = index
 
 
-class Cursor:
+class TokenCursor:
     """The parser's position in the tokens, with the basic steps to inspect and consume them."""
 
     def __init__(self, tokens: Tokens) -> None:

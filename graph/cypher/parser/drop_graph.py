@@ -6,7 +6,7 @@ checked before the first one.
 
 from __future__ import annotations
 
-from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.parser.base import TokenCursor
 from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,
@@ -27,7 +27,7 @@ from rayft.graph.cypher.syntax import (
 __all__ = ["read_drop_graph"]
 
 
-def read_drop_graph(parser: Cursor, mode: Mode) -> Query | None:
+def read_drop_graph(parser: TokenCursor, mode: Mode) -> Query | None:
     """Read the statement if it is next."""
     at = parser.at
     if parser.kinds[at] != "DROP" or parser.values[at + 1].upper() != "GRAPH":

@@ -181,7 +181,7 @@ def tokenize(text: str) -> Tokens:
         )
     text = with_escapes_read(text)
     tokens = Tokens(text)
-    opened: list[_Opened] = []
+    opened: list[_OpenString] = []
     position: int | None = 0
     while position is not None:
         position = _read(tokens, position, opened)
@@ -199,7 +199,7 @@ def with_escapes_read(text: str) -> str:
 
 
 @dataclass(slots=True)
-class _Opened:
+class _OpenString:
     """An interpolated string being read. ``depth`` counts the braces in its expression."""
 
     quote: str
@@ -207,7 +207,7 @@ class _Opened:
     depth: int = 0
 
 
-def _read(tokens: Tokens, position: int, opened: list[_Opened]) -> int | None:
+def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | None:
     """Read tokens from an offset up to the end, or to where a part of ``opened`` ends; from there
     reading must go on."""
     text = tokens.text
@@ -257,15 +257,15 @@ def _read(tokens: Tokens, position: int, opened: list[_Opened]) -> int | None:
     return None
 
 
-def _interpolated(tokens: Tokens, opened: list[_Opened], start: int) -> int:
+def _interpolated(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
     """Begin the string whose quote is at ``start``; the token before it is its ``s``."""
     tokens.values[-1] = INTERPOLATE
     tokens.add("(", "(", start, start + 1)
-    opened.append(_Opened(tokens.text[start], start))
+    opened.append(_OpenString(tokens.text[start], start))
     return _plain_part(tokens, opened, start + 1)
 
 
-def _plain_part(tokens: Tokens, opened: list[_Opened], start: int) -> int:
+def _plain_part(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
     """Read an interpolated string up to its end or an expression; return the next offset."""
     text, quote = tokens.text, opened[-1].quote
     end = start

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NoReturn
 
 if TYPE_CHECKING:
-    from rayft.graph.cypher.parser.base import Cursor
+    from rayft.graph.cypher.parser.base import TokenCursor
 
 __all__ = ["read_options"]
 
@@ -36,7 +36,7 @@ _NAMES: Final = {name.lower(): name for name in _OPTIONS}
 _ARGUMENT_ERROR: Final = "Neo.ClientError.Statement.ArgumentError"
 
 
-def read_options(parser: Cursor) -> tuple[str | None, str | None]:
+def read_options(parser: TokenCursor) -> tuple[str | None, str | None]:
     """Read any ``CYPHER ...`` options, and return the version and the runtime that they ask for.
 
     Raises:
@@ -55,7 +55,7 @@ def read_options(parser: Cursor) -> tuple[str | None, str | None]:
     return given.get("cypher version"), given.get("runtime")
 
 
-def _read_option(parser: Cursor, given: dict[str, str]) -> None:
+def _read_option(parser: TokenCursor, given: dict[str, str]) -> None:
     written = parser.any_name("the name of an option")
     name = _NAMES.get(written.lower())
     if name is None:
@@ -72,10 +72,10 @@ def _read_option(parser: Cursor, given: dict[str, str]) -> None:
     parser.at += 1
 
 
-def _note(parser: Cursor, given: dict[str, str], name: str, value: str) -> None:
+def _note(parser: TokenCursor, given: dict[str, str], name: str, value: str) -> None:
     if given.setdefault(name, value) != value:
         _refuse(parser, f"Can't specify multiple conflicting values for {name}")
 
 
-def _refuse(parser: Cursor, message: str) -> NoReturn:
+def _refuse(parser: TokenCursor, message: str) -> NoReturn:
     parser.error(message, code=_ARGUMENT_ERROR)

@@ -30,7 +30,7 @@ from abc import abstractmethod
 from dataclasses import replace
 from typing import Final
 
-from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.parser.base import TokenCursor
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED
 from rayft.graph.cypher.syntax import (
     AnyLabel,
@@ -105,7 +105,7 @@ def _at_most(condition: Lambda | None, hops: Parameter | None) -> Lambda | None:
     return Lambda(names, test, position=place)
 
 
-class PatternParser(Cursor):
+class PatternParser(TokenCursor):
     """Reads patterns. What stands in them is read by ``ExpressionParser``."""
 
     # Of the comprehension whose WHERE is being read: the token of the bar that ends it.

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.parser.base import TokenCursor
 from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.cypher.syntax import TypeName, ValueType
 from rayft.graph.cypher.syntax.replacements import ENUMS
@@ -67,7 +67,7 @@ _COORDINATES: Final = {
 _ANY: Final = ValueType((TypeName("ANY"),))
 
 
-def read_type(cursor: Cursor) -> ValueType:
+def read_type(cursor: TokenCursor) -> ValueType:
     """Read the type that is next.
 
     :raises CypherSyntaxError: there is none, with a caret where it should be; or only some types
@@ -93,7 +93,7 @@ def read_type(cursor: Cursor) -> ValueType:
     return ValueType(tuple(dict.fromkeys(alternatives)))
 
 
-def _one(cursor: Cursor) -> tuple[TypeName, ...] | None:
+def _one(cursor: TokenCursor) -> tuple[TypeName, ...] | None:
     """Read one member of a union of types, or a bracketed union; None if none is next."""
     name = _known(cursor)
     if name is None:
@@ -121,7 +121,7 @@ def _one(cursor: Cursor) -> tuple[TypeName, ...] | None:
     return (found,)
 
 
-def _vector(cursor: Cursor) -> TypeName:
+def _vector(cursor: TokenCursor) -> TypeName:
     """Read the coordinate type and the dimension that may follow VECTOR."""
     coordinates: str | None = None
     dimension: int | None = None
@@ -138,7 +138,7 @@ def _vector(cursor: Cursor) -> TypeName:
     return TypeName("VECTOR", None, accept_not_null(cursor), coordinates, dimension)
 
 
-def read_coordinates(cursor: Cursor) -> str | None:
+def read_coordinates(cursor: TokenCursor) -> str | None:
     """Step over the type of a vector's numbers if one is next: its name in ``COORDINATE_TYPES``."""
     signed = _word(cursor, cursor.at) == "SIGNED" and _word(cursor, cursor.at + 1) == "INTEGER"
     name = _COORDINATES.get(_word(cursor, cursor.at + signed) or "")
@@ -147,7 +147,7 @@ def read_coordinates(cursor: Cursor) -> str | None:
     return name
 
 
-def _known(cursor: Cursor) -> str | None:
+def _known(cursor: TokenCursor) -> str | None:
     """Step over the longest name of a type that is next."""
     words = []
     for at in range(cursor.at, cursor.at + _WORDS_MAX):
@@ -164,14 +164,14 @@ def _known(cursor: Cursor) -> str | None:
     return None
 
 
-def _word(cursor: Cursor, at: int) -> str | None:
+def _word(cursor: TokenCursor, at: int) -> str | None:
     """The word at a place in upper case; None for a symbol, the end, or a name in backquotes."""
     if cursor.kinds[at] not in ANY_NAMES or cursor.tokens.text[cursor.starts[at]] == "`":
         return None
     return cursor.values[at].upper()
 
 
-def accept_not_null(cursor: Cursor) -> bool:
+def accept_not_null(cursor: TokenCursor) -> bool:
     """Step over NOT NULL, or the ``!`` that means it, if one is next."""
     if cursor.accept("!"):
         return True

@@ -88,7 +88,7 @@ def _place(remark: Remark, key: str, text: str) -> Position:
 # --- words --------------------------------------------------------------------------------------
 
 
-class _Words(NamedTuple):
+class _Wording(NamedTuple):
     code: str
     category: str
     gql_status: str
@@ -101,8 +101,8 @@ _DEPRECATED: Final = ("Statement.FeatureDeprecationWarning", "DEPRECATION", "01N
 _REPLACED: Final = "feature deprecated with replacement"
 _OLD: Final = "The query is written in a way that Neo4j will give up."
 
-_WORDS: Final[dict[str, _Words]] = {
-    "label": _Words(
+_WORDS: Final[dict[str, _Wording]] = {
+    "label": _Wording(
         "Statement.UnknownLabelWarning",
         "UNRECOGNIZED",
         "01N50",
@@ -110,7 +110,7 @@ _WORDS: Final[dict[str, _Words]] = {
         "No node has ever had this label.",
         "There is no label `{0}` in the graph. Is it misspelled?",
     ),
-    "type": _Words(
+    "type": _Wording(
         "Statement.UnknownRelationshipTypeWarning",
         "UNRECOGNIZED",
         "01N51",
@@ -118,7 +118,7 @@ _WORDS: Final[dict[str, _Words]] = {
         "No relationship has ever had this type.",
         "There is no relationship type `{0}` in the graph. Is it misspelled?",
     ),
-    "key": _Words(
+    "key": _Wording(
         "Statement.UnknownPropertyKeyWarning",
         "UNRECOGNIZED",
         "01N52",
@@ -126,7 +126,7 @@ _WORDS: Final[dict[str, _Words]] = {
         "Nothing has ever had this property.",
         "There is no property key `{0}` in the graph. Is it misspelled?",
     ),
-    "never": _Words(
+    "never": _Wording(
         "Statement.UnsatisfiableRelationshipTypeExpression",
         "GENERIC",
         "01N61",
@@ -134,7 +134,7 @@ _WORDS: Final[dict[str, _Words]] = {
         "No relationship can pass the expression for its type.",
         "A relationship has exactly one type. Write A|B for relationships of either type.",
     ),
-    "repeated": _Words(
+    "repeated": _Wording(
         "Statement.RepeatedRelationshipReference",
         "GENERIC",
         "01N63",
@@ -143,7 +143,7 @@ _WORDS: Final[dict[str, _Words]] = {
         "The relationships of a pattern differ, so `{0}` cannot stand in it twice. Give one of "
         "them another name, or write MATCH REPEATABLE ELEMENTS.",
     ),
-    "product": _Words(
+    "product": _Wording(
         "Statement.CartesianProduct",
         "PERFORMANCE",
         "03N90",
@@ -152,7 +152,7 @@ _WORDS: Final[dict[str, _Words]] = {
         "The patterns with {0} have nothing in common, so every match of one is combined with "
         "every match of the other. If you do not want that, connect them with a relationship.",
     ),
-    "unbounded": _Words(
+    "unbounded": _Wording(
         "Statement.UnboundedVariableLengthPattern",
         "PERFORMANCE",
         "03N91",
@@ -161,7 +161,7 @@ _WORDS: Final[dict[str, _Words]] = {
         "Where there is no path the search goes through all that can be reached. Give it an upper "
         "bound, such as [*..10].",
     ),
-    "exhaustive": _Words(
+    "exhaustive": _Wording(
         "Statement.ExhaustiveShortestPath",
         "PERFORMANCE",
         "03N92",
@@ -170,7 +170,7 @@ _WORDS: Final[dict[str, _Words]] = {
         "The shortest path that passes the predicate is wanted, so longer ones are tried until "
         "one does. Give the path an upper bound, or test it after a WITH.",
     ),
-    "hint": _Words(
+    "hint": _Wording(
         "Schema.HintedIndexNotFound",
         "HINT",
         "01N31",
@@ -178,31 +178,31 @@ _WORDS: Final[dict[str, _Words]] = {
         "The query names an index that does not exist.",
         "There is no {0}. Create it, or take the hint out of the query.",
     ),
-    "colon": _Words(
+    "colon": _Wording(
         *_DEPRECATED,
         _REPLACED,
         _OLD,
         "Write :A|B in place of :A|:B.",
     ),
-    "entity": _Words(
+    "entity": _Wording(
         *_DEPRECATED,
         _REPLACED,
         _OLD,
         "Write properties({0}) in place of {0}, to set the properties of one entity on another.",
     ),
-    "fixed": _Words(
+    "fixed": _Wording(
         *_DEPRECATED,
         _REPLACED,
         _OLD,
         "A shortest path of a single relationship is a MATCH with LIMIT 1; or write [*1..1].",
     ),
-    "id": _Words(
+    "id": _Wording(
         *_DEPRECATED,
         _REPLACED,
         _OLD,
         "Write elementId() in place of id().",
     ),
-    "import": _Words(
+    "import": _Wording(
         *_DEPRECATED,
         _REPLACED,
         _OLD,

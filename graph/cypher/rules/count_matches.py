@@ -75,14 +75,14 @@ _PASSING += (p.Cartesian, p.HashJoin, p.Optional, p.RollUp, p.SemiApply, p.Unwin
 
 def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
     """Use ``CountMatches`` wherever it is valid and is estimated to be faster."""
-    return _Rewriter(statistics).visit(plan, _Place(float(work_of(plan) >= _FIXED_ROWS), False))
+    return _Rewriter(statistics).visit(plan, _OuterRows(float(work_of(plan) >= _FIXED_ROWS), False))
 
 
 # An aggregation may leave its aggregates to the count below it, as measures.
 _Reader = p.Aggregation | None
 
 
-class _Place(NamedTuple):
+class _OuterRows(NamedTuple):
     """Where a plan runs: for how many outer rows, and whether those must stay apart.
 
     The rows are 0 in a plan that is too small to pay for any fixed cost.
@@ -91,19 +91,19 @@ class _Place(NamedTuple):
     rows: float
     is_inner: bool
 
-    def inside(self, step: p.Step) -> _Place:
+    def inside(self, step: p.Step) -> _OuterRows:
         is_inner = self.is_inner or not isinstance(step.input, p.Argument)
-        return _Place(self.rows * max(step.input.rows, 1.0), is_inner)
+        return _OuterRows(self.rows * max(step.input.rows, 1.0), is_inner)
 
 
-class _Rows(NamedTuple):
+class _WeightedPlan(NamedTuple):
     """A plan, and its column of weights if it has one."""
 
     plan: p.Plan
     weight: str | None = None
 
 
-class _Asked(NamedTuple):
+class _ChainRequirements(NamedTuple):
     """The requirements on a chain of steps: the columns of each, and the reader of the last."""
 
     needs: Sequence[Names]
@@ -113,7 +113,7 @@ class _Asked(NamedTuple):
     statistics: Statistics
 
 
-class _Run(NamedTuple):
+class _PatternSteps(NamedTuple):
     """Steps that form a pattern, the incomplete step that counts it, and each node's own steps."""
 
     steps: Sequence[p.Step]
@@ -127,12 +127,12 @@ class _Rewriter:
         self._numbers = count(1)
         # Caches visits, since an unchanged plan is visited twice. An entry holds the plan, so that
         # its id is not reused.
-        self._visited: dict[tuple[int, _Place], tuple[p.Plan, p.Plan]] = {}
+        self._visited: dict[tuple[int, _OuterRows], tuple[p.Plan, p.Plan]] = {}
 
     def _fresh(self, word: str) -> str:
         return f"{p.HIDDEN}{word}{next(self._numbers)}"
 
-    def visit(self, plan: p.Plan, place: _Place) -> p.Plan:
+    def visit(self, plan: p.Plan, place: _OuterRows) -> p.Plan:
         if isinstance(plan, (p.Aggregation, p.Distinct)):
             key = id(plan), place
             if key not in self._visited:
@@ -146,7 +146,7 @@ class _Rewriter:
             plan, lambda child: self.visit(child, inside if child is inner else place)
         )
 
-    def _aggregated(self, plan: p.Aggregation | p.Distinct, place: _Place) -> p.Plan:
+    def _aggregated(self, plan: p.Aggregation | p.Distinct, place: _OuterRows) -> p.Plan:
         new: p.Plan
         if isinstance(plan, p.Aggregation):
             plan = self._without_optional(_fused(plan))
@@ -198,7 +198,7 @@ class _Rewriter:
                     plan = replace(plan, input=rows, aggregates=items)
         return plan
 
-    def _asked(self, step: p.RollUp | p.SemiApply, below: p.Plan, place: _Place) -> p.Plan:
+    def _asked(self, step: p.RollUp | p.SemiApply, below: p.Plan, place: _OuterRows) -> p.Plan:
         """The step on top of ``below``, with its inner plan rewritten."""
         inside = place.inside(step)._replace(is_inner=True)
         mode = step.mode if isinstance(step, p.RollUp) else "exists"
@@ -214,7 +214,7 @@ class _Rewriter:
                 return replace(step, input=below, inner=inner)
         return replace(step, input=below, inner=self.visit(step.inner, inside))
 
-    def _by_length(self, top: p.Plan, needed: Names, place: _Place) -> _Rows | None:
+    def _by_length(self, top: p.Plan, needed: Names, place: _OuterRows) -> _WeightedPlan | None:
         """The weighted rows of each length of an expansion, if the longest can be counted."""
         plans = unrolled(top, self._fresh) if place.rows and len(needed) < p.OUTPUTS_MAX else []
         found = [self._weighted(plan, needed, True, place) for plan in plans]
@@ -222,11 +222,11 @@ class _Rewriter:
             return None
         weight = self._fresh("matches")
         parts = tuple(extended(r, {weight: s.Variable(w) if w else s.Literal(1)}) for r, w in found)
-        return _Rows(p.Union(parts, (*sorted(needed), weight), rows=parts[-1].rows), weight)
+        return _WeightedPlan(p.Union(parts, (*sorted(needed), weight), rows=parts[-1].rows), weight)
 
     def _weighted(
-        self, top: p.Plan, needed: Names, counts: bool, place: _Place, reader: _Reader = None
-    ) -> _Rows:
+        self, top: p.Plan, needed: Names, counts: bool, place: _OuterRows, reader: _Reader = None
+    ) -> _WeightedPlan:
         """Plan weighted rows with the columns ``needed``. ``counts``: duplicates matter.
 
         A ``CountMatches`` may omit the columns whose aggregates in ``reader`` it can compute.
@@ -242,10 +242,10 @@ class _Rewriter:
         orders = {type(step) for step in steps(top) if sorts(step)}
         is_given = any(isinstance(n, (p.Unwind, p.ProcedureCall)) for n in (*steps(top), *chain))
         paying = place._replace(rows=0.0) if p.IndexRange in orders else place
-        rows, at = _Rows(self.visit(top, place)), 0
+        rows, at = _WeightedPlan(self.visit(top, place)), 0
         while at < len(chain):
             reader = None if rows.weight else reader
-            asked = _Asked(needs[at:], reader, bool(orders), is_given, self._statistics)
+            asked = _ChainRequirements(needs[at:], reader, bool(orders), is_given, self._statistics)
             run = _longest_run(chain[at:], asked, paying)
             if run is None:
                 rows = self._passed(rows, chain[at], counts, place)
@@ -254,12 +254,16 @@ class _Rewriter:
             at += 1 if run is None else len(run.steps)
         return rows
 
-    def _passed(self, rows: _Rows, step: p.Step, counts: bool, place: _Place) -> _Rows:
+    def _passed(
+        self, rows: _WeightedPlan, step: p.Step, counts: bool, place: _OuterRows
+    ) -> _WeightedPlan:
         """One more step on top of ``rows``, with its other plans rewritten."""
         if isinstance(step, (p.RollUp, p.SemiApply)):
             return rows._replace(plan=self._asked(step, rows.plan, place))
         if isinstance(step, (p.Cartesian, p.HashJoin)):
-            step = replace(step, right=self.visit(step.right, _Place(min(place.rows, 1.0), False)))
+            step = replace(
+                step, right=self.visit(step.right, _OuterRows(min(place.rows, 1.0), False))
+            )
         elif isinstance(step, p.Optional) and not step.nulls:
             found = s.Variable(self._fresh("found"))
             counting = p.RollUp(step.input, step.inner, step.row, found.name, "count")
@@ -280,33 +284,41 @@ class _Rewriter:
         on_top = step if step.input is rows.plan else replace(step, input=rows.plan)
         return rows._replace(plan=_passing(on_top, rows.weight))
 
-    def _times(self, rows: _Rows, plan: p.Plan, factor: s.Expression) -> _Rows:
+    def _times(self, rows: _WeightedPlan, plan: p.Plan, factor: s.Expression) -> _WeightedPlan:
         """A plan on top of ``rows``, whose weights are multiplied by ``factor``."""
         if rows.weight is None and isinstance(factor, s.Variable):
-            return _Rows(plan, factor.name)
+            return _WeightedPlan(plan, factor.name)
         weight = rows.weight or self._fresh("matches")
         value = factor if rows.weight is None else s.Binary("*", s.Variable(weight), factor)
-        return _Rows(p.Extend(plan, ((weight, value),), rows=plan.rows), weight)
+        return _WeightedPlan(p.Extend(plan, ((weight, value),), rows=plan.rows), weight)
 
-    def _counted(self, rows: _Rows, run: _Run, counts: bool, place: _Place) -> _Rows:
+    def _counted(
+        self, rows: _WeightedPlan, run: _PatternSteps, counts: bool, place: _OuterRows
+    ) -> _WeightedPlan:
         shape = run.shape
         if isinstance(shape, p.Degree):
             below = rows.plan if isinstance(run.steps[0], p.Expand) else shape.input
             degree = replace(shape, input=below, name=self._fresh("degree"))
-            return self._times(rows, degree, s.Variable(degree.name)) if counts else _Rows(degree)
+            return (
+                self._times(rows, degree, s.Variable(degree.name))
+                if counts
+                else _WeightedPlan(degree)
+            )
         weight = rows.weight or (self._fresh("matches") if counts else None)
         inner = _stacked([step for step in run.steps if type(step) is not p.Project], rows.weight)
-        inner = self.visit(inner, _Place(0.0, True))
+        inner = self.visit(inner, _OuterRows(0.0, True))
         if weight != rows.weight:
             inner = p.Extend(inner, ((weight or "", s.Literal(1)),), rows=inner.rows)
         tested, parts = [], []
         for node, own in run.parts.items():
-            row, inside = self._fresh("place"), _Place(place.rows, True)
+            row, inside = self._fresh("place"), _OuterRows(place.rows, True)
             part = self._weighted(_stacked(own, None), frozenset((row,)), counts, inside)
             tested.append(p.NodePlan(node, row, part.weight))
             parts.append(part.plan)
         shape = replace(shape, inner=inner, parts=tuple(parts), tested=tuple(tested), weight=weight)
-        return _Rows(replace(shape, input=rows.plan, weighted=rows.weight is not None), weight)
+        return _WeightedPlan(
+            replace(shape, input=rows.plan, weighted=rows.weight is not None), weight
+        )
 
 
 def _fused(plan: p.Aggregation) -> p.Aggregation:
@@ -326,7 +338,9 @@ def _fused(plan: p.Aggregation) -> p.Aggregation:
     return replace(plan, input=below.input, keys=keys, aggregates=tuple(items))
 
 
-def _longest_run(chain: Sequence[p.Step], asked: _Asked, place: _Place) -> _Run | None:
+def _longest_run(
+    chain: Sequence[p.Step], asked: _ChainRequirements, place: _OuterRows
+) -> _PatternSteps | None:
     """The longest run of the first steps that is a pattern which is worth counting."""
     if not isinstance(chain[0], (p.Expand, p.RelationshipScan, p.IndexSeek)):
         return None
@@ -346,7 +360,9 @@ def _is_join(step: p.Plan, gathered: Gathered) -> bool:
     return is_within and step.rows < _JOINED_SHARE * step.input.rows
 
 
-def _run_of(gathered: Gathered, run: Sequence[p.Step], asked: _Asked, place: _Place) -> _Run | None:
+def _run_of(
+    gathered: Gathered, run: Sequence[p.Step], asked: _ChainRequirements, place: _OuterRows
+) -> _PatternSteps | None:
     """The run of steps that has been gathered, if it can be counted and that is expected to pay."""
     pattern, needed = gathered.pattern(), asked.needs[len(run) - 1]
     if pattern is None:
@@ -358,7 +374,7 @@ def _run_of(gathered: Gathered, run: Sequence[p.Step], asked: _Asked, place: _Pl
     if len(pattern.links) == 1 and (links or pattern.links[0].tests):
         return None
     if (degree := _as_degree(gathered, run[0], needed)) is not None:
-        return _Run(run, degree, {})
+        return _PatternSteps(run, degree, {})
     listed = [step for step in run if not only_narrows(step) and not isinstance(step, p.Filter)]
     work = sum([one.rows + one.input.rows * sum(map(work_of, inner_plans(one))) for one in listed])
     may_pay = place.rows > 0 and work * place.rows >= _FIXED_ROWS * len(pattern.links)
@@ -394,7 +410,7 @@ def _run_of(gathered: Gathered, run: Sequence[p.Step], asked: _Asked, place: _Pl
         given, given, pattern, anchored, outputs, kept, is_apart, rows_min, rows=rows
     )
     parts = {node: tuple(own) for node, own in gathered.parts.items()}
-    return _Run(run, shape, parts)
+    return _PatternSteps(run, shape, parts)
 
 
 def _as_degree(gathered: Gathered, first: p.Step, needed: Names) -> p.Degree | None:
@@ -439,7 +455,7 @@ def _of_degree(step: p.RollUp | p.SemiApply, degree: p.Degree) -> p.Plan:
     return p.Extend(degree, ((step.name, s.Binary(">", count, s.Literal(0))),), rows=step.rows)
 
 
-def _helps_few_rows(rows: _Rows, reader: p.Plan) -> bool:
+def _helps_few_rows(rows: _WeightedPlan, reader: p.Plan) -> bool:
     """Whether a small plan has gained a degree. A generated function cannot weigh a sum."""
     items = reader.aggregates if isinstance(reader, p.Aggregation) else ()
     has_degree = rows.weight is not None or isinstance(rows.plan, p.Degree)

@@ -36,7 +36,7 @@ from rayft.graph.cypher.algebra.properties import is_single, keeps_order
 from rayft.graph.cypher.plan.walk import split_chain, stacked, with_children
 from rayft.graph.cypher.planner.access_paths.conditions import ensured_by, property_of
 from rayft.graph.cypher.planner.context import Statistics
-from rayft.graph.cypher.rules.ordered_access import OrderedLeaf, Wanted, ordered_access
+from rayft.graph.cypher.rules.ordered_access import LeafRequirements, OrderedLeaf, ordered_access
 from rayft.graph.cypher.rules.turned_patterns import beginning_at
 from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -56,7 +56,7 @@ Order = list[tuple[Expression | None, bool]]
 
 def index_order(plan: p.Plan, statistics: Statistics, one_row: bool) -> p.Plan:
     """The plan with indexes in place of sorts. ``one_row``: its argument is a single row."""
-    return _Rule(statistics, one_row, count(1)).visit(plan)
+    return _IndexOrderRule(statistics, one_row, count(1)).visit(plan)
 
 
 @dataclass(frozen=True)
@@ -82,7 +82,7 @@ class _Trace:
 
 
 @dataclass(frozen=True)
-class _Rule:
+class _IndexOrderRule:
     statistics: Statistics
     one_row: bool
     numbers: Iterator[int]
@@ -147,7 +147,9 @@ class _Rule:
         filters = takewhile(lambda step: isinstance(step, p.Filter), upward)
         tests = tuple(test for step in filters for test in ensured_by(step))
         known, distinct = free_variables(tests) - bound_by(leaf), p.Distinct in map(type, upward)
-        wanted = Wanted(keys, _filters(trace.steps), known, limited, not extreme, distinct)
+        wanted = LeafRequirements(
+            keys, _filters(trace.steps), known, limited, not extreme, distinct
+        )
         found = ordered_access(trace.leaf, wanted, self.statistics)
         return (plan, 0) if found is None else (self._rebuilt(trace, found[0]), found[1])
 

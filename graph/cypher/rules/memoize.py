@@ -72,11 +72,11 @@ def memoize(plan: p.Plan, names: Sequence[str], statistics: Statistics) -> p.Pla
     """The plan with a ``Memoize`` around each branch; ``names``: what the result needs."""
     if statistics.nodes + statistics.relationships < _ENTITIES_MIN:
         return plan
-    return _Rule(statistics, count(1)).visit(plan, frozenset(names), frozenset())
+    return _MemoizeRule(statistics, count(1)).visit(plan, frozenset(names), frozenset())
 
 
 @dataclass(frozen=True)
-class _Branch:
+class _ChainPrefix:
     """The first ``length`` steps of a chain: those ``inside`` a memo, and the tests ``outside``.
 
     ``work`` and ``rows`` are expected for one input row.
@@ -92,7 +92,7 @@ class _Branch:
     rows: float = 1.0
     is_guarded: bool = False  # a test outside may keep rows from a step that would fail for them
 
-    def with_step(self, step: p.Step, share: float) -> _Branch:
+    def with_step(self, step: p.Step, share: float) -> _ChainPrefix:
         """With one more step inside, which gives ``share`` rows for each of its input."""
         return replace(
             self,
@@ -102,7 +102,7 @@ class _Branch:
             rows=self.rows * share,
         )
 
-    def with_test(self, test: Expression, share: float) -> _Branch:
+    def with_test(self, test: Expression, share: float) -> _ChainPrefix:
         """With one more test outside."""
         branch = replace(self, outside=(*self.outside, test), is_guarded=True)
         for left, right in equal_sides(test) if _is_safe(test) and not self.equal else ():
@@ -134,7 +134,7 @@ def _work(step: p.Step) -> float:
 
 
 @dataclass(frozen=True)
-class _Rule:
+class _MemoizeRule:
     statistics: Statistics
     numbers: Iterator[int]
     stops_early: bool = False
@@ -179,7 +179,7 @@ class _Rule:
 
     def _branch(
         self, chain: Sequence[p.Step], key: Key, constants: Names, singles: Names
-    ) -> _Branch | None:
+    ) -> _ChainPrefix | None:
         """The branch of the first steps that gains most, if any gains enough."""
         first = chain[0]
         if key == frozenset() or not isinstance(first, _FIRST) or _work(first) < _FIRST_WORK_MIN:
@@ -188,7 +188,7 @@ class _Rule:
         keys -= singles.intersection(first.distinct_from if isinstance(first, p.Expand) else ())
         if not keys or (key is not None and key <= keys):
             return None
-        branch, found = _Branch(keys), []
+        branch, found = _ChainPrefix(keys), []
         for step in chain:
             if (longer := self._longer(branch, step, constants, singles)) is None:
                 break
@@ -199,8 +199,8 @@ class _Rule:
         return min(found, key=lambda each: each.rows / (each.work or 1.0), default=None)
 
     def _longer(
-        self, branch: _Branch, step: p.Step, constants: Names, singles: Names
-    ) -> _Branch | None:
+        self, branch: _ChainPrefix, step: p.Step, constants: Names, singles: Names
+    ) -> _ChainPrefix | None:
         """The branch with one more step; None if that cannot belong to it."""
         if not isinstance(step, (*_FIRST, p.Filter, p.Prune)) or getattr(step, "pooled", False):
             return None
@@ -231,7 +231,7 @@ class _Rule:
             return branch.with_test(step.predicate, _share(step))
         return self._closed(branch, step, foreign) if isinstance(step, p.Expand) else None
 
-    def _closed(self, branch: _Branch, step: p.Expand, foreign: Names) -> _Branch | None:
+    def _closed(self, branch: _ChainPrefix, step: p.Expand, foreign: Names) -> _ChainPrefix | None:
         """With a relationship back to a node of the row, if the branch's nodes have about one."""
         step = turned(step) if step.source in foreign else step
         if not step.into or foreign != {step.target} or step.source not in branch.bound:
@@ -243,7 +243,7 @@ class _Rule:
         same = Binary("=", Variable(*foreign), Variable(end))
         return branch.with_step(onward, 1.0).with_test(same, _share(step))
 
-    def _memoized(self, below: p.Plan, branch: _Branch, needed: Names, last: p.Plan) -> p.Plan:
+    def _memoized(self, below: p.Plan, branch: _ChainPrefix, needed: Names, last: p.Plan) -> p.Plan:
         tested = free_variables(branch.outside) & branch.bound
         names = (needed & branch.bound) | tested
         inside = [

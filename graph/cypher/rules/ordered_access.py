@@ -30,7 +30,7 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
-__all__ = ["OrderedLeaf", "Wanted", "ordered_access"]
+__all__ = ["LeafRequirements", "OrderedLeaf", "ordered_access"]
 
 # The steps that an ordered scan of an index can replace.
 OrderedLeaf = p.IndexRange | p.IndexSeek | p.NodeLabelScan | p.RelationshipScan
@@ -42,7 +42,7 @@ _DISTINCT_ENTRIES_MAX = 64
 
 
 @dataclass(frozen=True)
-class Wanted:
+class LeafRequirements:
     """The order, filters and limits that the plan above requires of a leaf.
 
     Attributes:
@@ -63,7 +63,7 @@ class Wanted:
 
 
 def ordered_access(
-    leaf: OrderedLeaf, wanted: Wanted, statistics: Statistics
+    leaf: OrderedLeaf, wanted: LeafRequirements, statistics: Statistics
 ) -> tuple[p.Plan, int] | None:
     """A plan for the rows of ``leaf``, and by how many keys of the wanted order it is sorted."""
     if isinstance(leaf, p.RelationshipScan):
@@ -127,7 +127,7 @@ def _alternatives(test: Expression) -> list[list[Expression]]:
 
 
 def _scan(
-    leaf: OrderedLeaf, label: str, index: IndexUse, tests: Conditions, wanted: Wanted
+    leaf: OrderedLeaf, label: str, index: IndexUse, tests: Conditions, wanted: LeafRequirements
 ) -> tuple[p.IndexRange, int]:
     """The ordered scan of one index, and by how many of the wanted keys it sorts."""
     equal = tests.equal
@@ -169,7 +169,11 @@ def _asks_as_much(scan: p.IndexRange, leaf: p.IndexRange | p.IndexSeek) -> bool:
 
 
 def _beats_sorting(
-    scan: p.IndexRange, index: IndexUse, tests: Conditions, wanted: Wanted, statistics: Statistics
+    scan: p.IndexRange,
+    index: IndexUse,
+    tests: Conditions,
+    wanted: LeafRequirements,
+    statistics: Statistics,
 ) -> bool:
     """Whether ``scan`` is worth taking in place of a plain one."""
     if not wanted.limited:

@@ -140,7 +140,7 @@ def _exact_values(values: dict[str, s.Expression]) -> p.Guard:
     return p.Guard(s.MapLiteral(tests), tuple((key, s.Literal(True)) for key in values))
 
 
-class _Written(NamedTuple):
+class _WrittenProperty(NamedTuple):
     """A property that a write sets or removes. The key ``None`` stands for any."""
 
     subject: s.Expression
@@ -154,7 +154,7 @@ def _keys(properties: s.Expression | None) -> list[str | None]:
     return [] if properties is None else [None]
 
 
-def _written(node: p.Plan) -> Iterator[_Written]:
+def _written(node: p.Plan) -> Iterator[_WrittenProperty]:
     if isinstance(node, p.Apply) and node.writes:
         for inner in steps(node.inner):
             yield from _written(inner)
@@ -162,7 +162,7 @@ def _written(node: p.Plan) -> Iterator[_Written]:
         made: tuple[p.CreateNode | p.CreateRelationship, ...] = (*node.nodes, *node.relationships)
         for new in made:
             for key in _keys(new.properties):
-                yield _Written(s.Variable(new.variable), key, True)
+                yield _WrittenProperty(s.Variable(new.variable), key, True)
     if isinstance(node, p.Update):
         yield from _written_by_items(node.items, _created(node))
     if isinstance(node, p.Merge):
@@ -170,16 +170,20 @@ def _written(node: p.Plan) -> Iterator[_Written]:
         yield from _written_by_items(node.on_match, set())
 
 
-def _written_by_items(items: tuple[p.UpdateItem, ...], created: Set[str]) -> Iterator[_Written]:
+def _written_by_items(
+    items: tuple[p.UpdateItem, ...], created: Set[str]
+) -> Iterator[_WrittenProperty]:
     for item in items:
         own = isinstance(item.subject, s.Variable) and item.subject.name in created
         if item.action == "merge":
-            yield from (_Written(item.subject, key, own) for key in _keys(item.value))
+            yield from (_WrittenProperty(item.subject, key, own) for key in _keys(item.value))
         elif item.action != "add_labels":  # a node that loses a label leaves its constraints
-            yield _Written(item.subject, item.key if item.action == "property" else None, own)
+            yield _WrittenProperty(
+                item.subject, item.key if item.action == "property" else None, own
+            )
 
 
-def _may_replace(written: list[_Written]) -> bool:
+def _may_replace(written: list[_WrittenProperty]) -> bool:
     """Whether a property of something new may be written twice."""
     own: dict[s.Expression, list[str | None]] = {}
     for each in written:

@@ -26,11 +26,11 @@ from rayft.graph.cypher.syntax import CallSubquery, Clause, InTransactions
 from rayft.graph.cypher.syntax.variables import mentioned
 from rayft.graph.values.vector import Kind
 
-__all__ = ["Piece", "PlannedPiece", "cut", "plan_pieces"]
+__all__ = ["PlannedPiece", "StatementPiece", "cut", "plan_pieces"]
 
 
 @dataclass(frozen=True, slots=True)
-class Piece:
+class StatementPiece:
     """Clauses between batches, or (``batches`` is set) the subquery that runs in them."""
 
     clauses: tuple[Clause, ...]
@@ -50,18 +50,18 @@ class PlannedPiece:
     nulls: tuple[tuple[str, Kind], ...] = ()
 
 
-def cut(query: BoundQuery) -> tuple[Piece, ...]:
+def cut(query: BoundQuery) -> tuple[StatementPiece, ...]:
     """Cut a query into alternating sources and bodies, and a rest. Only bodies are never empty."""
-    pieces: list[Piece] = []
+    pieces: list[StatementPiece] = []
     clauses: list[Clause] = []
     for clause in query.clauses:
         if isinstance(clause, CallSubquery) and clause.transactions is not None:
             body = replace(clause, transactions=None)
-            pieces += (Piece(tuple(clauses)), Piece((body,), clause.transactions))
+            pieces += (StatementPiece(tuple(clauses)), StatementPiece((body,), clause.transactions))
             clauses = []
         else:
             clauses.append(clause)
-    return (*pieces, Piece(tuple(clauses)))
+    return (*pieces, StatementPiece(tuple(clauses)))
 
 
 def plan_pieces(

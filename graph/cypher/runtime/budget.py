@@ -31,7 +31,15 @@ from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import Authorize, Right
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
-__all__ = ["Budget", "Caller", "Loan", "QueryLimits", "SharedMemory", "chunk_bytes", "vector_bytes"]
+__all__ = [
+    "Budget",
+    "Loan",
+    "QueryLimits",
+    "SharedMemory",
+    "StatementCaller",
+    "chunk_bytes",
+    "vector_bytes",
+]
 
 TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
 TERMINATED = "Neo.ClientError.Transaction.Terminated"
@@ -72,7 +80,7 @@ class SharedMemory(Protocol):
         """The bytes that statements can still allocate before one of them is stopped."""
 
 
-class Caller(NamedTuple):
+class StatementCaller(NamedTuple):
     """Whom a statement runs for. Without a server, that is an administrator who has no name."""
 
     user: str = ""
@@ -93,7 +101,7 @@ class Caller(NamedTuple):
     metadata: dict[str, Any] | None = None  # in a trigger, of the transaction that has fired it
     roles: tuple[str, ...] = ()  # the user's, without PUBLIC
     # In a trigger that runs with its owner's rights: the caller of the triggering transaction.
-    invoker: Caller | None = None
+    invoker: StatementCaller | None = None
 
 
 class QueryLimits(Struct, eq=False, frozen=True):
@@ -117,7 +125,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
     # Told how many rows a step is about to work on at once. It may raise ``LimitError``.
     before_rows: Callable[[int], None] | None = None
     # Finds the caller by ``owner``, for the few procedures that ask.
-    caller: Callable[[Any], Caller] | None = None
+    caller: Callable[[Any], StatementCaller] | None = None
     # What the user may see and change of the graph (``graph/restricted``); None: everything.
     restrictions: Restrictions | None = None
     # Whether it may store maps and nested lists as property values.
@@ -193,9 +201,9 @@ class Budget:
         self.progress = 0.0  # the fraction of its work that the running algorithm has done
 
     @property
-    def caller(self) -> Caller:
+    def caller(self) -> StatementCaller:
         """Whom the statement runs for."""
-        return Caller() if self._caller is None else self._caller(self._owner)
+        return StatementCaller() if self._caller is None else self._caller(self._owner)
 
     def seconds(self) -> float:
         """The time on the statement's clock, for measuring durations; 0 if it has none."""

@@ -45,10 +45,10 @@ __all__ = [
     "LARGE_VALUE",
     "ROW_COLUMN",
     "BinaryNode",
-    "Budget",
     "Compiled",
     "Context",
-    "Graph",
+    "EvaluationBudget",
+    "ReadableGraph",
     "Scope",
     "bool_vector",
     "counted",
@@ -83,7 +83,7 @@ PARAMETER_MISSING = "Neo.ClientError.Statement.ParameterMissing"
 ENTITY_NOT_FOUND = "Neo.ClientError.Statement.EntityNotFound"
 
 
-class Graph(Protocol):
+class ReadableGraph(Protocol):
     """The reads of a root that expressions use; ``rayft.graph.storage.store.Root`` has them."""
 
     database: str
@@ -106,7 +106,7 @@ class Graph(Protocol):
     def relationship_ends(self, ids: IntArray, /) -> tuple[IntArray, IntArray]: ...
 
 
-class Budget(Protocol):
+class EvaluationBudget(Protocol):
     """Memory and rights of one statement."""
 
     lent_bytes: int
@@ -185,7 +185,7 @@ class Context:
     random: Random
     # Called between pieces of work of a few milliseconds; raises when time is up.
     deadline_check: Callable[[], None] = _no_deadline
-    budget: Budget = field(default_factory=_NoBudget)
+    budget: EvaluationBudget = field(default_factory=_NoBudget)
     # Whether reading an entity that this transaction deleted must be noticed; statements that
     # delete nothing may switch it off.
     check_deleted: bool = True

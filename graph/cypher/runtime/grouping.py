@@ -18,7 +18,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.evaluation import EvaluationBudget
 from rayft.graph.cypher.runtime.integer_codes import Codes, Counter, IntegerCodes
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.list_tables import ListTable
@@ -204,7 +204,7 @@ class _Structs(_Composites):
         return self._grouper.assign([nulls, *fields], len(vector))
 
 
-class _Lists(_Composites):
+class _ListCodes(_Composites):
     """Numbers for lists, by the bytes of the codes of their elements.
 
     A list is read once, however many rows and consecutive chunks have it.
@@ -277,7 +277,7 @@ class _Coder:
         if isinstance(vector, StructVector):
             return self._by_source(vector, _Structs)
         if isinstance(vector, ListVector) and vector.sizes.max() <= ELEMENTS_MAX:
-            return self._by_source(vector, _Lists)
+            return self._by_source(vector, _ListCodes)
         if isinstance(vector, TemporalVector) and is_ordinary(vector):
             return self._by_source(vector, _Temporals)
         if self._decoded is None:
@@ -418,7 +418,7 @@ class Grouper:
     """Group numbers for rows of keys; remembers the keys of each group, if it ``keeps_keys``."""
 
     def __init__(
-        self, key_count: int, budget: Budget | None = None, *, keeps_keys: bool = True
+        self, key_count: int, budget: EvaluationBudget | None = None, *, keeps_keys: bool = True
     ) -> None:
         self._coders = [_Coder() for _ in range(key_count)]
         self._stages = [_PairCodes() for _ in range(key_count - 1)]  # the second for the third key

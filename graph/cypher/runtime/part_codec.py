@@ -47,7 +47,7 @@ _STRUCTS: dict[str, type[StructVector]] = {
 }
 
 
-class _Column(Struct, array_like=True):
+class _EncodedColumn(Struct, array_like=True):
     kind: Kind
     numbers: bytes = b""
     valid: bytes | None = None
@@ -55,14 +55,14 @@ class _Column(Struct, array_like=True):
     # "dates": bytes in ``numbers``, and their count in ``values``. "lists": the numbers, sizes
     # and elements as ``children``. One of ``_STRUCTS``: the fields there, and keys in ``values``.
     form: str = ""
-    children: list[_Column] = []
+    children: list[_EncodedColumn] = []
 
 
 class PackedChunk(Struct, array_like=True):
     """A chunk as MessagePack takes it."""
 
     length: int
-    columns: dict[str, _Column]
+    columns: dict[str, _EncodedColumn]
 
 
 def pack_chunk(chunk: Chunk, *, as_columns: bool = False) -> PackedChunk:
@@ -80,18 +80,20 @@ def unpack_chunk(packed: PackedChunk) -> Chunk:
     return Chunk(columns, packed.length)
 
 
-def _packed(vector: Vector) -> _Column:
+def _packed(vector: Vector) -> _EncodedColumn:
     kind = vector.kind
     if vector.typed:
         valid = None if vector.valid is None else vector.valid.tobytes()
-        return _Column(kind, vector.data.astype(_DTYPES.get(kind, "<i8")).tobytes(), valid)
+        return _EncodedColumn(kind, vector.data.astype(_DTYPES.get(kind, "<i8")).tobytes(), valid)
     values = vector.data.tolist()
-    return _Column(kind, values=values if kind is Kind.STRING else [*map(pack_value, values)])
+    return _EncodedColumn(
+        kind, values=values if kind is Kind.STRING else [*map(pack_value, values)]
+    )
 
 
-def _in_its_form(vector: Vector) -> _Column:
+def _in_its_form(vector: Vector) -> _EncodedColumn:
     if (cells := encoded_cells(vector)) is not None:
-        return _Column(Kind.OBJECT, cells, values=[len(vector)], form="dates")
+        return _EncodedColumn(Kind.OBJECT, cells, values=[len(vector)], form="dates")
     keys: tuple[str, ...] = ()
     if isinstance(vector, StructVector):
         form = next(name for name, kind in _STRUCTS.items() if kind is type(vector))
@@ -103,10 +105,12 @@ def _in_its_form(vector: Vector) -> _Column:
     else:
         return _packed(vector)
     present = None if vector.present is None else vector.present.tobytes()
-    return _Column(Kind.OBJECT, b"", present, list(keys), form, list(map(_in_its_form, children)))
+    return _EncodedColumn(
+        Kind.OBJECT, b"", present, list(keys), form, list(map(_in_its_form, children))
+    )
 
 
-def _of_form(column: _Column) -> Vector:
+def _of_form(column: _EncodedColumn) -> Vector:
     children = list(map(_vector, column.children))
     present = None if column.valid is None else np.frombuffer(column.valid, np.bool_)
     lengths = set() if present is None else {len(present)}
@@ -126,7 +130,7 @@ def _of_form(column: _Column) -> Vector:
     raise ValueError("a column of dates, lists or maps is malformed")
 
 
-def _vector(column: _Column) -> Vector:
+def _vector(column: _EncodedColumn) -> Vector:
     if column.form:
         return _of_form(column)
     kind = column.kind

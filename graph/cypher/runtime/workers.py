@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Protocol
 
-__all__ = ["Part", "PartQueue", "Workers"]
+__all__ = ["PartQueue", "WorkerPart", "Workers"]
 
 
-class Part(Protocol):
+class WorkerPart(Protocol):
     """One part of a read. At most one of ``run`` and ``finish`` is called, in any thread."""
 
     def run(self, worker: str) -> None:
@@ -36,9 +36,9 @@ class PartQueue(Protocol):
     def size(self) -> int:
         """How many parts can run at a time. It may fall to 0, and rise again."""
 
-    def put(self, part: Part) -> None: ...
+    def put(self, part: WorkerPart) -> None: ...
 
-    def take(self, timeout_seconds: float) -> Sequence[Part]:
+    def take(self, timeout_seconds: float) -> Sequence[WorkerPart]:
         """The parts that have come back since the last call. It waits for the first of them."""
 
     def close(self) -> None:

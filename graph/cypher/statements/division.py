@@ -19,7 +19,7 @@ from typing import NamedTuple
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
 from rayft.graph.cypher.operators.gather import DividedRun, NotDivided
-from rayft.graph.cypher.operators.parts import Outcome, equal_range, in_range
+from rayft.graph.cypher.operators.parts import PartOutcome, equal_range, in_range
 from rayft.graph.cypher.plan import Gather, Plan
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.rules.division import divided, is_pure, is_row_by_row
@@ -91,7 +91,7 @@ class _Timer:
             yield chunk
 
 
-class _Trial:
+class _SpeedupTrial:
     """Compares parts on ``workers`` workers with the ``seconds`` of a serial run (0: unknown)."""
 
     __slots__ = ("_seconds", "_workers", "is_doubtful")
@@ -103,7 +103,7 @@ class _Trial:
         if not plan.is_linear and count * elapsed_seconds > self._workers * self._seconds:
             raise NotDivided
 
-    def judge(self, plan: Gather, count: int, outcome: Outcome | None) -> None:
+    def judge(self, plan: Gather, count: int, outcome: PartOutcome | None) -> None:
         if outcome is None or count < 2:
             raise NotDivided
         seconds, rows = count * outcome.seconds, count * sum(c.length for c in outcome.rows)
@@ -194,7 +194,7 @@ class Division:
         if queue.size < (1 if is_asked else 2):
             queue.close()
             return False
-        trial = None if is_asked else _Trial(self._seconds, queue.size)
+        trial = None if is_asked else _SpeedupTrial(self._seconds, queue.size)
         run = DividedRun(
             queue, limits, workers.thread_seconds, trial, self._seconds * (not is_asked)
         )

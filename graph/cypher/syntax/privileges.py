@@ -16,10 +16,10 @@ __all__ = [
     "NEVER_DENIED",
     "NODE",
     "RELATIONSHIP",
-    "Definition",
     "PrivilegeAction",
+    "PrivilegeDefinition",
+    "PrivilegeScope",
     "Qualifier",
-    "Scope",
     "included_in",
 ]
 
@@ -33,7 +33,7 @@ NEVER_DENIED: Final = {
 }
 
 
-class Scope(Enum):
+class PrivilegeScope(Enum):
     """What a privilege is granted on. The values are the words behind ON."""
 
     DBMS = "DBMS"
@@ -139,14 +139,14 @@ class PrivilegeAction(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Definition:
+class PrivilegeDefinition:
     """How a privilege is written, and where it stands among the others.
 
     ``words`` is the spelling that is shown, and ``spellings`` are the others: ``A|B`` is a choice,
     and ``[A|B]`` may be left out. ``parent`` is the privilege that includes this one.
     """
 
-    scope: Scope
+    scope: PrivilegeScope
     words: str
     spellings: str = ""
     parent: PrivilegeAction | None = None
@@ -156,9 +156,9 @@ class Definition:
 _P: Final = PrivilegeAction
 
 
-def _graph(words: str, qualifier: Qualifier, spellings: str = "") -> Definition:
+def _graph(words: str, qualifier: Qualifier, spellings: str = "") -> PrivilegeDefinition:
     """Define a privilege on a graph. ``graph/privileges.py`` says which include which."""
-    return Definition(Scope.GRAPH, words, spellings, qualifier=qualifier)
+    return PrivilegeDefinition(PrivilegeScope.GRAPH, words, spellings, qualifier=qualifier)
 
 
 def _database(
@@ -166,8 +166,8 @@ def _database(
     parent: PrivilegeAction | None = None,
     spellings: str = "",
     qualifier: Qualifier = Qualifier.NONE,
-) -> Definition:
-    return Definition(Scope.DATABASE, words, spellings, parent, qualifier)
+) -> PrivilegeDefinition:
+    return PrivilegeDefinition(PrivilegeScope.DATABASE, words, spellings, parent, qualifier)
 
 
 def _dbms(
@@ -175,15 +175,15 @@ def _dbms(
     parent: PrivilegeAction | None = _P.ALL_DBMS,
     spellings: str = "",
     qualifier: Qualifier = Qualifier.NONE,
-) -> Definition:
-    return Definition(Scope.DBMS, words, spellings, parent, qualifier)
+) -> PrivilegeDefinition:
+    return PrivilegeDefinition(PrivilegeScope.DBMS, words, spellings, parent, qualifier)
 
 
 _INDEXES: Final = "INDEX|INDEXES"
 _CONSTRAINTS: Final = "CONSTRAINT|CONSTRAINTS"
 _TRANSACTIONS: Final = "TRANSACTION|TRANSACTIONS"
 
-DEFINITIONS: Final[Mapping[PrivilegeAction, Definition]] = {
+DEFINITIONS: Final[Mapping[PrivilegeAction, PrivilegeDefinition]] = {
     _P.ALL_GRAPH: _graph("ALL GRAPH PRIVILEGES", Qualifier.NONE, "ALL [PRIVILEGES]"),
     _P.TRAVERSE: _graph("TRAVERSE", Qualifier.ELEMENTS),
     _P.READ: _graph("READ", Qualifier.KEYS),
@@ -239,7 +239,7 @@ DEFINITIONS: Final[Mapping[PrivilegeAction, Definition]] = {
     # These two write data, so they are not among ALL DATABASE PRIVILEGES, which do not allow that.
     _P.TTL_MANAGEMENT: _database("TTL MANAGEMENT", _P.ALL_DBMS, "TTL"),
     _P.TRIGGER: _database("TRIGGER", _P.ALL_DBMS, "TRIGGERS"),
-    _P.LOAD: Definition(Scope.DATA, "LOAD"),
+    _P.LOAD: PrivilegeDefinition(PrivilegeScope.DATA, "LOAD"),
     _P.ALL_DBMS: _dbms("ALL DBMS PRIVILEGES", None, "ALL [PRIVILEGES]"),
     _P.ROLE_MANAGEMENT: _dbms("ROLE MANAGEMENT"),
     _P.CREATE_ROLE: _dbms("CREATE ROLE", _P.ROLE_MANAGEMENT),

@@ -35,7 +35,7 @@ _TYPES = "relTypesAndDirections :: STRING"
 _PATHS = "(path :: PATH, weight :: FLOAT)"
 
 
-class _Costs:
+class _CostReader:
     """Reads the costs of relationships. A cost is valid if it is a number from 0 on."""
 
     def __init__(self, root: GraphReads, key: str, default: float) -> None:
@@ -64,7 +64,7 @@ def _cheapest(
     call: Call, start: Any, end: Any, types: str | None, key: str, default: float, count: int
 ) -> list[tuple[PathRef, float]]:
     """The ``count`` cheapest paths. Consecutive rows with the same settings share their search."""
-    ways, costs = ways_of(steps_of(types)), _Costs(call.root, key, default)
+    ways, costs = ways_of(steps_of(types)), _CostReader(call.root, key, default)
     settings = "apoc", ways, key, repr(default)
     if call.memo.get("settings") != settings:
         rules = StepRules(None, costs.checked, key=settings)

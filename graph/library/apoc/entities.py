@@ -13,7 +13,7 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.selection import (
-    Step,
+    TypeAndDirection,
     ids_of,
     nodes_of,
     relationships_of,
@@ -107,7 +107,9 @@ def node_labels(context: Context, node: Any) -> list[str]:
 
 def _degrees(context: Context, ids: IntArray, types: str | None, direction: str | None) -> IntArray:
     totals = np.zeros(len(ids), np.int64)
-    for step in steps_of(types) if direction is None else [Step(types or None, direction)]:
+    for step in (
+        steps_of(types) if direction is None else [TypeAndDirection(types or None, direction)]
+    ):
         context.deadline_check()
         totals += context.root.degree(ids, step.direction, step.types)
     return totals

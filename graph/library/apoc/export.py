@@ -182,7 +182,7 @@ def _in_cell(context: Context, value: Any) -> Any:
 
 
 @dataclass(frozen=True, slots=True)
-class _CsvWriter:
+class _ApocCsvWriter:
     """Writes APOC's CSV. With ``marks_nulls``, only null is an empty cell without quotes."""
 
     context: Context
@@ -222,7 +222,7 @@ def export_csv(call: Call, text: str | None, file: str | None, config: Any) -> I
         raise ValueError("`quotes` must be 'always', 'ifNeeded' or 'none'.")
     fields, rows = _run(call, text, file, config)
     delimiter, marks_nulls = str(config.get("delim") or ","), bool(config.get("differentiateNulls"))
-    writer = _CsvWriter(call.execution.context, delimiter, _QUOTES[quotes], marks_nulls)
+    writer = _ApocCsvWriter(call.execution.context, delimiter, _QUOTES[quotes], marks_nulls)
     header, written = writer.line(fields), 0
     for batch in count(1):
         lines = list(_limited(writer.line(row.values()) for row in islice(rows, size)))

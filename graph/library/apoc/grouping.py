@@ -32,7 +32,7 @@ _COMBINED: Final = MergeOptions.of({"properties": "combine"})
 
 
 @dataclass(slots=True)
-class _Group:
+class _EntityGroup:
     """What becomes one node or relationship: the properties of each of its members."""
 
     name: str  # a label or a type
@@ -109,10 +109,10 @@ def group(
 
 def _node_groups(
     call: Call, labels: Sequence[str], keys: Sequence[str]
-) -> tuple[list[_Group], dict[int, list[int]]]:
+) -> tuple[list[_EntityGroup], dict[int, list[int]]]:
     """The groups, and to which of them each node belongs."""
     root = call.root
-    groups: dict[Any, tuple[int, _Group]] = {}
+    groups: dict[Any, tuple[int, _EntityGroup]] = {}
     places: dict[int, list[int]] = {}
     names = [name for name in root.label_names.names if _ALL in labels or name in labels]
     for label in names:
@@ -126,7 +126,7 @@ def _node_groups(
                 shared = {key: held.get(key) for key in keys}
                 key = (label, *map(identity, shared.values()))
                 if key not in groups:
-                    groups[key] = len(groups), _Group(label, shared)
+                    groups[key] = len(groups), _EntityGroup(label, shared)
                 place, found = groups[key]
                 found.members.append(held)
                 places.setdefault(id, []).append(place)
@@ -135,10 +135,10 @@ def _node_groups(
 
 def _link_groups(
     call: Call, places: dict[int, list[int]], config: Map
-) -> dict[tuple[int, str, int], _Group]:
+) -> dict[tuple[int, str, int], _EntityGroup]:
     """Relationships between members, by the groups of their ends and their type."""
     root = call.root
-    groups: dict[tuple[int, str, int], _Group] = {}
+    groups: dict[tuple[int, str, int], _EntityGroup] = {}
     types = config.get("includeRels") or None
     types = [types] if isinstance(types, str) else types
     ids = np.array(sorted(places), dtype=np.int64)
@@ -158,7 +158,7 @@ def _link_groups(
                 for other in places.get(target, ()):
                     if one != other or config.get("selfRels", True):
                         key = (one, name, other)
-                        groups.setdefault(key, _Group(name)).members.append(held)
+                        groups.setdefault(key, _EntityGroup(name)).members.append(held)
     return groups
 
 

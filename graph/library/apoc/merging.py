@@ -41,7 +41,7 @@ def _key(properties: Map) -> Any:
     return None if NAN_KEY in found else found
 
 
-class _Kind:
+class _NodesByKey:
     """The nodes with some labels, by the values of some keys."""
 
     def __init__(self, call: Call, labels: tuple[str, ...], keys: tuple[str, ...]) -> None:
@@ -117,11 +117,11 @@ def _merge_node(
         raise ValueError("you need to supply at least one identifying property for a merge")
     _refuse_unequal(identity, "a node")
     # By their first label, so that a new node is shown only to those that it may belong to.
-    kinds: dict[tuple[str, ...], dict[Any, _Kind]] = call.memo.setdefault("kinds", {})
+    kinds: dict[tuple[str, ...], dict[Any, _NodesByKey]] = call.memo.setdefault("kinds", {})
     keys: set[str] = call.memo.setdefault("keys", set())
     place, alike = (names, tuple(sorted(identity))), kinds.setdefault(names[:1], {})
     if place not in alike:
-        alike[place] = _Kind(call, *place)
+        alike[place] = _NodesByKey(call, *place)
         keys.update(identity)
     found = alike[place].find(identity)
     if not found:

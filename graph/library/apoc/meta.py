@@ -14,7 +14,7 @@ from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.type_names import apoc_type
 from rayft.graph.library.apoc.support.values import properties_from
-from rayft.graph.library.procedures.graph_schema import Group, Survey, survey
+from rayft.graph.library.procedures.graph_schema import SchemaGroup, Survey, survey
 from rayft.graph.library.procedures.schema_procedures import described, java_type, joined_labels
 from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.schema import EXISTS, KEY, LABEL, LOOKUP, NODE
@@ -29,7 +29,7 @@ Config = Mapping[str, Any] | None
 # ----------------------------------------------------------------------------- labels as a graph
 
 
-class _Choice:
+class _NameFilter:
     """Which labels and types a configuration asks for."""
 
     def __init__(self, config: Config) -> None:
@@ -58,7 +58,7 @@ def _graph(call: Call, config: Config) -> Iterator[Any]:
     ``out`` counts relationships of the type that begin at the one label, ``in`` those that end at
     the other, and ``count`` all of the type. Ids are negative: nothing of it is stored.
     """
-    root, choice = call.root, _Choice(config)
+    root, choice = call.root, _NameFilter(config)
     found = survey(root, call.budget, properties=False)
     joined = joined_labels(found)
     labels = [label for label in sorted(root.labels()) if choice.has_label(label)]
@@ -150,7 +150,7 @@ _OBSERVED = (
 )
 
 
-def _observed(call: Call, entity: str, names: tuple[str, ...], group: Group) -> Iterator[Any]:
+def _observed(call: Call, entity: str, names: tuple[str, ...], group: SchemaGroup) -> Iterator[Any]:
     required = {
         key
         for name in names
@@ -171,7 +171,7 @@ def _observed(call: Call, entity: str, names: tuple[str, ...], group: Group) -> 
     "The properties of nodes by their sets of labels, with how many have them.",
 )
 def node_types(call: Call, config: Config) -> Iterator[Any]:
-    choice = _Choice(config)
+    choice = _NameFilter(config)
     for group in survey(call.root, call.budget).nodes:
         if group.count and (not group.labels or any(map(choice.has_label, group.labels))):
             name = ":".join(f"`{label}`" for label in group.labels)
@@ -185,7 +185,7 @@ def node_types(call: Call, config: Config) -> Iterator[Any]:
     "The properties of relationships by type and by the labels of their ends.",
 )
 def relationship_types(call: Call, config: Config) -> Iterator[Any]:
-    choice = _Choice(config)
+    choice = _NameFilter(config)
     found = survey(call.root, call.budget)
     for name, source, target in sorted(found.connections):
         if choice.has_type(name):
@@ -218,13 +218,13 @@ def schema(call: Call, config: Config) -> Iterator[Any]:
             "type": "node",
             "count": call.root.label_count(label),
             "labels": [other for other in others.get(label, ()) if other != label],
-            "properties": _described(call, NODE, label, found.labels.get(label, Group(()))),
+            "properties": _described(call, NODE, label, found.labels.get(label, SchemaGroup(()))),
             "relationships": joins.get(label, {}),
         }
     yield (value,)
 
 
-def _described(call: Call, entity: str, name: str, group: Group) -> dict[str, Any]:
+def _described(call: Call, entity: str, name: str, group: SchemaGroup) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for key, unique, indexed, required, kind, is_list in described(call.root, entity, name, group):
         last = {"unique": unique} if entity == NODE else {"array": is_list}

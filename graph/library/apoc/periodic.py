@@ -52,7 +52,7 @@ from rayft.graph.library.apoc.texts import camel_case
 __all__ = [
     "PERIODIC",
     "SUMMARIES",
-    "Reader",
+    "StatementReader",
     "Unfolded",
     "call_columns",
     "has_periodic_call",
@@ -85,7 +85,7 @@ class Unfolded:
 # Gives the names of the columns of a query.
 
 
-class Reader(NamedTuple):
+class StatementReader(NamedTuple):
     """How the engine reads the statements in a call."""
 
     columns_of: Callable[[Query], tuple[str, ...]]
@@ -150,7 +150,7 @@ def call_columns(piece: tuple[Clause, ...]) -> tuple[str, str] | None:
     return None
 
 
-def unfold(call: Sequence[Any], reader: Reader) -> Unfolded:
+def unfold(call: Sequence[Any], reader: StatementReader) -> Unfolded:
     """The statement that a call means. It returns one list, for the summary procedure.
 
     Args:
@@ -190,7 +190,7 @@ def _query(text: Any, memgraph: bool = False) -> Query:
 _Made = tuple[tuple[Clause, ...], Mapping[str, Any], str | None]
 
 
-def _iterate(reader: Reader, outer: Any, action: Any, config: Any = None) -> _Made:
+def _iterate(reader: StatementReader, outer: Any, action: Any, config: Any = None) -> _Made:
     given = _map(config, "config")
     size = given.get("batchSize", given.get("batch_size", _SIZE))  # the latter is Memgraph's
     if type(size) is not int or size < 1:
@@ -213,7 +213,7 @@ def _iterate(reader: Reader, outer: Any, action: Any, config: Any = None) -> _Ma
     return clauses, _map(given.get("params"), "params"), None
 
 
-def _delete(reader: Reader, config: Any) -> _Made:
+def _delete(reader: StatementReader, config: Any) -> _Made:
     given = [_map(config, "config").get(key) or [] for key in ("labels", "edge_types")]
     labels, types = (
         "|".join(map(quoted_name, [names] if isinstance(names, str) else names)) for names in given
@@ -224,7 +224,7 @@ def _delete(reader: Reader, config: Any) -> _Made:
     return _iterate(reader, " UNION ALL ".join(found), "DETACH DELETE x", config)
 
 
-def _commit(reader: Reader, text: Any, parameters: Any = None) -> _Made:
+def _commit(reader: StatementReader, text: Any, parameters: Any = None) -> _Made:
     if "limit" not in str(text).lower():
         raise failure("the statement sent to apoc.periodic.commit must contain a `limit`")
     body = _query(text, reader.memgraph)

@@ -90,7 +90,7 @@ def _true(value: Any) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class _Link:
+class _RelationshipCopy:
     """A relationship as it was read."""
 
     id: int
@@ -100,24 +100,26 @@ class _Link:
     properties: dict[str, Any]
 
 
-def _links(root: GraphReads, ids: Iterable[int]) -> list[_Link]:
+def _links(root: GraphReads, ids: Iterable[int]) -> list[_RelationshipCopy]:
     found = np.array(sorted(set(ids)), dtype=np.int64)
     found = found[root.relationships_alive(found)]
     sources, targets = root.relationship_ends(found)
     types = [root.type_name(number) for number in root.relationship_types(found).tolist()]
     return [
-        _Link(id, type, source, target, root.relationship_properties(id))
+        _RelationshipCopy(id, type, source, target, root.relationship_properties(id))
         for id, type, source, target in zip(
             found.tolist(), types, sources.tolist(), targets.tolist(), strict=True
         )
     ]
 
 
-def attached_links(root: GraphReads, node: NodeRef) -> list[_Link]:
+def attached_links(root: GraphReads, node: NodeRef) -> list[_RelationshipCopy]:
     return _links(root, root.expand(ids_of([node]), "both")[1].tolist())
 
 
-def _put(call: Call, link: _Link, source: int, target: int, type: str | None = None) -> Any:
+def _put(
+    call: Call, link: _RelationshipCopy, source: int, target: int, type: str | None = None
+) -> Any:
     return call.changes.create_relationship(
         NodeRef(source), type or link.type, NodeRef(target), link.properties
     )
@@ -171,7 +173,7 @@ def _merge_into(
 
 def _merge_alike(call: Call, node: NodeRef, options: MergeOptions, loops: set[int]) -> None:
     """Merge a node's relationships that have the same type and ends into one."""
-    groups: dict[Any, list[_Link]] = {}
+    groups: dict[Any, list[_RelationshipCopy]] = {}
     for link in reversed(attached_links(call.changes.root, node)):  # the newest stays
         if link.id not in loops:
             groups.setdefault((link.type, link.source, link.target), []).append(link)
@@ -182,7 +184,9 @@ def _merge_alike(call: Call, node: NodeRef, options: MergeOptions, loops: set[in
             _merge_links(call, links, options)
 
 
-def _merge_links(call: Call, links: Sequence[_Link], options: MergeOptions) -> RelationshipRef:
+def _merge_links(
+    call: Call, links: Sequence[_RelationshipCopy], options: MergeOptions
+) -> RelationshipRef:
     first, *others = links
     held = dict(first.properties)
     for link in others:
@@ -409,14 +413,19 @@ def delete_and_reconnect(
 
 
 def _joint(
-    before: _Link, after: _Link, strategy: str, options: MergeOptions, source: int, target: int
-) -> _Link:
+    before: _RelationshipCopy,
+    after: _RelationshipCopy,
+    strategy: str,
+    options: MergeOptions,
+    source: int,
+    target: int,
+) -> _RelationshipCopy:
     """The relationship, without an id yet, that replaces the two around a removed node."""
     if strategy == "merge":
         held = {**before.properties, **options.merged(before.properties, after.properties, True)}
-        return _Link(-1, f"{before.type}_{after.type}", source, target, held)
+        return _RelationshipCopy(-1, f"{before.type}_{after.type}", source, target, held)
     like = before if strategy == "incoming" else after
-    return _Link(-1, like.type, source, target, like.properties)
+    return _RelationshipCopy(-1, like.type, source, target, like.properties)
 
 
 @REFACTORING.procedure(
@@ -559,7 +568,7 @@ def rename_property(call: Call, old: str, new: str, chosen: Any, config: Any) ->
     yield _renamed(call, total, old)
 
 
-def _relationships(call: Call, chosen: Any, type: str | None) -> Iterator[_Link]:
+def _relationships(call: Call, chosen: Any, type: str | None) -> Iterator[_RelationshipCopy]:
     root = call.changes.root
     if chosen:
         yield from _links(root, [rel.id for rel in relationships_of(root, chosen)])

@@ -9,7 +9,7 @@ from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.cypher.syntax import SchemaCommand
 from rayft.graph.library.apoc.meta import stats as apoc_stats
 from rayft.graph.library.apoc.support.definition import Namespace
-from rayft.graph.library.procedures.graph_schema import Group, survey
+from rayft.graph.library.procedures.graph_schema import SchemaGroup, survey
 from rayft.graph.library.procedures.schema_commands import schema_write_set
 from rayft.graph.library.procedures.schema_procedures import joined_labels
 from rayft.graph.rights import Right
@@ -34,7 +34,7 @@ _PYTHON: Final = {
 }
 
 
-def _properties(group: Group) -> list[dict[str, str]]:
+def _properties(group: SchemaGroup) -> list[dict[str, str]]:
     return [
         {"property": key, "type": _python(found.most_common(1)[0][0])}
         for key, found in group.properties.items()
@@ -53,7 +53,9 @@ def llm_schema(call: Call, output: str) -> Iterator[Any]:
     if output.lower() not in ("prompt_ready", "raw"):
         raise ValueError("The output type is 'prompt_ready' or 'raw'.")
     found = survey(call.root, call.budget)
-    nodes = {label: _properties(found.labels.get(label, Group(()))) for label in call.root.labels()}
+    nodes = {
+        label: _properties(found.labels.get(label, SchemaGroup(()))) for label in call.root.labels()
+    }
     relationships = {name: _properties(group) for name, group in found.relationships.items()}
     joined = sorted(joined_labels(found))
     if output.lower() == "raw":
@@ -81,7 +83,7 @@ def llm_schema(call: Call, output: str) -> Iterator[Any]:
 def schema_graph(call: Call, include_properties: bool) -> Iterator[Any]:
     found = survey(call.root, call.budget)
 
-    def counts(group: Group) -> dict[str, Any]:
+    def counts(group: SchemaGroup) -> dict[str, Any]:
         held = {key: types.total() for key, types in group.properties.items()}
         return {"count": group.count, **({"properties_count": held} if include_properties else {})}
 
@@ -121,14 +123,17 @@ def assert_schema(
     call: Call, indexes: Any, unique: Any, existing: Any, drop: bool
 ) -> Iterator[Any]:
     wanted = {
-        **{_Rule("index", RANGE if place[1] else LABEL, *place): None for place in _of(indexes)},
-        **{_Rule("constraint", EXISTS, *place): None for place in _of(existing)},
-        **{_Rule("constraint", UNIQUE, *place): None for place in _of(unique)},
+        **{
+            _SchemaRule("index", RANGE if place[1] else LABEL, *place): None
+            for place in _of(indexes)
+        },
+        **{_SchemaRule("constraint", EXISTS, *place): None for place in _of(existing)},
+        **{_SchemaRule("constraint", UNIQUE, *place): None for place in _of(unique)},
     }
     root = call.changes.root
     own = [info for info in root.indexes() if info.constraint is None]
     there = [
-        _Rule(target, info.kind, info.label, info.properties)
+        _SchemaRule(target, info.kind, info.label, info.properties)
         for target, found in (("index", own), ("constraint", root.constraints()))
         for info in found
         if info.entity == NODE and info.kind in (LABEL, RANGE, EXISTS, UNIQUE)
@@ -144,7 +149,7 @@ def assert_schema(
         yield rule.row("Kept" if step.empty else "Created")
 
 
-class _Rule(NamedTuple):
+class _SchemaRule(NamedTuple):
     """An index or a constraint on nodes."""
 
     target: str

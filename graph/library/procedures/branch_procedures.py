@@ -10,7 +10,7 @@ from itertools import islice
 from typing import Any, Final
 
 from rayft.graph.branches.conflicts import definition
-from rayft.graph.branches.diff import Change, Rule, diff
+from rayft.graph.branches.diff import DiffRow, Rule, diff
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import GraphError
 from rayft.graph.restricted.view import stored_root
@@ -97,11 +97,11 @@ def _chunks(
         yield Chunk({name: objects(list(values)) for (name, _), values in columns}, len(page))
 
 
-def _is_schema(change: Change) -> bool:
+def _is_schema(change: DiffRow) -> bool:
     return isinstance(change.before or change.after, Rule)
 
 
-def _row(change: Change, database: str) -> tuple[Any, ...]:
+def _row(change: DiffRow, database: str) -> tuple[Any, ...]:
     before, after = change
     what = "created" if before is None else "deleted" if after is None else "changed"
     either = before if after is None else after

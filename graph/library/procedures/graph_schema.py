@@ -25,11 +25,11 @@ from rayft.graph.storage.base.property_types import type_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray, Kind
 
-__all__ = ["Group", "Survey", "survey"]
+__all__ = ["SchemaGroup", "Survey", "survey"]
 
 
 @dataclass(slots=True)
-class Group:
+class SchemaGroup:
     """Nodes with the same labels, or relationships of one type."""
 
     labels: tuple[str, ...]
@@ -37,7 +37,7 @@ class Group:
     # key -> type of value (``property_types.py``) -> how many have it.
     properties: dict[str, Counter[str]] = field(default_factory=dict)
 
-    def add(self, other: Group) -> None:
+    def add(self, other: SchemaGroup) -> None:
         """Count the entities of another group in this one, too."""
         self.count += other.count
         for key, types in other.properties.items():
@@ -61,25 +61,25 @@ class Survey:
             _ = self.connections
 
     @cached_property
-    def labels(self) -> dict[str, Group]:
+    def labels(self) -> dict[str, SchemaGroup]:
         """The nodes of each label that some node has, in the order of the catalog."""
         used = {label for group in self.nodes if group.count for label in group.labels}
         order = sorted(used, key=self._root.label_names.ids.__getitem__)
-        found = {label: Group((label,)) for label in order}
+        found = {label: SchemaGroup((label,)) for label in order}
         for group in self.nodes:
             for label in group.labels if group.count else ():
                 found[label].add(group)
         return found
 
     @cached_property
-    def relationships(self) -> dict[str, Group]:
+    def relationships(self) -> dict[str, SchemaGroup]:
         """The relationships of each type, in the order of the catalog."""
         found = self._groups(of_nodes=False, with_ends=False)
         order = sorted((name for (name,) in found), key=self._root.type_names.ids.__getitem__)
         return {name: found[name,] for name in order}
 
     @cached_property
-    def connections(self) -> dict[tuple[str, int, int], Group]:
+    def connections(self) -> dict[tuple[str, int, int], SchemaGroup]:
         """The relationships by type and by the places of both ends' groups in ``nodes``."""
         places = {group.labels: place for place, group in enumerate(self.nodes)}
         numbers, found = self._root.type_names.ids, []
@@ -87,22 +87,22 @@ class Survey:
             for labels in ends:
                 if labels not in places:  # of nodes that the transaction has deleted half-way
                     places[labels] = len(self.nodes)
-                    self.nodes.append(Group(labels))
+                    self.nodes.append(SchemaGroup(labels))
             group.labels = (name,)
             found.append((numbers[name], (name, places[ends[0]], places[ends[1]]), group))
         return {key: group for _, key, group in sorted(found)}
 
-    def _groups(self, *, of_nodes: bool, with_ends: bool = True) -> dict[Any, Group]:
+    def _groups(self, *, of_nodes: bool, with_ends: bool = True) -> dict[Any, SchemaGroup]:
         """The groups that the user sees, named as in ``ChunkCounts`` or by their types alone."""
         root, budget, rules = self._root, self._budget, self._rules
         length = None if with_ends else 1
         if self._is_scanned:
             return _scanned(root, budget, of_nodes, self._properties, length)
-        whole, found = stored_root(root), dict[Any, Group]()
+        whole, found = stored_root(root), dict[Any, SchemaGroup]()
         counts = node_counts(whole, budget)
         columns = whole.node_columns if of_nodes else whole.relationship_columns
         is_shown = None if rules is None else _name_test(rules, of_nodes)
-        keys, hidden = whole.key_names.names, Group(())
+        keys, hidden = whole.key_names.names, SchemaGroup(())
         for chunk in counts.values() if of_nodes else relationship_counts(whole, counts, budget):
             budget.check()
             groups = [
@@ -131,8 +131,8 @@ def survey(root: GraphReads, budget: Budget, *, properties: bool = True) -> Surv
     return Survey(root, budget, properties)
 
 
-def _group(groups: dict[Any, Group], name: Any) -> Group:
-    return groups.get(name) or groups.setdefault(name, Group(name))
+def _group(groups: dict[Any, SchemaGroup], name: Any) -> SchemaGroup:
+    return groups.get(name) or groups.setdefault(name, SchemaGroup(name))
 
 
 def _name_test(rules: ReadRules, of_nodes: bool) -> Callable[[Any], bool]:
@@ -143,7 +143,7 @@ def _name_test(rules: ReadRules, of_nodes: bool) -> Callable[[Any], bool]:
     return lambda name: shows_type(name[:1]) and shows_nodes(name[1]) and shows_nodes(name[2])
 
 
-def _remove_hidden_keys(group: Group, names: Any, rules: ReadRules, of_nodes: bool) -> None:
+def _remove_hidden_keys(group: SchemaGroup, names: Any, rules: ReadRules, of_nodes: bool) -> None:
     for key in list(group.properties):
         if (rule := rules.key(key, of_nodes)) is not None and not rule.allows(names):
             del group.properties[key]
@@ -151,12 +151,12 @@ def _remove_hidden_keys(group: Group, names: Any, rules: ReadRules, of_nodes: bo
 
 def _scanned(
     root: GraphReads, budget: Budget, of_nodes: bool, properties: bool, length: int | None
-) -> dict[Any, Group]:
+) -> dict[Any, SchemaGroup]:
     """Count by a scan of a view that shows its transaction's own writes.
 
     The name of a group is cut to ``length``.
     """
-    found: dict[Any, Group] = {}
+    found: dict[Any, SchemaGroup] = {}
     read = root.node_property if of_nodes else root.relationship_property
     for ids in pages(partial(root.scan_nodes if of_nodes else root.scan_relationships, None)):
         budget.check()

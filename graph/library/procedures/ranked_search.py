@@ -40,7 +40,7 @@ Hits = tuple[IntArray, Scores]  # the best first
 _NO_HITS: Final[Hits] = (np.empty(0, np.int64), np.empty(0, np.float64))
 
 
-class _Source(NamedTuple):
+class _IndexQuery(NamedTuple):
     """An index, and what it is asked for."""
 
     searched: Index
@@ -59,7 +59,7 @@ def _called(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
     if not isinstance(options, dict) or options.keys() - {"among"}:
         raise CypherArgumentError("The options of a search are a map whose only key is `among`.")
     sources = [
-        _Source(_index(call, name, entity, (VECTOR, FULLTEXT)), query)
+        _IndexQuery(_index(call, name, entity, (VECTOR, FULLTEXT)), query)
         for name, query in queries.items()
     ]
     ids = _ids_of(entity, options["among"]) if options else None
@@ -76,7 +76,7 @@ def _clause(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
                 f"There is no analyzer {analyzer!r}."
                 " CALL db.index.fulltext.listAvailableAnalyzers() lists those that exist."
             )
-        sources.append(_Source(index, query, form == "text", analyzer))
+        sources.append(_IndexQuery(index, query, form == "text", analyzer))
     found, scores = _ranked(call, sources, search_limit(limit, skip), ids)
     return [hits_chunk(entity, found[skip:], scores[skip:])]
 
@@ -101,7 +101,7 @@ def _ids_of(entity: str, given: Any) -> list[int]:
     return [each.id for each in given if each is not None]
 
 
-def _ranked(call: Call, sources: list[_Source], count: int, ids: Sequence[int] | None) -> Hits:
+def _ranked(call: Call, sources: list[_IndexQuery], count: int, ids: Sequence[int] | None) -> Hits:
     """The ``count`` best hits. An index whose query is null takes no part."""
     asked = [source for source in sources if source.query is not None]
     if not asked or not count:
@@ -112,7 +112,7 @@ def _ranked(call: Call, sources: list[_Source], count: int, ids: Sequence[int] |
     return _fused([_hits(call, each, max(count, _FUSED_MIN), among) for each in asked], count)
 
 
-def _hits(call: Call, source: _Source, count: int, among: IntArray | None) -> Hits:
+def _hits(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -> Hits:
     index, query, is_plain, analyzer = source
     root, info, check = call.root, index.info, call.budget.check
     check()

@@ -9,7 +9,7 @@ from typing import Any
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import GraphError, SchemaError
 from rayft.graph.library.apoc.support.type_names import apoc_type
-from rayft.graph.library.procedures.graph_schema import Group, Survey, survey
+from rayft.graph.library.procedures.graph_schema import SchemaGroup, Survey, survey
 from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
@@ -56,7 +56,7 @@ def chunk(names: Iterable[tuple[str, str]], rows: list[Row]) -> list[Chunk]:
 # types of properties
 
 
-def _property_rows(group: Group) -> Iterator[Row]:
+def _property_rows(group: SchemaGroup) -> Iterator[Row]:
     """(key, types, whether all have it), and one row of nulls for a group without properties."""
     for key, types in group.properties.items():
         yield key, sorted(map(java_type, types)), types.total() == group.count
@@ -170,7 +170,7 @@ def _meta(call: Call, arguments: Row) -> list[Chunk]:
     return chunk(_META, rows)
 
 
-def described(root: GraphReads, entity: str, name: str, group: Group) -> Iterator[Row]:
+def described(root: GraphReads, entity: str, name: str, group: SchemaGroup) -> Iterator[Row]:
     """(key, is unique, is indexed, is required, APOC's usual type, is a list) for each property."""
     rules = root.constraints_on(entity, name)
     unique = {key for rule in rules if rule.kind in (UNIQUE, KEY) for key in rule.properties}

@@ -14,7 +14,7 @@ from typing import Any
 
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.library.procedures.graph_schema import Group, survey
+from rayft.graph.library.procedures.graph_schema import SchemaGroup, survey
 from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
@@ -166,7 +166,7 @@ def _type(name: str) -> str:
     return "List" if name.startswith("LIST") else _MEMGRAPH.get(name, "Any")
 
 
-def _properties(group: Group) -> list[dict[str, Any]]:
+def _properties(group: SchemaGroup) -> list[dict[str, Any]]:
     found = []
     for key, types in sorted(group.properties.items()):
         names = Counter[str]()
@@ -236,7 +236,7 @@ _TYPED = (
 _NAMED = {"Integer": "Int", "List": "List[Any]", "ZonedDateTime": "DateTime"}
 
 
-def _typed(group: Group, required: Collection[str] = ()) -> Iterable[Row]:
+def _typed(group: SchemaGroup, required: Collection[str] = ()) -> Iterable[Row]:
     for key, types in sorted(group.properties.items()):
         names = {_NAMED.get(name, name) for name in map(_type, types)}
         yield key, sorted(names), key in required, types.total(), group.count

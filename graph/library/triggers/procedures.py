@@ -31,11 +31,11 @@ from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.triggers import (
     Alter,
     Define,
-    Definition,
     Drop,
     Pause,
     Trigger,
     TriggerChange,
+    TriggerDefinition,
 )
 from rayft.graph.storage.write_set import WriteSet
 
@@ -75,7 +75,7 @@ def _listed(call: Call) -> list[Trigger]:
     return triggers
 
 
-def _owned(call: Call, name: str, definition: Definition) -> Definition:
+def _owned(call: Call, name: str, definition: TriggerDefinition) -> TriggerDefinition:
     """Check a new trigger, and return its definition with the caller as its owner."""
     size = len(name) + len(definition.statement) + sum(map(len, definition.parameters))
     if size > TRIGGER_CHARS_MAX:
@@ -88,7 +88,7 @@ def _owned(call: Call, name: str, definition: Definition) -> Definition:
     return replace(definition, owner=_new_owner(call, definition))
 
 
-def _new_owner(call: Call, definition: Definition) -> str:
+def _new_owner(call: Call, definition: TriggerDefinition) -> str:
     caller = call.budget.caller
     if caller.has_token and not definition.as_invoker:
         raise GraphError(
@@ -116,7 +116,7 @@ def _create(call: Call, arguments: Row) -> Iterator[Row]:
             f"A trigger named `{name}` exists already. Drop it first, or choose another name.",
             code="Neo.ClientError.Schema.EquivalentSchemaRuleAlreadyExists",
         )
-    _change(call, Define(name, _owned(call, name, Definition(*fields))))
+    _change(call, Define(name, _owned(call, name, TriggerDefinition(*fields))))
     yield ()
 
 
@@ -142,15 +142,15 @@ def _missing(name: str) -> CypherArgumentError:
     return CypherArgumentError(f"There is no trigger named `{name}`. SHOW TRIGGERS lists them.")
 
 
-def _event(definition: Definition) -> str:
+def _event(definition: TriggerDefinition) -> str:
     return _SYMBOLS[definition.entity] + definition.event.upper()
 
 
-def _phase(definition: Definition) -> str:
+def _phase(definition: TriggerDefinition) -> str:
     return "AFTER COMMIT" if definition.after_commit else "BEFORE COMMIT"
 
 
-def _security(definition: Definition) -> str:
+def _security(definition: TriggerDefinition) -> str:
     return "INVOKER" if definition.as_invoker else "DEFINER"
 
 
@@ -264,7 +264,9 @@ def install(
             )
         )
     parameters = tuple(encode_value(each) for pair in given.items() for each in pair)
-    definition = Definition(statement or "", after_commit=phase != "before", apoc_phase=phase)
+    definition = TriggerDefinition(
+        statement or "", after_commit=phase != "before", apoc_phase=phase
+    )
     definition = _owned(call, name, replace(definition, parameters=parameters))
     earlier = _triggers(call).get(name)
     if earlier is None:

@@ -19,11 +19,11 @@ from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.cypher.syntax.trees import all_nodes
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.library.triggers.events import DELETE, Events, Kind
-from rayft.graph.library.triggers.variables import APOC, MEMGRAPH, Variable, kinds_of
+from rayft.graph.library.triggers.variables import APOC, MEMGRAPH, TriggerVariable, kinds_of
 from rayft.graph.storage.base.value_codec import decode_value
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.triggers import Definition
+from rayft.graph.storage.triggers import TriggerDefinition
 
 __all__ = ["Body", "body_of", "check_definition"]
 
@@ -39,7 +39,7 @@ class Body(NamedTuple):
     fired_by: tuple[Kind, ...]
     needs: tuple[Kind, ...]  # the events that its variables are made of
     watches: tuple[Kind, ...]  # both of those
-    variables: Mapping[str, Variable]  # those that it uses
+    variables: Mapping[str, TriggerVariable]  # those that it uses
     constants: Mapping[str, Any]  # the parameters that it was installed with
     uses_metadata: bool  # of the transaction that has fired it
 
@@ -50,7 +50,7 @@ class Body(NamedTuple):
 
 
 @lru_cache(maxsize=_BODIES_MAX)
-def body_of(definition: Definition) -> Body:
+def body_of(definition: TriggerDefinition) -> Body:
     """Work out how a trigger runs. Raises ``CypherError`` if its statement is wrong."""
     text, fired_by = definition.statement, kinds_of(definition.entity, definition.event)
     known = APOC if definition.apoc_phase else MEMGRAPH
@@ -100,7 +100,7 @@ def _with_parameters(statement: str, names: Collection[str]) -> str:
     return text
 
 
-def check_definition(definition: Definition, prepare: Callable[[str], Prepared]) -> None:
+def check_definition(definition: TriggerDefinition, prepare: Callable[[str], Prepared]) -> None:
     """Raise ``CypherError`` unless a definition's statement can run as a trigger."""
     body = body_of(definition)
     prepared = prepare(body.text)

@@ -18,13 +18,13 @@ from rayft.graph.values import Node
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.values import DeletedRelationship
 
-__all__ = ["APOC", "MEMGRAPH", "Variable", "kinds_of"]
+__all__ = ["APOC", "MEMGRAPH", "TriggerVariable", "kinds_of"]
 
 _WORDS: Final = {NODE: "vertex", RELATIONSHIP: "edge"}
 _SET, _REMOVED = "set", "removed"
 
 
-class Variable(NamedTuple):
+class TriggerVariable(NamedTuple):
     """The kinds of events that a variable shows, and what makes its value of them and the graph."""
 
     kinds: tuple[Kind, ...]
@@ -109,33 +109,35 @@ def _objects(events: Events, root: Root, entity: str, event: str) -> list[Any]:
     ]
 
 
-def _entities_variable(entity: str, event: str) -> Variable:
-    return Variable(((entity, event),), lambda events, root: _entities(events, root, entity, event))
+def _entities_variable(entity: str, event: str) -> TriggerVariable:
+    return TriggerVariable(
+        ((entity, event),), lambda events, root: _entities(events, root, entity, event)
+    )
 
 
-def _objects_variable(entity: str, event: str) -> Variable:
+def _objects_variable(entity: str, event: str) -> TriggerVariable:
     kinds = kinds_of(entity, event)
-    return Variable(
+    return TriggerVariable(
         kinds, lambda events, root: [o for kind in kinds for o in _objects(events, root, *kind)]
     )
 
 
-def _memgraph_properties(entity: str, how: str) -> Variable:
-    return Variable(
+def _memgraph_properties(entity: str, how: str) -> TriggerVariable:
+    return TriggerVariable(
         ((entity, UPDATE),),
         lambda events, root: _properties(events, root, entity, how, _WORDS[entity]),
     )
 
 
-def _memgraph_labels(how: str) -> Variable:
+def _memgraph_labels(how: str) -> TriggerVariable:
     def value(events: Events, root: Root) -> list[Any]:
         groups = _labels(events, root, how).items()
         return [{"label": label, "vertices": nodes} for label, nodes in groups]
 
-    return Variable(((NODE, UPDATE),), value)
+    return TriggerVariable(((NODE, UPDATE),), value)
 
 
-def _apoc_properties(entity: str, how: str) -> Variable:
+def _apoc_properties(entity: str, how: str) -> TriggerVariable:
     """As in Neo4j, a deletion removes all properties."""
 
     def value(events: Events, root: Root) -> dict[str, list[Any]]:
@@ -144,10 +146,10 @@ def _apoc_properties(entity: str, how: str) -> Variable:
             found += [{entity: gone, "key": key, "old": old} for key, old in gone.items()]
         return _grouped((each["key"], each) for each in found)
 
-    return Variable(_apoc_kinds(entity, how), value)
+    return TriggerVariable(_apoc_kinds(entity, how), value)
 
 
-def _apoc_labels(how: str) -> Variable:
+def _apoc_labels(how: str) -> TriggerVariable:
     """As in Neo4j, a deletion removes all labels."""
 
     def value(events: Events, root: Root) -> dict[str, list[Any]]:
@@ -157,14 +159,14 @@ def _apoc_labels(how: str) -> Variable:
                 groups.setdefault(label, []).append(gone)
         return groups
 
-    return Variable(_apoc_kinds(NODE, how), value)
+    return TriggerVariable(_apoc_kinds(NODE, how), value)
 
 
 def _apoc_kinds(entity: str, how: str) -> tuple[Kind, ...]:
     return ((entity, UPDATE), (entity, DELETE)) if how == _REMOVED else ((entity, UPDATE),)
 
 
-MEMGRAPH: Final[Mapping[str, Variable]] = {
+MEMGRAPH: Final[Mapping[str, TriggerVariable]] = {
     "createdVertices": _entities_variable(NODE, CREATE),
     "createdEdges": _entities_variable(RELATIONSHIP, CREATE),
     "createdObjects": _objects_variable("", CREATE),
@@ -181,7 +183,7 @@ MEMGRAPH: Final[Mapping[str, Variable]] = {
     "updatedEdges": _objects_variable(RELATIONSHIP, UPDATE),
     "updatedObjects": _objects_variable("", UPDATE),
 }
-APOC: Final[Mapping[str, Variable]] = {
+APOC: Final[Mapping[str, TriggerVariable]] = {
     "createdNodes": MEMGRAPH["createdVertices"],
     "createdRelationships": MEMGRAPH["createdEdges"],
     "deletedNodes": MEMGRAPH["deletedVertices"],

@@ -1,6 +1,6 @@
 """Adjacency lists: each node's relationships and neighbours (see ``../DESIGN.md``)."""
 
-from rayft.graph.storage.adjacency.flat import FlatLists
+from rayft.graph.storage.adjacency.flat import FlatAdjacency
 from rayft.graph.storage.adjacency.lists import Adjacency, Incident
 from rayft.graph.storage.adjacency.matrices import BUILDING_BYTES, AdjacencyMatrix, matrix_between
 from rayft.graph.storage.adjacency.runs import Edges, Selection
@@ -12,7 +12,7 @@ __all__ = [
     "Adjacency",
     "AdjacencyMatrix",
     "Edges",
-    "FlatLists",
+    "FlatAdjacency",
     "Incident",
     "Selection",
     "Topology",

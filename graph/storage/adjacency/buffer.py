@@ -13,32 +13,32 @@ from __future__ import annotations
 from collections.abc import Iterator, MutableMapping
 from typing import NamedTuple, final
 
-from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.adjacency.groups import AdjacencyGroup
 
 __all__ = ["BufferedGroups"]
 
 # Limits of the buffer: reading a group visits each batch, and flushing the buffer delays a write.
 _BATCHES_MAX = 64
 _BYTES_MAX = 24 * 2**20
-_NO_GROUP = Group(None)
+_NO_GROUP = AdjacencyGroup(None)
 
 
-class _Batch(NamedTuple):
-    pieces: dict[int, bytes]  # by group: entries as ``Group.append`` takes them
-    groups: dict[int, Group]  # cache of the groups requested while this was the last batch
+class _BufferedBatch(NamedTuple):
+    pieces: dict[int, bytes]  # by group: entries as ``AdjacencyGroup.append`` takes them
+    groups: dict[int, AdjacencyGroup]  # cache of the groups requested while this was the last batch
 
 
 @final
-class BufferedGroups(MutableMapping[int, Group]):
+class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
     """Stands for an adjacency's dictionary of groups. Any thread may read while none writes.
 
     ``base`` has the groups without the entries of the batches, which take ``size_bytes``.
     """
 
-    def __init__(self, base: dict[int, Group]) -> None:
+    def __init__(self, base: dict[int, AdjacencyGroup]) -> None:
         self.base = base
         self.size_bytes = 0
-        self._batches: tuple[_Batch, ...] = ()
+        self._batches: tuple[_BufferedBatch, ...] = ()
         self._included: dict[int, int] = {}  # by group: how many batches ``base`` has already
 
     def fork(self) -> BufferedGroups:
@@ -48,7 +48,7 @@ class BufferedGroups(MutableMapping[int, Group]):
         return twin
 
     def add(self, pieces: dict[int, bytes], size_bytes: int) -> None:
-        self._batches += (_Batch(pieces, {}),)
+        self._batches += (_BufferedBatch(pieces, {}),)
         self.size_bytes += size_bytes
         self.base.update(dict.fromkeys(pieces.keys() - self.base.keys(), _NO_GROUP))
 
@@ -56,7 +56,7 @@ class BufferedGroups(MutableMapping[int, Group]):
     def is_full(self) -> bool:
         return len(self._batches) >= _BATCHES_MAX or self.size_bytes >= _BYTES_MAX
 
-    def complete(self) -> dict[int, Group] | None:
+    def complete(self) -> dict[int, AdjacencyGroup] | None:
         """All groups, if each has taken in its pieces already. Reads no block."""
         groups = {}
         for number in self.base:
@@ -65,15 +65,15 @@ class BufferedGroups(MutableMapping[int, Group]):
                 return None
         return groups
 
-    def made(self) -> list[Group]:
+    def made(self) -> list[AdjacencyGroup]:
         """The groups that exist as objects, with or without the entries of the batches."""
         later = [group for batch in self._batches for group in batch.groups.copy().values()]
         return [*self.base.values(), *later]
 
-    def copy(self) -> dict[int, Group]:
+    def copy(self) -> dict[int, AdjacencyGroup]:
         return {number: self[number] for number in self.base}
 
-    def _latest(self, number: int) -> tuple[Group, list[bytes], _Batch | None]:
+    def _latest(self, number: int) -> tuple[AdjacencyGroup, list[bytes], _BufferedBatch | None]:
         """The newest version of a group, the pieces that it lacks, and the batch that keeps it."""
         pieces: list[bytes] = []
         for batch in reversed(self._batches[self._included.get(number, 0) :]):
@@ -83,7 +83,7 @@ class BufferedGroups(MutableMapping[int, Group]):
                 pieces.append(piece)
         return self.base[number], pieces, None
 
-    def __getitem__(self, number: int) -> Group:
+    def __getitem__(self, number: int) -> AdjacencyGroup:
         group, pieces, maker = self._latest(number)
         if not pieces:
             return group
@@ -93,7 +93,7 @@ class BufferedGroups(MutableMapping[int, Group]):
             maker.groups.pop(number, None)  # otherwise every version's runs would stay in memory
         return self._batches[-1].groups.setdefault(number, group)
 
-    def __setitem__(self, number: int, group: Group) -> None:
+    def __setitem__(self, number: int, group: AdjacencyGroup) -> None:
         self.base[number], self._included[number] = group, len(self._batches)
 
     def __delitem__(self, number: int) -> None:

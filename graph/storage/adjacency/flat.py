@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.adjacency.groups import AdjacencyGroup
 from rayft.graph.storage.adjacency.runs import TYPE_BITS, Array, Edges, Selection, narrowed
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.distinct import spans
@@ -22,7 +22,7 @@ from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["FlatCopy", "FlatLists", "GroupsCopy", "flat_copy"]
+__all__ = ["FlatAdjacency", "FlatCopy", "GroupsCopy", "flat_copy"]
 
 # The approximate maximum ratio of the groups that a flat copy covers to the groups that exist.
 _SPARSENESS_MAX = 8
@@ -41,7 +41,7 @@ class _GroupPositions(NamedTuple):
         return self.groups.position(self.packing.slot(node))
 
 
-class FlatLists:
+class FlatAdjacency:
     """The lists of some nodes in CSR form. ``positions`` finds nodes in ``counts``.
 
     ``counts`` has a node without entries at either end, which stands for all positions beyond it.
@@ -109,8 +109,8 @@ class FlatCopy:
 
     __slots__ = ("__weakref__", "lists")
 
-    def __init__(self, lists: FlatLists) -> None:
-        self.lists: FlatLists | None = lists
+    def __init__(self, lists: FlatAdjacency) -> None:
+        self.lists: FlatAdjacency | None = lists
         COPIES.add(self, lists.size_bytes)
 
     def drop(self) -> None:
@@ -122,7 +122,7 @@ class GroupsCopy(FlatCopy):
 
     __slots__ = ("_positions",)
 
-    def __init__(self, lists: FlatLists, positions: _GroupPositions) -> None:
+    def __init__(self, lists: FlatAdjacency, positions: _GroupPositions) -> None:
         super().__init__(lists)
         self._positions = positions
 
@@ -133,7 +133,7 @@ class GroupsCopy(FlatCopy):
 
 
 def flat_copy(
-    groups: Mapping[int, Group],
+    groups: Mapping[int, AdjacencyGroup],
     packing: Packing,
     left_out: set[int],
     types: Selection,
@@ -166,7 +166,7 @@ def flat_copy(
             if part.itemsize > columns[place].itemsize:
                 columns[place] = columns[place].astype(np.int64)
             columns[place][start:end] = part
-    lists = FlatLists(positions.of_many, counts, *columns)
+    lists = FlatAdjacency(positions.of_many, counts, *columns)
     for number in left_out:
         lists.mark(np.arange(CHUNK_IDS) + index.position(number << CHUNK_BITS))
     return GroupsCopy(lists, positions)

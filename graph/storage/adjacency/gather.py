@@ -12,7 +12,7 @@ from itertools import pairwise
 import numpy as np
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.adjacency.groups import AdjacencyGroup
 from rayft.graph.storage.adjacency.runs import (
     ANY_TYPE,
     NO_EDGES,
@@ -42,7 +42,9 @@ class Stretches:
     Raises ``CorruptionError`` for a damaged block.
     """
 
-    def __init__(self, groups: Mapping[int, Group], ids: IntArray, types: Selection) -> None:
+    def __init__(
+        self, groups: Mapping[int, AdjacencyGroup], ids: IntArray, types: Selection
+    ) -> None:
         self._types = types
         self._picked = types if types is not None and len(types) > SEARCHED_TYPES_MAX else None
         self._found: list[tuple[Entries, IntArray, Array, Array]] = []  # with rows, starts, stops
@@ -58,7 +60,7 @@ class Stretches:
         self.run_count = len(self._found)
         self.inexact = self._marked if self._picked is None else np.ones_like(self._marked)
 
-    def _search(self, group: Group, rows: IntArray, local: IntArray, keys: Array) -> None:
+    def _search(self, group: AdjacencyGroup, rows: IntArray, local: IntArray, keys: Array) -> None:
         found, types = self._found, None if self._picked else self._types
         before = len(found)
         searched = [group.latest_entries()] if group.latest_count else []

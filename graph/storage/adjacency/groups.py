@@ -34,7 +34,7 @@ from rayft.graph.storage.cells.chunked import CHUNK_IDS, Epoch
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["ALL_NODES", "Group", "node_bits"]
+__all__ = ["ALL_NODES", "AdjacencyGroup", "node_bits"]
 
 Entry = tuple[int, int, int]
 
@@ -67,7 +67,7 @@ class _Joined:
         self.lists = {}
 
 
-class Group:
+class AdjacencyGroup:
     """The entries of 4,096 nodes: ``runs``, and ``latest_count`` newer ones.
 
     Of its ``size`` entries, ``dead`` have a deleted relationship. ``nodes_with_dead`` has a bit for
@@ -103,8 +103,8 @@ class Group:
         self._newest: Entries | None = None  # the latest entries, ordered
         self._joined: _Joined | None = None
 
-    def copy(self, epoch: Epoch | None) -> Group:
-        twin = Group.__new__(Group)
+    def copy(self, epoch: Epoch | None) -> AdjacencyGroup:
+        twin = AdjacencyGroup.__new__(AdjacencyGroup)
         twin.epoch, twin.runs, twin.size = epoch, self.runs, self.size
         twin.dead, twin.nodes_with_dead = self.dead, self.nodes_with_dead
         twin.latest_count = count = self.latest_count

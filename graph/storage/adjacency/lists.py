@@ -17,9 +17,9 @@ from itertools import pairwise
 import numpy as np
 
 from rayft.graph.storage.adjacency.buffer import BufferedGroups
-from rayft.graph.storage.adjacency.flat import FlatLists, GroupsCopy, flat_copy
+from rayft.graph.storage.adjacency.flat import FlatAdjacency, GroupsCopy, flat_copy
 from rayft.graph.storage.adjacency.gather import Stretches
-from rayft.graph.storage.adjacency.groups import Group, node_bits
+from rayft.graph.storage.adjacency.groups import AdjacencyGroup, node_bits
 from rayft.graph.storage.adjacency.runs import (
     ENTRY_BYTES,
     NO_EDGES,
@@ -87,7 +87,7 @@ class Adjacency:
         self.epoch = epoch
         self.packing = NO_PACKS
         # This may also be a lazily loaded mapping from ``stored/parts.py``.
-        self.groups: dict[int, Group] | PartMap[Group] | BufferedGroups = {}
+        self.groups: dict[int, AdjacencyGroup] | PartMap[AdjacencyGroup] | BufferedGroups = {}
         # Each flat copy has a flag: if it is exact, its stale marks do not apply to this adjacency.
         self._copies: dict[Selection, tuple[GroupsCopy, bool]] = {}
         self._debts: dict[Selection, int] = {}  # shared with all forks
@@ -102,11 +102,11 @@ class Adjacency:
 
     # writes, by the root that owns this epoch
 
-    def _own(self, number: int) -> Group:
+    def _own(self, number: int) -> AdjacencyGroup:
         group = self.groups.get(number)
         if group is None:
             assert number >= 0, "a node gets a slot before its relationships"
-            group = self.groups[number] = Group(self.epoch)
+            group = self.groups[number] = AdjacencyGroup(self.epoch)
         elif group.epoch is not self.epoch:
             group = self.groups[number] = group.copy(self.epoch)
         return group
@@ -197,7 +197,9 @@ class Adjacency:
         keys, relationships, neighbours = concatenated(parts)
         entries = (slots & CHUNK_MASK) << TYPE_BITS | keys & TYPE_MASK, relationships, neighbours
         for number, rows, _, _ in pieces(slots) if len(slots) else ():
-            self.groups[number] = Group(self.epoch, (AdjacencyRun.of(taken(entries, rows)),))
+            self.groups[number] = AdjacencyGroup(
+                self.epoch, (AdjacencyRun.of(taken(entries, rows)),)
+            )
 
     # reads of one node, as sequences of Python integers that the caller must not change
 
@@ -330,12 +332,14 @@ class Adjacency:
 
     # reads of many nodes; ``count`` is the number of relationships that have the types
 
-    def flat(self, types: Selection) -> FlatLists | None:
+    def flat(self, types: Selection) -> FlatAdjacency | None:
         """The flat copy of some types; None if there is none, or it is outdated."""
         known = self._copies.get(types)
         return known[0].lists if known is not None and known[1] else None
 
-    def _copied(self, types: Selection, ids: IntArray) -> tuple[FlatLists | None, IntArray | None]:
+    def _copied(
+        self, types: Selection, ids: IntArray
+    ) -> tuple[FlatAdjacency | None, IntArray | None]:
         """A copy that helps to read ``ids``, and the rows that it is out of date for."""
         known = self._copies.get(types)
         if known is None or (lists := known[0].lists) is None:
@@ -455,7 +459,7 @@ class Adjacency:
         groups, size_bytes = self.unbuffered()
         return size_bytes + sum([8_192 * len(one.runs) + 12 * one.size for one in groups.values()])
 
-    def unbuffered(self) -> tuple[dict[int, Group] | PartMap[Group], int]:
+    def unbuffered(self) -> tuple[dict[int, AdjacencyGroup] | PartMap[AdjacencyGroup], int]:
         """Return the groups without their buffered entries, and the buffer's size in bytes."""
         groups = self.groups
         return (

@@ -15,7 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.limits import CATALOG_NAMES_MAX
-from rayft.graph.storage.base.blocks import Block, Extent, Source
+from rayft.graph.storage.base.blocks import Block, BlockSource, Extent
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cells.chunked import CHUNK_IDS
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -266,7 +266,7 @@ class AdjacencyRun:
         """The entries as a chain."""
         return self._unsorted or (np.array(self.arrays().entries, np.int64).T.tobytes(), None)
 
-    def locate(self, source: Source) -> None:
+    def locate(self, source: BlockSource) -> None:
         """Find the blocks that the run is converted from, if it has any and they have moved."""
 
     @property

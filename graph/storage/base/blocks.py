@@ -1,7 +1,7 @@
 """Blocks: immutable byte strings that are named by a hash of their contents.
 
-Whoever keeps blocks gives a ``Sink`` to write to and a ``Source`` to read from. Blocks refer to
-each other by name only, so they can be moved between files and hosts without being understood.
+Whoever keeps blocks gives a ``Sink`` to write to and a ``BlockSource`` to read from. Blocks refer
+to each other by name only, so they can be moved between files and hosts without being understood.
 
 A *directory* is a block that lists other blocks::
 
@@ -25,13 +25,13 @@ from rayft.graph.errors import CorruptionError
 __all__ = [
     "NAME_BYTES",
     "Block",
-    "Directory",
+    "BlockSource",
+    "DirectoryReader",
+    "DirectoryWriter",
     "Extent",
-    "Listing",
     "MendingSink",
     "Shared",
     "Sink",
-    "Source",
     "Steps",
     "Store",
     "block_name",
@@ -80,14 +80,14 @@ class Extent(Protocol):
         """Whether the block has another place by now, so that this one should be given up."""
 
 
-class Source(Protocol):
+class BlockSource(Protocol):
     """Has the blocks of roots."""
 
     def find(self, name: bytes) -> Extent | None:
         """The place of a block, or None if it is missing. Does not read the block."""
 
 
-class Store(Sink, Source, Protocol):
+class Store(Sink, BlockSource, Protocol):
     """A sink from which each block can be read at once."""
 
 
@@ -106,7 +106,7 @@ def put(sink: Sink, data: bytes) -> bytes:
     return name
 
 
-def _found(source: Source, name: bytes) -> Extent:
+def _found(source: BlockSource, name: bytes) -> Extent:
     """The place of a block that must be there. Raises ``CorruptionError``."""
     extent = source.find(name)
     if extent is None:
@@ -128,7 +128,7 @@ class Block:
         self.extent = extent
         self.parsed: Any = None
 
-    def locate(self, source: Source) -> bool:
+    def locate(self, source: BlockSource) -> bool:
         """Find the block's location if it is unknown or has moved. Returns whether it is known."""
         extent = self.extent
         if extent is None or extent.moved:
@@ -174,8 +174,11 @@ class Shared(WeakValueDictionary[Hashable, Any]):
         return known
 
 
-class Listing:
-    """A directory that is being written. ``Directory`` gives its items back in the same order."""
+class DirectoryWriter:
+    """A directory that is being written.
+
+    ``DirectoryReader`` gives its items back in the same order.
+    """
 
     __slots__ = ("_description", "directories", "leaves")
 
@@ -197,12 +200,12 @@ class Listing:
         return put(sink, b"".join([counts, *self.directories, *self.leaves, self._description]))
 
 
-class Directory:
+class DirectoryReader:
     """A directory that is being read. All methods raise ``CorruptionError``."""
 
     __slots__ = ("_block", "_data", "_position", "directories", "leaves", "shared", "source")
 
-    def __init__(self, source: Source, name: bytes, shared: Shared | None = None) -> None:
+    def __init__(self, source: BlockSource, name: bytes, shared: Shared | None = None) -> None:
         self.source = source
         self.shared = Shared() if shared is None else shared
         self._block = Block(name, _found(source, name))
@@ -250,10 +253,10 @@ class Directory:
     def next_block(self) -> Block:
         return self.block(self.next_name())
 
-    def directory(self, name: bytes) -> Directory:
-        return Directory(self.source, name, self.shared)
+    def directory(self, name: bytes) -> DirectoryReader:
+        return DirectoryReader(self.source, name, self.shared)
 
-    def next_directory(self) -> Directory:
+    def next_directory(self) -> DirectoryReader:
         if not self.directories:
             raise self.malformed()
         return self.directory(self.directories.popleft())
@@ -271,7 +274,7 @@ class Directory:
         return self._block.malformed()
 
 
-def blocks_of(top: bytes, source: Source, seen: set[bytes] | None = None) -> Iterator[bytes]:
+def blocks_of(top: bytes, source: BlockSource, seen: set[bytes] | None = None) -> Iterator[bytes]:
     """Yield the name of each block of a stored root once, and a directory's before it is read.
 
     Args:
@@ -288,7 +291,7 @@ def blocks_of(top: bytes, source: Source, seen: set[bytes] | None = None) -> Ite
             continue
         seen.add(name)
         yield name
-        directory = Directory(source, name)
+        directory = DirectoryReader(source, name)
         waiting += directory.directories
         for leaf in directory.leaves:
             if leaf not in seen:

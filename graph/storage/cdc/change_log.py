@@ -38,8 +38,8 @@ __all__ = [
     "MODES",
     "OFF",
     "ChangeLog",
+    "ChangeSegment",
     "LogSettings",
-    "Segment",
     "log_parts",
     "with_part",
 ]
@@ -53,7 +53,7 @@ _TIMELINES_MAX = 32
 _LENGTH = struct.Struct("<I")
 
 
-class Segment:
+class ChangeSegment:
     """A compressed run of transactions from number ``first`` on, of ``size`` bytes unpacked.
 
     Its bytes are ``held`` in the heap, or else they are in ``block``.
@@ -77,7 +77,7 @@ class Segment:
 
     def __eq__(self, other: object) -> bool:
         return (
-            isinstance(other, Segment)
+            isinstance(other, ChangeSegment)
             and (self.first, self.count, self.size) == (other.first, other.count, other.size)
             and self.packed == other.packed
         )
@@ -86,10 +86,10 @@ class Segment:
         return hash((self.first, self.count, self.size))
 
     @staticmethod
-    def of(first: int, transactions: tuple[bytes, ...]) -> Segment:
+    def of(first: int, transactions: tuple[bytes, ...]) -> ChangeSegment:
         raw = b"".join([_LENGTH.pack(len(data)) + data for data in transactions])
         packed = zstandard.ZstdCompressor(level=1).compress(raw)
-        return Segment(first, len(transactions), len(raw), packed)
+        return ChangeSegment(first, len(transactions), len(raw), packed)
 
     def transactions(self) -> list[bytes]:
         """Decompress the segment's transactions. Raises ``CorruptionError``."""
@@ -139,7 +139,7 @@ class ChangeLog:
     following: str = ""
     next: int = 1
     timelines: tuple[tuple[int, int], ...] = ()  # (first number, name), ascending
-    segments: tuple[Segment, ...] = ()
+    segments: tuple[ChangeSegment, ...] = ()
     newest: tuple[bytes, ...] = ()
 
     @property
@@ -158,7 +158,7 @@ class ChangeLog:
         following = self.next + 1
         if len(newest) < _SEGMENT_COUNT and sum(map(len, newest)) < _SEGMENT_BYTES:
             return replace(self, next=following, newest=newest)
-        segments = (*self.segments, Segment.of(following - len(newest), newest))
+        segments = (*self.segments, ChangeSegment.of(following - len(newest), newest))
         size = sum([segment.size for segment in segments])
         dropped = 0
         while size > CHANGE_LOG_BYTES_MAX and dropped < len(segments) - 1:
@@ -251,7 +251,7 @@ def log_parts(log: ChangeLog) -> Iterator[bytes]:
     for segment in log.segments:
         yield _SEGMENT.pack(segment.first, segment.count, segment.size) + segment.packed
     if log.newest:
-        newest = Segment.of(log.next - len(log.newest), log.newest)
+        newest = ChangeSegment.of(log.next - len(log.newest), log.newest)
         yield _SEGMENT.pack(newest.first, 0, newest.count) + newest.packed
 
 
@@ -267,5 +267,5 @@ def with_part(log: ChangeLog, part: bytes) -> ChangeLog:
     first, count, size = _SEGMENT.unpack_from(part)
     packed = part[_SEGMENT.size :]
     if count:
-        return replace(log, segments=(*log.segments, Segment(first, count, size, packed)))
-    return replace(log, newest=tuple(Segment(first, size, 0, packed).transactions()))
+        return replace(log, segments=(*log.segments, ChangeSegment(first, count, size, packed)))
+    return replace(log, newest=tuple(ChangeSegment(first, size, 0, packed).transactions()))

@@ -30,7 +30,7 @@ import numpy.typing as npt
 from rayft.graph.storage.base.layers import SLICE_KEYS, Layers
 from rayft.graph.storage.base.nested_values import nested_bytes
 from rayft.graph.storage.cells.hashes import HashRun, StoredCodes
-from rayft.graph.storage.cells.stored_values import Page, StoredValues
+from rayft.graph.storage.cells.stored_values import StoredValues, ValuePage
 from rayft.graph.values.nested.float_lists import MATRIX_WIDTHS
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -54,7 +54,7 @@ ObjectArray = npt.NDArray[Any]
 class HeapBlocks(NamedTuple):
     """The blocks of a heap: pages of its values from number 1 on, and the hashes of its strings."""
 
-    pages: tuple[Page, ...] = ()
+    pages: tuple[ValuePage, ...] = ()
     runs: tuple[HashRun, ...] = ()
 
     @property
@@ -124,7 +124,7 @@ class Heap:
         with self._lock:
             return self.count
 
-    def parts(self) -> tuple[tuple[Page, ...], int, ObjectArray]:
+    def parts(self) -> tuple[tuple[ValuePage, ...], int, ObjectArray]:
         """The pages, the first number that is in none, and the objects from that number on."""
         with self._lock:
             return self.adopted.pages, self._first, self._objects

@@ -17,7 +17,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.cells.heap import Heap
-from rayft.graph.storage.cells.stored_values import Page
+from rayft.graph.storage.cells.stored_values import ValuePage
 from rayft.graph.values.text_vector import Dictionary, distinct_codes
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -87,7 +87,7 @@ class TextSearch:
         self.dictionary, self._operator, self._text = dictionary, operator, text
         self._outcomes = np.zeros(dictionary.code_count, dtype=np.uint8)
         self._outcomes[0] = _FALSE
-        self._pages: tuple[Page, ...] = ()
+        self._pages: tuple[ValuePage, ...] = ()
         # For each page: the number after its last, and how many of its strings were asked for, or
         # -1 once it has been searched.
         self._ends = self._asked = np.zeros(0, dtype=np.int64)
@@ -126,7 +126,7 @@ class TextSearch:
                 self._asked[number] = -1
                 self._search(page, self._outcomes[page.first : page.first + page.count])
 
-    def _search(self, page: Page, outcomes: Bytes) -> None:
+    def _search(self, page: ValuePage, outcomes: Bytes) -> None:
         offsets, data = page.value_bytes()
         case, undecided = self.dictionary.case, None
         if case is not None:

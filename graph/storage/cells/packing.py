@@ -19,7 +19,7 @@ from itertools import pairwise
 import numpy as np
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import Block, Extent, Source
+from rayft.graph.storage.base.blocks import Block, BlockSource, Extent
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.numbering import Numbering
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_MASK
@@ -96,7 +96,7 @@ class Pack:
             return self.block.name == other.block.name
         return self is other or np.array_equal(self.ids, other.ids)
 
-    def adopt(self, source: Source) -> None:
+    def adopt(self, source: BlockSource) -> None:
         """Read the ids from their block from now on, if ``source`` has that block."""
         block = self.block
         if block is not None and block.locate(source) and self._extent is not block.extent:

@@ -24,8 +24,8 @@ from rayft.graph.storage.cells.sparse_chunks import (
     NO_ROWS,
     Cell,
     CellArrays,
-    Rows,
     SparseChunk,
+    SparseRows,
 )
 from rayft.graph.storage.cells.tagged_cells import NULL, OBJECT, STRING, TAGS, TagArray, TaggedCells
 from rayft.graph.values.vector import IntArray
@@ -239,7 +239,7 @@ class SparseCells(TaggedCells):
 
     def _set_chunk(self, number: int, arrays: CellArrays) -> None:
         if arrays.size:
-            self.chunks[number] = SparseChunk(self.epoch, Rows(arrays))
+            self.chunks[number] = SparseChunk(self.epoch, SparseRows(arrays))
         else:
             del self.chunks[number]
 

@@ -1,11 +1,11 @@
 """The cells of all rare names in one chunk of 4,096 ids, ordered by entity.
 
 A *name* is the catalog number of a key or a label. A cell's *place* is its entity's offset in the
-chunk and then its name, in one number. ``Rows`` has the places in ascending order, so the cells of
-one entity lie together and are found by bisection. A cell takes 13 bytes.
+chunk and then its name, in one number. ``SparseRows`` has the places in ascending order, so the
+cells of one entity lie together and are found by bisection. A cell takes 13 bytes.
 
-``Rows`` never change. A ``SparseChunk`` keeps recent writes beside them in dictionaries, and folds
-those into new rows when they have become many.
+``SparseRows`` never change. A ``SparseChunk`` keeps recent writes beside them in dictionaries, and
+folds those into new rows when they have become many.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.limits import CATALOG_NAMES_MAX
-from rayft.graph.storage.base.blocks import Block, Extent, Source
+from rayft.graph.storage.base.blocks import Block, BlockSource, Extent
 from rayft.graph.storage.base.distinct import spans
 from rayft.graph.storage.cells.chunked import CHUNK_IDS, Epoch
 from rayft.graph.storage.cells.tagged_cells import NULL, TAGS, TagArray
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["CELL_BYTES", "NO_CELL", "NO_ROWS", "Cell", "CellArrays", "Rows", "SparseChunk"]
+__all__ = ["CELL_BYTES", "NO_CELL", "NO_ROWS", "Cell", "CellArrays", "SparseChunk", "SparseRows"]
 
 CELL_BYTES = 13
 
@@ -128,7 +128,7 @@ def _arrays_of(cells: list[tuple[int, int, int]]) -> CellArrays:
     return found.take(found.places.argsort())
 
 
-class Rows:
+class SparseRows:
     """``size`` cells that never change, in the heap or in ``block``.
 
     ``extent`` is where they lie if they are not in the heap.
@@ -143,9 +143,9 @@ class Rows:
         self.extent: Extent | None = None
 
     @staticmethod
-    def in_block(block: Block, size: int) -> Rows:
+    def in_block(block: Block, size: int) -> SparseRows:
         """Rows whose block has not been read."""
-        rows = Rows(NO_ROWS.load()[0])
+        rows = SparseRows(NO_ROWS.load()[0])
         rows.block, rows.extent, rows.size, rows._loaded = block, block.extent, size, None
         return rows
 
@@ -160,14 +160,14 @@ class Rows:
             loaded = self._loaded = arrays, [each.data for each in arrays]
         return loaded
 
-    def adopt(self, source: Source) -> None:
+    def adopt(self, source: BlockSource) -> None:
         """Read the cells from their block from now on, if ``source`` has that."""
         block = self.block
         if block is not None and block.locate(source) and self.extent is not block.extent:
             self.extent, self._loaded = block.extent, None
 
 
-NO_ROWS = Rows(_arrays_of([]))
+NO_ROWS = SparseRows(_arrays_of([]))
 
 
 class SparseChunk:
@@ -191,7 +191,7 @@ class SparseChunk:
         "stored",
     )
 
-    def __init__(self, epoch: Epoch | None, rows: Rows) -> None:
+    def __init__(self, epoch: Epoch | None, rows: SparseRows) -> None:
         self.epoch, self.rows, self.size = epoch, rows, rows.size
         # Edits by offset and name. Copies share the inner dictionaries, so writes replace them.
         self._edits: dict[int, dict[int, Cell]] = {}
@@ -202,7 +202,7 @@ class SparseChunk:
         self.stored: tuple[bytes, Hashable] | None = None
 
     @staticmethod
-    def with_edits(rows: Rows, edits: CellArrays, size: int) -> SparseChunk:
+    def with_edits(rows: SparseRows, edits: CellArrays, size: int) -> SparseChunk:
         """The chunk of which ``edits()`` has returned these. The rows are not read."""
         chunk = SparseChunk(None, rows)
         for place, tag, cell in zip(*[field.tolist() for field in edits], strict=True):

@@ -42,8 +42,8 @@ __all__ = [
     "DECODED",
     "PAGE_VALUES_MAX",
     "CacheShare",
-    "Page",
     "StoredValues",
+    "ValuePage",
     "encode_page",
     "page_of_records",
 ]
@@ -112,7 +112,7 @@ def _encoded(value: Any) -> tuple[int, bytes]:
         return _ENCODED, encode_value(None)
 
 
-class Page:
+class ValuePage:
     """The ``count`` values from number ``first`` on, in a block of ``size`` bytes."""
 
     __slots__ = (
@@ -377,11 +377,11 @@ class StoredValues(dict[int, Any]):
     __slots__ = ("__weakref__", "_decoded", "_keeps", "_parts", "_room", "_taken", "cached_bytes")
     __hash__, __eq__ = object.__hash__, object.__eq__  # type: ignore[assignment]
 
-    def __init__(self, pages: Sequence[Page], newest: ObjectArray) -> None:
+    def __init__(self, pages: Sequence[ValuePage], newest: ObjectArray) -> None:
         self.set_pages(pages, newest)
         self.forget()
 
-    def set_pages(self, pages: Sequence[Page], newest: ObjectArray) -> None:
+    def set_pages(self, pages: Sequence[ValuePage], newest: ObjectArray) -> None:
         """Set the pages of the older values, and the objects of all later values."""
         firsts = [page.first for page in pages]
         self._parts = pages, firsts, pages[-1].first + pages[-1].count, newest

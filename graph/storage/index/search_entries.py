@@ -40,7 +40,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 __all__ = [
     "Contents",
     "Filling",
-    "Part",
+    "LiveSegment",
     "Parts",
     "SearchEntries",
     "SearchIndex",
@@ -70,7 +70,7 @@ _DOCUMENT_BYTES: Final = 24
 _NO_IDS: Final[IntArray] = np.empty(0, np.int64)
 
 
-class Part(NamedTuple):
+class LiveSegment(NamedTuple):
     """A segment with ``size`` live documents. ``live`` is None if all are.
 
     ``sums`` has two numbers for each property: the live documents with a term, and all their terms.
@@ -82,8 +82,8 @@ class Part(NamedTuple):
     sums: tuple[int, ...]
 
     @staticmethod
-    def of(segment: Segment) -> Part:
-        return Part(segment, None, segment.size, tuple(_sums(segment.documents()[1])))
+    def of(segment: Segment) -> LiveSegment:
+        return LiveSegment(segment, None, segment.size, tuple(_sums(segment.documents()[1])))
 
     @property
     def size_bytes(self) -> int:
@@ -112,7 +112,7 @@ class Part(NamedTuple):
         kept: IntArray = places[found if self.live is None else found & self.live[places]]
         return kept
 
-    def without(self, ids: IntArray) -> Part:
+    def without(self, ids: IntArray) -> LiveSegment:
         """The part in which the documents of some ascending ids are dead."""
         segment, places = self.segment, self.places(ids)
         if not len(places):
@@ -120,10 +120,10 @@ class Part(NamedTuple):
         live = np.ones(segment.size, np.bool_) if self.live is None else self.live.copy()
         live[places] = False
         sums = map(int.__sub__, self.sums, _sums(segment.documents()[1][:, places]))
-        return Part(segment, live, self.size - len(places), tuple(sums))
+        return LiveSegment(segment, live, self.size - len(places), tuple(sums))
 
 
-Parts = tuple[Part, ...]
+Parts = tuple[LiveSegment, ...]
 
 
 def _sums(lengths: Any) -> list[int]:
@@ -153,12 +153,12 @@ class SearchIndex(Index):
         return len(keys) - keys.count(None)
 
     def balanced(
-        self, root: Contents, parts: Iterable[Part], before_long_step: Callable[[], None]
+        self, root: Contents, parts: Iterable[LiveSegment], before_long_step: Callable[[], None]
     ) -> Parts:
         """Return the parts of ``root`` after a bounded amount of the merging that is due."""
         return _balanced(parts, before_long_step)
 
-    def rewritten(self, root: Contents, parts: Sequence[Part]) -> Parts:
+    def rewritten(self, root: Contents, parts: Sequence[LiveSegment]) -> Parts:
         """Replace parts of ``root`` by ones without dead documents."""
         return (_merged_part(parts),)
 
@@ -235,7 +235,7 @@ class Filling:
         if (ids := distinct(given)) is not given:
             ids, rows = np.unique(given, return_index=True)
             keys = [*map(keys.__getitem__, rows.tolist())]
-        self.parts = (*self.parts, Part.of(index.segment(ids, keys)))
+        self.parts = (*self.parts, LiveSegment.of(index.segment(ids, keys)))
         if len(self.parts) > 1:
             with suppress(DamagedSegmentError):  # a refresh replaces the segment
                 self.parts = _balanced(self.parts)
@@ -345,12 +345,14 @@ def _refreshed(
     return Tree(parts, filling, changed)
 
 
-def _balanced(parts: Iterable[Part], before_long_step: Callable[[], None] = lambda: None) -> Parts:
+def _balanced(
+    parts: Iterable[LiveSegment], before_long_step: Callable[[], None] = lambda: None
+) -> Parts:
     """Merge adjacent segments of similar size, and rewrite the segments that are mostly dead.
 
     Scattered deletions make all segments due at once, so the older ones may be left to later calls.
     """
-    found, spent = list[Part](), 0
+    found, spent = list[LiveSegment](), 0
     for group in reversed(_groups(part for part in parts if part.size)):
         is_due = len(group) > 1 or 2 * group[0].size < group[0].segment.size
         if not found and 1 < len(group) <= _UNMERGED_MAX:
@@ -365,8 +367,8 @@ def _balanced(parts: Iterable[Part], before_long_step: Callable[[], None] = lamb
     return tuple(reversed(found))
 
 
-def _groups(parts: Iterable[Part]) -> list[list[Part]]:
-    stack: list[tuple[int, list[Part]]] = []
+def _groups(parts: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
+    stack: list[tuple[int, list[LiveSegment]]] = []
     for part in parts:
         size, group = max(part.size_bytes, part.segment.size_bytes // 2), [part]
         while stack and stack[-1][0] <= min(
@@ -378,6 +380,6 @@ def _groups(parts: Iterable[Part]) -> list[list[Part]]:
     return [group for _, group in stack]
 
 
-def _merged_part(parts: Sequence[Part]) -> Part:
+def _merged_part(parts: Sequence[LiveSegment]) -> LiveSegment:
     """One part with the live documents of some, and no others. Raises ``DamagedSegmentError``."""
-    return Part.of(merged([(part.segment, part.live) for part in parts]))
+    return LiveSegment.of(merged([(part.segment, part.live) for part in parts]))

@@ -37,9 +37,9 @@ __all__ = [
     "FREQUENCY_MAX",
     "SEPARATOR",
     "DamagedSegmentError",
-    "Dictionary",
-    "Page",
     "Segment",
+    "SegmentPage",
+    "TermDictionary",
     "TermPage",
     "built",
     "built_of_keys",
@@ -66,17 +66,17 @@ class DamagedSegmentError(CorruptionError):
     """A segment cannot be read. The next request for the root's segments rebuilds it."""
 
 
-class Page:
+class SegmentPage:
     """Bytes that are ``held`` in the heap until their block has a place."""
 
     __slots__ = ("block", "held")
 
     def __init__(self, data: bytes | None, block: Block | None = None) -> None:
-        self.held = None if data is None else _Held(data)
+        self.held = None if data is None else _UnwrittenBlock(data)
         self.block = block
 
 
-class _Held:
+class _UnwrittenBlock:
     """Stands for the block of a page that has none yet."""
 
     __slots__ = ("data", "parsed")
@@ -144,12 +144,12 @@ class TermPage:
         return self.postings[rows].astype(np.int64) >> FREQUENCY_BITS
 
 
-class Dictionary(NamedTuple):
+class TermDictionary(NamedTuple):
     """The terms of one property. No term of a page is less than its fence; the first is empty."""
 
     term_count: int
     fences: list[bytes]
-    pages: list[Page]
+    pages: list[SegmentPage]
 
 
 @dataclass(eq=False, slots=True, weakref_slot=True)
@@ -163,11 +163,11 @@ class Segment:
     first: int
     last: int
     size_bytes: int
-    head: Page
-    dictionaries: list[Dictionary]
+    head: SegmentPage
+    dictionaries: list[TermDictionary]
     is_damaged: bool = False
 
-    def pages(self) -> list[Page]:
+    def pages(self) -> list[SegmentPage]:
         return [self.head, *[page for each in self.dictionaries for page in each.pages]]
 
     def damaged(self, cause: Exception) -> DamagedSegmentError:
@@ -175,7 +175,7 @@ class Segment:
         self.is_damaged = True
         return DamagedSegmentError(f"a segment of an index cannot be read: {cause}")
 
-    def _view(self, page: Page, parse: Callable[[memoryview], T]) -> T:
+    def _view(self, page: SegmentPage, parse: Callable[[memoryview], T]) -> T:
         source = page.held or page.block
         assert source is not None, "a page has its bytes or their block"
         view: T | None = source.parsed
@@ -260,7 +260,7 @@ def merged(sources: Sequence[tuple[Segment, BoolArray | None]]) -> Segment:
     return _segment(ids[kept], lengths[:, kept], dictionaries)
 
 
-def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) -> Dictionary:
+def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) -> TermDictionary:
     """``places`` has the new place of each document of all segments, or -1."""
     known = defaultdict[bytes, int](count().__next__)
     pieces, first = [], 0
@@ -299,7 +299,7 @@ def _bounds(values: npt.NDArray[Any]) -> IntArray:
     return changes.nonzero()[0]
 
 
-def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> Dictionary:
+def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> TermDictionary:
     """Cut sorted terms into pages. ``starts`` has where their postings begin, and the end."""
     numbers = np.arange(len(starts))
     begins = np.fromiter(chain((0,), map(len, terms)), np.int64, len(starts)).cumsum() + numbers
@@ -314,9 +314,9 @@ def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> Dic
         bounds = begins[rows] - begins[start], starts[rows] - starts[start]
         arrays = [len(own)], *bounds, table, postings[starts[start] : starts[stop]]
         head = np.concatenate(arrays).astype(np.uint32).tobytes()
-        pages.append(Page(SEPARATOR.join([head, *own, b""])))
+        pages.append(SegmentPage(SEPARATOR.join([head, *own, b""])))
         fences.append(_fence(terms[start - 1], terms[start]) if start else b"")
-    return Dictionary(len(terms), fences, pages)
+    return TermDictionary(len(terms), fences, pages)
 
 
 def _fence(before: bytes, term: bytes) -> bytes:
@@ -324,9 +324,9 @@ def _fence(before: bytes, term: bytes) -> bytes:
     return term[: bisect_right(range(len(term)), before, key=lambda length: term[:length])]
 
 
-def _segment(ids: IntArray, lengths: Lengths, dictionaries: list[Dictionary]) -> Segment:
+def _segment(ids: IntArray, lengths: Lengths, dictionaries: list[TermDictionary]) -> Segment:
     assert 0 < len(ids) < 1 << (_TERM_SHIFT - FREQUENCY_BITS), "a posting has room for the place"
-    head = Page(ids.astype(np.int64).tobytes() + lengths.tobytes())
+    head = SegmentPage(ids.astype(np.int64).tobytes() + lengths.tobytes())
     pages = chain([head], *[each.pages for each in dictionaries])
     size_bytes = sum([len(page.held.data) for page in pages if page.held])
     return Segment(len(ids), ids.item(0), ids.item(-1), size_bytes, head, dictionaries)

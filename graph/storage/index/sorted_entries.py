@@ -238,7 +238,7 @@ class SortedEntries:
             last = page[-1][0].rstrip(b"\0")
             low, high = (low, last) if descending else (last + END, high)
         parts = [*self.parts, *[(run, None) for run in _runs_of(self._recent_between(low, high))]]
-        cursors = [_Cursor(run, live, low, high, descending) for run, live in parts]
+        cursors = [_RangeCursor(run, live, low, high, descending) for run, live in parts]
         while cursors := [cursor for cursor in cursors if cursor.skip_dead()]:
             bounds = [bound for cursor in cursors if (bound := cursor.bound(size)) is not None]
             nearest = (max if descending else min)(bounds, default=None)
@@ -280,7 +280,7 @@ class SortedEntries:
 NO_ENTRIES = SortedEntries((), [], 0, 0)
 
 
-class _Cursor:
+class _RangeCursor:
     """The unread part of a range in one run, during a merge of runs."""
 
     __slots__ = ("descending", "live", "run", "start", "stop")

@@ -24,7 +24,7 @@ from rayft.graph.storage.index.bit_codes import (
     codes_of,
     rotated_directions,
 )
-from rayft.graph.storage.index.segments import Page, Segment
+from rayft.graph.storage.index.segments import Segment, SegmentPage
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["CodedVectors", "SegmentBuilder", "VectorSegment", "segment_rows_max"]
@@ -55,9 +55,9 @@ class VectorSegment(Segment):
 
     dimensions: int
     is_coded: bool
-    body: Page
+    body: SegmentPage
 
-    def pages(self) -> list[Page]:
+    def pages(self) -> list[SegmentPage]:
         return [self.head, self.body]
 
     def plain(self) -> Floats:
@@ -126,10 +126,10 @@ class SegmentBuilder:
             first=ids.item(0),
             last=ids.item(-1),
             size_bytes=len(head) + len(body),
-            head=Page(head),
+            head=SegmentPage(head),
             dictionaries=[],
             dimensions=self._dimensions,
             is_coded=self._centre is not None,
-            body=Page(body),
+            body=SegmentPage(body),
         )
         self._segments.append(segment)

@@ -27,7 +27,7 @@ from rayft.graph.storage.index.bit_codes import Floats
 from rayft.graph.storage.index.search_entries import (
     Contents,
     Filling,
-    Part,
+    LiveSegment,
     Parts,
     SearchIndex,
     StoredReads,
@@ -65,7 +65,7 @@ _MARGIN_PER_DOUBLING: Final = 0.25
 _UNQUANTIZED_MARGIN: Final = 1.0
 
 
-def segment_of(part: Part) -> VectorSegment:
+def segment_of(part: LiveSegment) -> VectorSegment:
     """The segment of a part of a vector index."""
     assert isinstance(part.segment, VectorSegment)
     return part.segment
@@ -130,7 +130,7 @@ class VectorIndex(SearchIndex):
                 filling.parts = self.balanced(root, filling.parts, lambda: None)
         return sum([part.size for part in parts])
 
-    def rewritten(self, root: Contents, parts: Sequence[Part]) -> Parts:
+    def rewritten(self, root: Contents, parts: Sequence[LiveSegment]) -> Parts:
         return self._new_parts(root, joined_ids(part.ids() for part in parts))
 
     def _uses_codes(self, root: Contents, dimensions: int) -> bool:
@@ -148,7 +148,9 @@ class VectorIndex(SearchIndex):
                 if (length := vectors.shape[1]) not in builders:
                     builders[length] = SegmentBuilder(length, centres.get(length))
                 builders[length].add(owners, vectors)
-        return tuple([Part.of(each) for builder in builders.values() for each in builder.finish()])
+        return tuple(
+            [LiveSegment.of(each) for builder in builders.values() for each in builder.finish()]
+        )
 
     def _centres(self, root: Contents, ids: IntArray) -> dict[int, Floats]:
         """A centre for each length that is to be coded: the median of a sample of the vectors."""
@@ -165,13 +167,13 @@ class VectorIndex(SearchIndex):
         return centres
 
     def balanced(
-        self, root: Contents, parts: Iterable[Part], before_long_step: Callable[[], None]
+        self, root: Contents, parts: Iterable[LiveSegment], before_long_step: Callable[[], None]
     ) -> Parts:
-        by_length = defaultdict[int, list[Part]](list)
+        by_length = defaultdict[int, list[LiveSegment]](list)
         for part in sorted(parts, key=lambda part: part.size):
             if part.size:
                 by_length[segment_of(part).dimensions].append(part)
-        found: list[Part] = []
+        found: list[LiveSegment] = []
         for length, ascending in by_length.items():
             due = _due_parts(ascending, uses_codes=self._uses_codes(root, length))
             if sum([part.size for part in due]) > BATCH_ROWS:
@@ -182,7 +184,7 @@ class VectorIndex(SearchIndex):
         return tuple(found)
 
 
-def _due_parts(ascending: list[Part], *, uses_codes: bool) -> list[Part]:
+def _due_parts(ascending: list[LiveSegment], *, uses_codes: bool) -> list[LiveSegment]:
     """Choose parts to rewrite as one segment, among those of one length, which ascend by size.
 
     Parts that are mostly dead or that lack their codes come first, and then the smallest ones.
@@ -197,7 +199,7 @@ def _due_parts(ascending: list[Part], *, uses_codes: bool) -> list[Part]:
     if stale:
         fitting = sum(total <= rows_max for total in accumulate(part.size for part in stale))
         return stale[: max(fitting, 1)]
-    due: list[Part] = []
+    due: list[LiveSegment] = []
     start = total = 0
     for stop, part in enumerate(ascending, 1):
         total += part.size

@@ -29,7 +29,13 @@ import Stemmer
 
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.analyzers import DEFAULT_ANALYZER, find_analyzer
-from rayft.graph.storage.index.search_entries import Filling, Part, Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.search_entries import (
+    Filling,
+    LiveSegment,
+    Parts,
+    SearchIndex,
+    joined_ids,
+)
 from rayft.graph.storage.index.segments import (
     FREQUENCY_BITS,
     FREQUENCY_MAX,
@@ -86,11 +92,11 @@ class Field:
 
     def __init__(self, parts: Parts, place: int) -> None:
         self._parts, self._place = parts, place
-        self._located: dict[str, list[tuple[Part, npt.NDArray[np.uint32]]]] = {}
+        self._located: dict[str, list[tuple[LiveSegment, npt.NDArray[np.uint32]]]] = {}
         self.documents = sum([part.sums[2 * place] for part in parts])  # that have the property
         self.total = sum([part.sums[2 * place + 1] for part in parts])  # terms of all documents
 
-    def _locate(self, term: str) -> list[tuple[Part, npt.NDArray[np.uint32]]]:
+    def _locate(self, term: str) -> list[tuple[LiveSegment, npt.NDArray[np.uint32]]]:
         """The postings of a term in each part that has any, with those of dead documents."""
         if term not in self._located:
             sought = encoded(term)

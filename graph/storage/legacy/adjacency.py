@@ -21,7 +21,7 @@ from typing import NamedTuple
 import numpy as np
 
 from rayft.graph.storage.adjacency import Topology
-from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.adjacency.groups import AdjacencyGroup
 from rayft.graph.storage.adjacency.runs import (
     TYPE_BITS,
     TYPE_MASK,
@@ -35,11 +35,11 @@ from rayft.graph.storage.adjacency.runs import (
 )
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
-    Listing,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Shared,
     Sink,
-    Source,
     Steps,
     put,
 )
@@ -63,14 +63,14 @@ _PATCH_ENTRIES_MAX = 16
 Sides = dict[int, dict[int, StoredPart]]
 
 
-class _Stored(NamedTuple):
+class _LegacyGroup(NamedTuple):
     """A group's part for each type, and whether its runs read from those."""
 
     parts: dict[int, StoredPart]
     is_opened: bool
 
 
-class _Piece(NamedTuple):
+class _LegacyPiece(NamedTuple):
     """``size`` entries of one type, in a block or in a patch."""
 
     type: int
@@ -103,7 +103,7 @@ class _ConvertedRun(AdjacencyRun):
 
     __slots__ = ("_pieces",)
 
-    def __init__(self, pieces: tuple[_Piece, ...]) -> None:
+    def __init__(self, pieces: tuple[_LegacyPiece, ...]) -> None:
         super().__init__(sum([piece.size for piece in pieces]))
         self._pieces = pieces
 
@@ -115,7 +115,7 @@ class _ConvertedRun(AdjacencyRun):
     def drop(self) -> None:
         self._arrays = self.views = None
 
-    def locate(self, source: Source) -> None:
+    def locate(self, source: BlockSource) -> None:
         for piece in self._pieces:
             if isinstance(piece.data, Block):
                 piece.data.locate(source)
@@ -125,33 +125,39 @@ class _ConvertedRun(AdjacencyRun):
         return 0
 
 
-def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> Group:
+def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> AdjacencyGroup:
     """A group of three runs, so that forks which differ in their newest entries share the rest."""
-    runs: list[_Piece] = []
-    tails: list[_Piece] = []
-    patches: list[_Piece] = []
+    runs: list[_LegacyPiece] = []
+    tails: list[_LegacyPiece] = []
+    patches: list[_LegacyPiece] = []
     dead = nodes_with_dead = 0
     for number, (blocks, patch) in parts.items():
         for block, size in blocks:
             is_tail = size >= _TAIL_BIT
-            (tails if is_tail else runs).append(_Piece(number, size % _TAIL_BIT, is_tail, block))
+            (tails if is_tail else runs).append(
+                _LegacyPiece(number, size % _TAIL_BIT, is_tail, block)
+            )
         if patch:
             its_dead, size = _PATCH_HEAD.unpack_from(patch)
             end = _PATCH_HEAD.size + 24 * size
-            patches.append(_Piece(number, size, True, patch[_PATCH_HEAD.size : end]))
+            patches.append(_LegacyPiece(number, size, True, patch[_PATCH_HEAD.size : end]))
             if its_dead or len(patch) > end:
                 dead += its_dead
                 nodes_with_dead |= nodes_of(patch[end:], its_dead)
     kinds = [tuple([piece for piece in kind if piece.size]) for kind in (runs, tails, patches)]
     converted = [shared.part(kind, partial(_ConvertedRun, kind)) for kind in kinds if kind]
-    group = Group(None, tuple(converted))
+    group = AdjacencyGroup(None, tuple(converted))
     if dead > group.size:
         raise malformed_patch()
-    group.dead, group.nodes_with_dead, group.legacy = dead, nodes_with_dead, _Stored(parts, True)
+    group.dead, group.nodes_with_dead, group.legacy = (
+        dead,
+        nodes_with_dead,
+        _LegacyGroup(parts, True),
+    )
     return group
 
 
-def open_sides(topology: Topology, type_count: int, side_count: int, top: Directory) -> None:
+def open_sides(topology: Topology, type_count: int, side_count: int, top: DirectoryReader) -> None:
     """Give an empty topology the ``side_count`` adjacencies that ``top`` lists next."""
     found: dict[tuple[int, int], dict[int, StoredPart]] = defaultdict(dict)
     for _ in range(side_count):
@@ -165,20 +171,20 @@ def open_sides(topology: Topology, type_count: int, side_count: int, top: Direct
         topology.sides()[direction].groups[number] = _opened_group(parts, top.shared)
 
 
-def adopt_sides(topology: Topology, source: Source) -> None:
+def adopt_sides(topology: Topology, source: BlockSource) -> None:
     """Exchange the groups that have been written in version 2 for ones that read their blocks."""
     for side in topology.sides():
         if not isinstance(side.groups, dict | PartMap):  # unopened, or still buffered
             continue
         for number, group in list(side.groups.items()):
-            stored: _Stored | None = group.legacy
+            stored: _LegacyGroup | None = group.legacy
             if stored is None or stored.is_opened:
                 continue
             if all(block.locate(source) for block in _blocks_of(stored)):
                 side.groups[number] = _opened_group(stored.parts, Shared())
 
 
-def _blocks_of(stored: _Stored) -> list[Block]:
+def _blocks_of(stored: _LegacyGroup) -> list[Block]:
     return [block for blocks, _ in stored.parts.values() for block, _ in blocks]
 
 
@@ -189,17 +195,17 @@ def write_sides(
     sides: Sides = defaultdict(dict)
     for direction, side in enumerate(topology.sides()):
         for number, group in side.groups.copy().items():
-            stored: _Stored | None = group.legacy
+            stored: _LegacyGroup | None = group.legacy
             if stored is None or not all(block.keep(sink) for block in _blocks_of(stored)):
                 parts = yield from _write_group(group.entries(None, table), sink)
-                stored = group.legacy = _Stored(parts, False)
+                stored = group.legacy = _LegacyGroup(parts, False)
             for type_number, part in stored.parts.items():
                 sides[direction * type_count + type_number][number] = part
             yield
     return sides
 
 
-def list_sides(sides: Sides, sink: Sink, top: Listing) -> Steps[None]:
+def list_sides(sides: Sides, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     """Add the output of ``write_sides`` to the listing ``top``."""
     for place in sorted(sides):
         top.numbers(place)

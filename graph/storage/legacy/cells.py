@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from rayft.graph.storage.base.blocks import Directory, Listing, Sink, Steps
+from rayft.graph.storage.base.blocks import DirectoryReader, DirectoryWriter, Sink, Steps
 from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.reading.state import RootState
@@ -31,7 +31,7 @@ def _first_places(root: RootState) -> Sequence[tuple[int, CellTable[Any]]]:
     ]
 
 
-def write_arrays(root: RootState, side_count: int, sink: Sink, top: Listing) -> Steps[None]:
+def write_arrays(root: RootState, side_count: int, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     """Write the arrays of a root. The number of its adjacencies is stored with their counts."""
     makers: dict[int, Callable[[], Chunked]] = {}
     if root.alive.chunks:
@@ -47,7 +47,7 @@ def write_arrays(root: RootState, side_count: int, sink: Sink, top: Listing) -> 
         yield from write_array(makers[place](), sink, top)
 
 
-def open_arrays(root: RootState, top: Directory) -> int:
+def open_arrays(root: RootState, top: DirectoryReader) -> int:
     """Open what ``write_arrays`` has written, and return the number of adjacencies."""
     label_counts = top.numbers(len(root.label_names))
     array_count, side_count = top.numbers(2)

@@ -1,18 +1,18 @@
 """The graph catalog, as a root stores it."""
 
 from rayft.graph.storage.projections.catalog import (
-    Action,
-    Catalog,
+    CatalogAction,
     CatalogChange,
+    ProjectionCatalog,
     StoredProjection,
     catalog_parts,
     with_catalog_part,
 )
 
 __all__ = [
-    "Action",
-    "Catalog",
+    "CatalogAction",
     "CatalogChange",
+    "ProjectionCatalog",
     "StoredProjection",
     "catalog_parts",
     "with_catalog_part",

@@ -17,9 +17,9 @@ from functools import cached_property
 from rayft.graph.errors import ConflictError, CorruptionError, ErrorText, LimitError
 
 __all__ = [
-    "Action",
-    "Catalog",
+    "CatalogAction",
     "CatalogChange",
+    "ProjectionCatalog",
     "StoredProjection",
     "catalog_parts",
     "with_catalog_part",
@@ -33,7 +33,7 @@ _HEAD = struct.Struct("<BqqII")
 _LENGTH = struct.Struct("<I")
 
 
-class Action(IntEnum):
+class CatalogAction(IntEnum):
     """The kind of change to a projection."""
 
     CREATE = 1
@@ -45,7 +45,7 @@ class Action(IntEnum):
 class CatalogChange:
     """A change of one projection. ``identity`` distinguishes projections that reuse a name."""
 
-    action: Action
+    action: CatalogAction
     owner: str
     name: str
     identity: int
@@ -82,7 +82,7 @@ class CatalogChange:
             parts = dict(zip(texts[2 + removed :], fields[count - added :], strict=True))
             names = tuple(texts[2 : 2 + removed])
             return CatalogChange(
-                Action(action), texts[0], texts[1], identity, time_ms, parts, names
+                CatalogAction(action), texts[0], texts[1], identity, time_ms, parts, names
             )
         except (struct.error, ValueError) as error:
             raise CorruptionError(f"a change of the graph catalog is damaged: {error}") from error
@@ -112,7 +112,7 @@ class StoredProjection:
 
 
 @dataclass(frozen=True, slots=True)
-class Catalog:
+class ProjectionCatalog:
     """The projections of one database, by owner and name, in the order of their creation."""
 
     entries: Mapping[tuple[str, str], StoredProjection] = field(default_factory=dict)
@@ -121,7 +121,7 @@ class Catalog:
     def size_bytes(self) -> int:
         return sum([projection.size_bytes for projection in self.entries.values()])
 
-    def changed(self, changes: Iterable[CatalogChange]) -> Catalog:
+    def changed(self, changes: Iterable[CatalogChange]) -> ProjectionCatalog:
         """Return the catalog after some changes.
 
         Raises ``ConflictError`` if one was made for another state of its projection, or
@@ -142,12 +142,12 @@ class Catalog:
                     "Drop some with gds.graph.drop.",
                 )
             )
-        return Catalog(entries)
+        return ProjectionCatalog(entries)
 
 
 def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredProjection | None:
     parts = {} if before is None else before.parts
-    expected = None if change.action is Action.CREATE else change.identity
+    expected = None if change.action is CatalogAction.CREATE else change.identity
     if (
         (None if before is None else before.identity) != expected
         or not parts.keys() >= set(change.removed)
@@ -160,7 +160,7 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
                 outcome="Nothing of it was done; run it again.",
             )
         )
-    if change.action is Action.DROP:
+    if change.action is CatalogAction.DROP:
         return None
     parts = {name: data for name, data in parts.items() if name not in change.removed}
     parts.update(change.added)
@@ -171,16 +171,16 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
     return StoredProjection(change.owner, change.name, change.identity, change.time_ms, parts)
 
 
-def catalog_parts(catalog: Catalog) -> Iterator[bytes]:
+def catalog_parts(catalog: ProjectionCatalog) -> Iterator[bytes]:
     """Yield a catalog as pieces of bytes, from which ``with_catalog_part`` builds it again."""
     for each in catalog.entries.values():
         which = each.owner, each.name, each.identity, each.modified_ms
-        yield CatalogChange(Action.CREATE, *which).encode()
+        yield CatalogChange(CatalogAction.CREATE, *which).encode()
         for name, data in each.parts.items():
-            yield CatalogChange(Action.ALTER, *which, {name: data}).encode()
+            yield CatalogChange(CatalogAction.ALTER, *which, {name: data}).encode()
 
 
-def with_catalog_part(catalog: Catalog, data: bytes) -> Catalog:
+def with_catalog_part(catalog: ProjectionCatalog, data: bytes) -> ProjectionCatalog:
     """Return a catalog with the next piece of ``catalog_parts``. Raises ``CorruptionError``."""
     try:
         return catalog.changed([CatalogChange.decode(data)])

@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.adjacency import AdjacencyMatrix, Edges, FlatLists, Selection
+from rayft.graph.storage.adjacency import AdjacencyMatrix, Edges, FlatAdjacency, Selection
 from rayft.graph.storage.cells.tables import by_name
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.values import Node, Relationship
@@ -339,7 +339,7 @@ class Reads(RootState):
 
     def flat_adjacency(
         self, direction: str, types: tuple[str, ...] | None = None
-    ) -> list[FlatLists] | None:
+    ) -> list[FlatAdjacency] | None:
         """The flat adjacency lists that ``expand`` reads (see ``Adjacency.flat``).
 
         ``None`` if a part of it is not laid out flat at present. With ``both``, a relationship of a

@@ -13,7 +13,7 @@ from typing import Any, Protocol, Self
 from neo4j.spatial import Point
 
 from rayft.graph.privileges import Restrictions
-from rayft.graph.storage.adjacency import AdjacencyMatrix, Edges, FlatLists
+from rayft.graph.storage.adjacency import AdjacencyMatrix, Edges, FlatAdjacency
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog
@@ -22,7 +22,7 @@ from rayft.graph.storage.index.point_keys import Box
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.index.search_entries import Parts
 from rayft.graph.storage.index.words import FulltextReader
-from rayft.graph.storage.projections import Catalog
+from rayft.graph.storage.projections import ProjectionCatalog
 from rayft.graph.storage.reading.single import Connector, Expander
 from rayft.graph.storage.schema import NODE, RANGE, ConstraintInfo, IndexInfo, Schema
 from rayft.graph.storage.triggers import Triggers
@@ -46,7 +46,7 @@ class GraphReads(Protocol):
     @property
     def schema(self) -> Schema: ...
     @property
-    def projections(self) -> Catalog: ...
+    def projections(self) -> ProjectionCatalog: ...
     @property
     def triggers(self) -> Triggers: ...
     @property
@@ -117,7 +117,7 @@ class GraphReads(Protocol):
     # topology
 
     def expand(self, ids: IntArray, direction: str, types: Types = None) -> Edges: ...
-    def flat_adjacency(self, direction: str, types: Types = None) -> list[FlatLists] | None: ...
+    def flat_adjacency(self, direction: str, types: Types = None) -> list[FlatAdjacency] | None: ...
     def adjacency_matrix(
         self, ids: IntArray | None, direction: str, types: Types = None
     ) -> AdjacencyMatrix | None: ...

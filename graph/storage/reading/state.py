@@ -23,14 +23,14 @@ from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.cells.tables import MANY_NAMES
 from rayft.graph.storage.index.search_entries import SearchEntries
 from rayft.graph.storage.index.sorted_entries import SortedEntries
-from rayft.graph.storage.projections import Catalog
+from rayft.graph.storage.projections import ProjectionCatalog
 from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.triggers import NO_TRIGGERS
 
 __all__ = ["RootState"]
 
 _NO_CHANGES = ChangeLog()
-_NO_PROJECTIONS = Catalog()
+_NO_PROJECTIONS = ProjectionCatalog()
 
 
 class RootState:

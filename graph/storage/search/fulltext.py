@@ -96,7 +96,7 @@ def find_texts(
         while True:
             with suppress(DamagedSegmentError):  # the root replaces the segment
                 reader = root.fulltext(info, before_long_step)
-                return _Search(reader, check, name, before_long_step).best(parsed, count)
+                return _FulltextSearch(reader, check, name, before_long_step).best(parsed, count)
 
     best, are_all = evaluate(None if wanted is None else size)
     yield from _batches(best, owners, size, check)
@@ -106,7 +106,7 @@ def find_texts(
         yield from _batches(Documents(found.numbers[rest], found.scores[rest]), owners, size, check)
 
 
-def _plain(text: str, analyzer: str) -> q.Query:
+def _plain(text: str, analyzer: str) -> q.LuceneQuery:
     """The query for any word of a text. Raises ``CypherArgumentError`` for a very long one."""
     if len(find_analyzer(analyzer)(text)) > _WORDS_MAX:
         raise CypherArgumentError(
@@ -151,7 +151,7 @@ def _border(scores: Scores, count: int) -> float:
     return float(np.partition(scores, -count)[-count])
 
 
-class _Term(NamedTuple):
+class _ScoredTerm(NamedTuple):
     """A term of a query, with its greatest possible score and its document frequency."""
 
     of: Field
@@ -160,7 +160,7 @@ class _Term(NamedTuple):
     documents: int
 
 
-class _Search:
+class _FulltextSearch:
     """Evaluates one full-text query. No hits give ``_NONE``, and no terms give None."""
 
     def __init__(
@@ -181,11 +181,11 @@ class _Search:
             self._before_long_step()
         return documents
 
-    def run(self, query: q.Query) -> Documents | None:
+    def run(self, query: q.LuceneQuery) -> Documents | None:
         self._check()
-        if not isinstance(query, (q.Group, q.Words)):
+        if not isinstance(query, (q.BooleanQuery, q.Words)):
             self._before_long_step()
-        if isinstance(query, q.Group):
+        if isinstance(query, q.BooleanQuery):
             found = self._group(query)
         elif isinstance(query, q.Everything):
             numbers = self._reader.ids()
@@ -200,19 +200,19 @@ class _Search:
                 found = self._with(query, found)
         return found if found is None else _times(found, query.boost)
 
-    def _with(self, query: q.Query, found: Documents) -> Documents:
+    def _with(self, query: q.LuceneQuery, found: Documents) -> Documents:
         """In an index on all properties, keep the hits that match in the query's property."""
         self._before_long_step()
         kept: list[IntArray] = []
         for start in range(0, len(found.numbers), _COMMON):
             numbers = found.numbers[start : start + _COMMON]
             one = self._reader.only(query.field or "", numbers)
-            search = _Search(one, self._check, None, self._before_long_step)
+            search = _FulltextSearch(one, self._check, None, self._before_long_step)
             part = search.run(replace(query, boost=1.0)) or _NONE
             kept.append(part.numbers)
         return _only(found, np.concatenate(kept)) if kept else found
 
-    def best(self, query: q.Query, wanted: int | None) -> tuple[Documents, bool]:
+    def best(self, query: q.LuceneQuery, wanted: int | None) -> tuple[Documents, bool]:
         """Find at least the ``wanted`` best hits, and return whether the result is complete.
 
         Only a disjunction with a common term omits hits. Terms are processed rarest first. Once
@@ -246,10 +246,10 @@ class _Search:
             rest -= worth
         return found, True
 
-    def _any_of(self, query: q.Query, boost: float) -> list[_Term] | None:
+    def _any_of(self, query: q.LuceneQuery, boost: float) -> list[_ScoredTerm] | None:
         """The terms of a query that is a plain disjunction; None for any other query."""
         boost *= query.boost
-        if isinstance(query, q.Group):
+        if isinstance(query, q.BooleanQuery):
             parts = [
                 self._any_of(clause.query, boost) if clause.occur is q.Occur.SHOULD else None
                 for clause in query.clauses
@@ -260,16 +260,16 @@ class _Search:
         terms = self._analyze(query.text)
         fields = [self._reader.fields[field] for field in self._fields(query)]
         counts = [(of, term, self._count(of, term)) for of in fields for term in terms]
-        return [_Term(of, term, boost * of.rarity(n), n) for of, term, n in counts if n]
+        return [_ScoredTerm(of, term, boost * of.rarity(n), n) for of, term, n in counts if n]
 
-    def _fields(self, query: q.Query) -> list[str]:
+    def _fields(self, query: q.LuceneQuery) -> list[str]:
         """The index's properties that a part of a query is about."""
         if self._index.info.whole:
             return [EVERY]
         fields = [*self._reader.fields] if query.field is None else [query.field]
         return [field for field in fields if field in self._reader.fields]
 
-    def _group(self, query: q.Group) -> Documents | None:
+    def _group(self, query: q.BooleanQuery) -> Documents | None:
         parts = [(clause.occur, self.run(clause.query)) for clause in query.clauses]
         found = {
             occur: [part for kind, part in parts if kind is occur and part is not None]
@@ -288,7 +288,7 @@ class _Search:
             result = _only(result, result.numbers[~among(result.numbers, part.numbers)])
         return result
 
-    def _in_field(self, query: q.Query, field: str) -> Documents | None:
+    def _in_field(self, query: q.LuceneQuery, field: str) -> Documents | None:
         if isinstance(query, q.Words):
             terms = self._analyze(query.text)
             return _sum([self._term(field, term) for term in terms]) if terms else None

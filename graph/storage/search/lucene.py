@@ -21,7 +21,16 @@ from enum import Enum
 
 from rayft.graph.errors import CypherArgumentError
 
-__all__ = ["Clause", "Everything", "Fuzzy", "Group", "Occur", "Pattern", "Phrase", "Query"]
+__all__ = [
+    "BooleanClause",
+    "BooleanQuery",
+    "Everything",
+    "Fuzzy",
+    "LuceneQuery",
+    "Occur",
+    "Pattern",
+    "Phrase",
+]
 __all__ += ["Range", "Words", "parse_query"]
 
 # A query is read recursively, and each part of it costs a search.
@@ -40,7 +49,7 @@ class Occur(Enum):
 
 
 @dataclass(frozen=True)
-class Query:
+class LuceneQuery:
     """A node of a Lucene query. ``field`` is the property searched, or None for all."""
 
     field: str | None = None
@@ -48,14 +57,14 @@ class Query:
 
 
 @dataclass(frozen=True)
-class Words(Query):
+class Words(LuceneQuery):
     """A query for any of the terms of a text."""
 
     text: str = ""
 
 
 @dataclass(frozen=True)
-class Phrase(Query):
+class Phrase(LuceneQuery):
     """A query for adjacent terms, which may be moved by ``slop`` positions in all."""
 
     text: str = ""
@@ -63,7 +72,7 @@ class Phrase(Query):
 
 
 @dataclass(frozen=True)
-class Fuzzy(Query):
+class Fuzzy(LuceneQuery):
     """A query for the terms within ``edits`` single-character edits of ``text``."""
 
     text: str = ""
@@ -71,7 +80,7 @@ class Fuzzy(Query):
 
 
 @dataclass(frozen=True)
-class Pattern(Query):
+class Pattern(LuceneQuery):
     """A query for the terms that match a regular expression and begin with ``prefix``."""
 
     expression: str = ""
@@ -79,7 +88,7 @@ class Pattern(Query):
 
 
 @dataclass(frozen=True)
-class Range(Query):
+class Range(LuceneQuery):
     """A query for the terms between two bounds. None leaves a side open."""
 
     low: str | None = None
@@ -89,19 +98,19 @@ class Range(Query):
 
 
 @dataclass(frozen=True)
-class Everything(Query):
+class Everything(LuceneQuery):
     """The query ``*:*``, which matches every document."""
 
 
 @dataclass(frozen=True)
-class Clause:
+class BooleanClause:
     occur: Occur
-    query: Query
+    query: LuceneQuery
 
 
 @dataclass(frozen=True)
-class Group(Query):
-    clauses: tuple[Clause, ...] = ()
+class BooleanQuery(LuceneQuery):
+    clauses: tuple[BooleanClause, ...] = ()
 
 
 _TOKEN = re.compile(
@@ -127,19 +136,19 @@ _PARTS = re.compile(r"\\(.)|([*?])|([^\\*?]+)", re.DOTALL)
 _WILDCARDS = {"*": ".*", "?": "."}
 
 
-def parse_query(text: str, normalize: Normalize) -> Query:
+def parse_query(text: str, normalize: Normalize) -> LuceneQuery:
     """Parse a Lucene query. Raises ``CypherArgumentError`` with the place of a syntax error.
 
     ``normalize`` folds the case of terms that the analyzer does not cut into words.
     """
-    parser = _Parser(text, normalize)
+    parser = _LuceneParser(text, normalize)
     found = parser.group(None, 0)
     if parser.kind != "end":
         raise parser.unexpected()
     return found
 
 
-class _Parser:
+class _LuceneParser:
     """Parses a Lucene query by recursive descent. ``kind`` and ``value`` are the next token."""
 
     def __init__(self, text: str, normalize: Normalize) -> None:
@@ -171,11 +180,11 @@ class _Parser:
             " backslash before a character such as : ( ) \\" + '"' + " makes it an ordinary one."
         )
 
-    def group(self, field: str | None, depth: int) -> Query:
+    def group(self, field: str | None, depth: int) -> LuceneQuery:
         """Parse clauses up to a closing bracket or the end."""
         if depth > _DEPTH_MAX:
             raise CypherArgumentError(f"A query may be nested {_DEPTH_MAX} levels deep.")
-        clauses: list[Clause] = []
+        clauses: list[BooleanClause] = []
         while not clauses or self.kind not in ("end", "close"):
             joined = ""
             if clauses and self.kind in ("and", "or"):
@@ -190,15 +199,15 @@ class _Parser:
                     clauses[-1] = replace(clauses[-1], occur=Occur.MUST)
                 if occur is Occur.SHOULD:
                     occur = Occur.MUST
-            clauses.append(Clause(occur, self._clause(field, depth)))
+            clauses.append(BooleanClause(occur, self._clause(field, depth)))
             self._count += 1
             if self._count > _CLAUSES_MAX:
                 raise CypherArgumentError(f"A query may have {_CLAUSES_MAX} clauses.")
         if len(clauses) == 1 and clauses[0].occur is not Occur.NOT:
             return clauses[0].query
-        return Group(field, clauses=tuple(clauses))
+        return BooleanQuery(field, clauses=tuple(clauses))
 
-    def _clause(self, field: str | None, depth: int, *, named: bool = False) -> Query:
+    def _clause(self, field: str | None, depth: int, *, named: bool = False) -> LuceneQuery:
         """Parse one clause. ``named`` says that its field's name has just been read."""
         kind, value = self.kind, self.value
         if kind not in ("term", "quoted", "regex", "range", "open"):
@@ -228,7 +237,7 @@ class _Parser:
             found = self._term(field, value)
         return self._boosted(found)
 
-    def _boosted(self, query: Query) -> Query:
+    def _boosted(self, query: LuceneQuery) -> LuceneQuery:
         if self.kind != "boost":
             return query
         boost = float(self.value[1:])
@@ -242,7 +251,7 @@ class _Parser:
         self._next()
         return number
 
-    def _term(self, field: str | None, value: str) -> Query:
+    def _term(self, field: str | None, value: str) -> LuceneQuery:
         if self.kind == "fuzzy":
             edits = self._tilde(2)
             text = self._normalize(_plain(value))
@@ -269,7 +278,7 @@ def _plain(text: str) -> str:
     return _ESCAPED.sub(r"\1", text) if "\\" in text else text
 
 
-def _range(field: str | None, text: str, normalize: Normalize) -> Query:
+def _range(field: str | None, text: str, normalize: Normalize) -> LuceneQuery:
     match = _RANGE.match(text)
     assert match is not None, "the token has this form"
     low, high = (

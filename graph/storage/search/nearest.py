@@ -28,7 +28,7 @@ from rayft.graph.storage.index.bit_codes import (
     fine_cosines,
     rotated_directions,
 )
-from rayft.graph.storage.index.search_entries import Part
+from rayft.graph.storage.index.search_entries import LiveSegment
 from rayft.graph.storage.index.segments import DamagedSegmentError
 from rayft.graph.storage.index.vectors import BATCH_ROWS, VectorIndex, segment_of
 from rayft.graph.storage.reading.interface import GraphReads
@@ -67,7 +67,7 @@ def nearest(
         keep: tells which of some members are wanted at all.
         check: is called between pieces of work, and raises when time is up.
     """
-    return _Search(root, info, vector, count, keep, check).run(None)
+    return _TopHitsSearch(root, info, vector, count, keep, check).run(None)
 
 
 def nearest_among(
@@ -79,7 +79,7 @@ def nearest_among(
     check: Callable[[], None],
 ) -> tuple[IntArray, Floats]:
     """Like ``nearest``, among ``ids``, which are ascending and distinct."""
-    return _Search(root, info, vector, count, None, check).run(ids)
+    return _TopHitsSearch(root, info, vector, count, None, check).run(ids)
 
 
 class _Bounds:
@@ -90,7 +90,7 @@ class _Bounds:
     """
 
     def __init__(
-        self, index: VectorIndex, parts: list[Part], vector: Floats, among: IntArray | None
+        self, index: VectorIndex, parts: list[LiveSegment], vector: Floats, among: IntArray | None
     ) -> None:
         self._index, self._vector = index, vector
         self._parts = parts = sorted(parts, key=lambda part: not segment_of(part).is_coded)
@@ -165,7 +165,7 @@ def _distances(vectors: Floats, query: Floats) -> Floats:
     return distances
 
 
-class _Search:
+class _TopHitsSearch:
     """One search. It keeps the best hits so far, in order; among equal ones the lowest ids win."""
 
     def __init__(

@@ -15,11 +15,11 @@ from typing import Any, NamedTuple
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
-    Listing,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Shared,
     Sink,
-    Source,
     Steps,
     Store,
     put,
@@ -29,7 +29,7 @@ from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.columns import Column
 from rayft.graph.storage.cells.sparse_cells import PAGE_NAMES, SparseCells
-from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, CellArrays, Rows, SparseChunk
+from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, CellArrays, SparseChunk, SparseRows
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import NULL, OBJECT, STRING, TAGS, TaggedCells
 from rayft.graph.storage.reading.state import RootState
@@ -66,7 +66,7 @@ def _uses_heap(cells: TaggedCells) -> bool:
 # writing
 
 
-def write_cells(root: RootState, sink: Sink, top: Listing) -> Steps[None]:
+def write_cells(root: RootState, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     """Write the cells of a root that nobody changes, and list them in ``top``."""
     yield from write_chunks(root.alive, sink, top)
     yield from write_chunks(root.table, sink, top)
@@ -79,22 +79,22 @@ def write_cells(root: RootState, sink: Sink, top: Listing) -> Steps[None]:
             yield from _write_sparse(table.sparse, sink, top)
 
 
-def write_array(dense: Chunked, sink: Sink, top: Listing) -> Steps[None]:
+def write_array(dense: Chunked, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     """Write the chunks of an array, and of a column also its counts and its heap."""
     if isinstance(dense, Column):
         yield from _write_heap(dense, sink, top)
     yield from write_chunks(dense, sink, top)
 
 
-def _write_heap(cells: TaggedCells, sink: Sink, top: Listing) -> Steps[None]:
+def _write_heap(cells: TaggedCells, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     top.numbers(*cells.counts[1:], *cells.suspicion)
     if _uses_heap(cells):
         top.directories.append((yield from write_heap(cells.heap, sink)))
 
 
-def _write_sparse(sparse: SparseCells, sink: Sink, top: Listing) -> Steps[None]:
+def _write_sparse(sparse: SparseCells, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     yield from _write_heap(sparse, sink, top)
-    counters = Listing()
+    counters = DirectoryWriter()
     for number, page in sorted(sparse.totals.items()):
         counters.numbers(number)
         counters.leaves.append(put(sink, page.tobytes()))
@@ -115,7 +115,7 @@ def _write_chunk(sink: Sink, chunk: SparseChunk) -> StoredPart:
 # opening
 
 
-def open_cells(root: RootState, top: Directory) -> None:
+def open_cells(root: RootState, top: DirectoryReader) -> None:
     """Give a new root, which has its names, the cells that ``top`` lists next."""
     open_entities(root, top, of_nodes=True)
     open_entities(root, top, of_nodes=False)
@@ -128,7 +128,7 @@ def open_cells(root: RootState, top: Directory) -> None:
             _open_sparse(root, table, top)
 
 
-def open_entities(root: RootState, top: Directory, *, of_nodes: bool) -> None:
+def open_entities(root: RootState, top: DirectoryReader, *, of_nodes: bool) -> None:
     """Open the bitmap of the nodes that exist, or the relationship table."""
     # The data cached with a chunk depends on the names of labels and types, or on the heap.
     if of_nodes:
@@ -143,7 +143,7 @@ def open_entities(root: RootState, top: Directory, *, of_nodes: bool) -> None:
 
 
 def open_array(
-    root: RootState, table: CellTable[Any], name: int, count: int, top: Directory
+    root: RootState, table: CellTable[Any], name: int, count: int, top: DirectoryReader
 ) -> None:
     """Open the array of one name. Only a bitmap needs its ``count``."""
     dense = table.array_to_load(name)
@@ -155,7 +155,7 @@ def open_array(
         open_chunks(dense, top, table.packing, kind, _open_heap(dense, top))
 
 
-def _open_heap(cells: TaggedCells, top: Directory) -> bytes | None:
+def _open_heap(cells: TaggedCells, top: DirectoryReader) -> bytes | None:
     """Read the counts of some cells and open their heap, whose name is returned."""
     cells.counts = [0, *top.numbers(TAGS - 1)]
     cells.suspicion = top.number(), top.number()
@@ -166,7 +166,7 @@ def _open_heap(cells: TaggedCells, top: Directory) -> bytes | None:
     return directory.name
 
 
-def _open_sparse(root: RootState, table: CellTable[Any], top: Directory) -> None:
+def _open_sparse(root: RootState, table: CellTable[Any], top: DirectoryReader) -> None:
     sparse, is_labels = table.own_sparse(), table is root.labels_members
     names = root.label_names if is_labels else root.key_names
     heap, counters = _open_heap(sparse, top), top.next_directory()
@@ -190,7 +190,7 @@ class _SparseForm(NamedTuple):
             raise CorruptionError("the patch of a chunk of the stored graph is malformed")
         if blocks:
             key = "rows", blocks[0], id(blocks[0][0].extent)
-            rows = shared.part(key, partial(Rows.in_block, *blocks[0]))
+            rows = shared.part(key, partial(SparseRows.in_block, *blocks[0]))
         size = int.from_bytes(patch[:8], "little") if patch else rows.size
         chunk = SparseChunk.with_edits(rows, edits, size)
         chunk.stored = patch, self.heap
@@ -203,7 +203,7 @@ class _SparseForm(NamedTuple):
 # adopting
 
 
-def adopt_cells(root: RootState, source: Source) -> None:
+def adopt_cells(root: RootState, source: BlockSource) -> None:
     """Let a root read from ``source`` the cells that have not changed since they were written."""
     for dense in arrays_of(root):
         adopt_chunks(dense, source)
@@ -231,5 +231,7 @@ def purge_cells(root: RootState, store: Store) -> Steps[None]:
         for number, chunk in table.sparse.chunks.copy().items():
             if chunk.edit_count:
                 block = put_readable(store, chunk.arrays().encode())
-                table.sparse.chunks[number] = SparseChunk(None, Rows.in_block(block, chunk.size))
+                table.sparse.chunks[number] = SparseChunk(
+                    None, SparseRows.in_block(block, chunk.size)
+                )
                 yield

@@ -16,11 +16,11 @@ import numpy as np
 
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
-    Listing,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Shared,
     Sink,
-    Source,
     Steps,
     Store,
     put,
@@ -50,7 +50,7 @@ __all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
 _LONE_CELLS_MAX = CHUNK_IDS // 2
 
 
-def write_chunks(piece: Chunked, sink: Sink, top: Listing) -> Steps[None]:
+def write_chunks(piece: Chunked, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     """Write the chunks of an array that nobody changes, and list their directories in ``top``."""
     return write_parts(piece.chunks, partial(_write_chunk, piece, sink), sink, top)
 
@@ -116,7 +116,7 @@ class _ChunkForm(NamedTuple):
 
 
 def open_chunks(
-    piece: Chunked, top: Directory, packing: Packing, kind: Hashable, heap: Hashable = None
+    piece: Chunked, top: DirectoryReader, packing: Packing, kind: Hashable, heap: Hashable = None
 ) -> None:
     """Give an empty array the chunks that ``top`` lists next.
 
@@ -127,7 +127,7 @@ def open_chunks(
     open_parts(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top, packing)
 
 
-def adopt_chunks(piece: Chunked, source: Source) -> None:
+def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
     """Exchange the chunks that have not changed since they were written for stored ones."""
     if isinstance(chunks := piece.chunks, Unopened):
         chunks.locate(source)

@@ -11,7 +11,7 @@ import json
 
 import numpy as np
 
-from rayft.graph.storage.base.blocks import Directory, Listing, Sink, put
+from rayft.graph.storage.base.blocks import DirectoryReader, DirectoryWriter, Sink, put
 from rayft.graph.storage.base.derived import derived
 from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.schema import ConstraintInfo, IndexInfo, Schema
@@ -23,7 +23,7 @@ __all__ = ["open_description", "write_description"]
 _PAGE_BYTES = 4_096
 
 
-def write_description(root: Root, sink: Sink, top: Listing) -> None:
+def write_description(root: Root, sink: Sink, top: DirectoryWriter) -> None:
     """Describe a root that nobody changes in ``top``."""
     top.numbers(root.next_node_id, root.next_relationship_id, root.alive.count, root.table.count)
     _write_pages(_of_schema(root.schema), sink, top)
@@ -46,7 +46,7 @@ def _of_names(names: Names) -> bytes:
     return text.encode("utf-8", "surrogatepass")
 
 
-def open_description(top: Directory) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
+def open_description(top: DirectoryReader) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
     """Return a root with names and counts but no contents, and its indexes and constraints."""
     numbers = top.numbers(4)
     root, indexes, constraints = described(_read_pages(top))
@@ -57,7 +57,7 @@ def open_description(top: Directory) -> tuple[Root, list[IndexInfo], list[Constr
     return root, indexes, constraints
 
 
-def _open_names(top: Directory) -> Names:
+def _open_names(top: DirectoryReader) -> Names:
     data = _read_pages(top)
 
     def parsed() -> Names:
@@ -70,13 +70,13 @@ def _open_names(top: Directory) -> Names:
     return top.shared.part(("names", data), parsed)
 
 
-def _write_pages(data: bytes, sink: Sink, top: Listing) -> None:
+def _write_pages(data: bytes, sink: Sink, top: DirectoryWriter) -> None:
     starts = range(0, len(data) - len(data) % _PAGE_BYTES, _PAGE_BYTES)
     top.leaves += [put(sink, data[start : start + _PAGE_BYTES]) for start in starts]
     top.numbers(len(starts))
     top.data(data[starts.stop :])
 
 
-def _read_pages(top: Directory) -> bytes:
+def _read_pages(top: DirectoryReader) -> bytes:
     pages = [top.next_block().read().tobytes() for _ in range(top.number())]
     return b"".join([*pages, top.data()])

@@ -27,7 +27,7 @@ import numpy as np
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.adjacency.buffer import BufferedGroups
-from rayft.graph.storage.adjacency.groups import ALL_NODES, Group
+from rayft.graph.storage.adjacency.groups import ALL_NODES, AdjacencyGroup
 from rayft.graph.storage.adjacency.runs import (
     TYPE_BITS,
     AdjacencyRun,
@@ -38,11 +38,11 @@ from rayft.graph.storage.adjacency.runs import (
 )
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
-    Listing,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Shared,
     Sink,
-    Source,
     Steps,
     Store,
     put,
@@ -71,7 +71,7 @@ _MASK_BYTES = CHUNK_IDS // 8
 _ID_TYPES: dict[int, np.dtype[Any]] = {4: np.dtype(np.int32), 8: np.dtype(np.int64)}
 
 
-class _StoredRun(AdjacencyRun):
+class _StoredAdjacencyRun(AdjacencyRun):
     """A run whose arrays are views of its block."""
 
     __slots__ = ()
@@ -114,7 +114,7 @@ def _run_in(block: Block, size: int) -> AdjacencyRun:
     """Return the run in a located block. All groups with that block share one object."""
     run: AdjacencyRun | None = block.parsed and block.parsed()
     if run is None or run.extent is not block.extent or run.size != size:
-        run = _StoredRun(size)
+        run = _StoredAdjacencyRun(size)
         run.block, run.extent = block, block.extent
         block.parsed = weakref.ref(run)
     return run
@@ -124,7 +124,7 @@ def malformed_patch() -> CorruptionError:
     return CorruptionError("the patch of an adjacency group of the stored graph is malformed")
 
 
-def _nodes_bytes(group: Group) -> bytes:
+def _nodes_bytes(group: AdjacencyGroup) -> bytes:
     """The nodes that may have dead entries, as a patch has them."""
     if not group.dead:
         return b""
@@ -149,12 +149,12 @@ def nodes_of(data: bytes, dead: int) -> int:
     return bits
 
 
-def write_groups(adjacency: Adjacency, sink: Sink, top: Listing) -> Steps[None]:
+def write_groups(adjacency: Adjacency, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     """Write an adjacency that nobody changes, and list its directories in ``top``."""
     return write_parts(adjacency.groups, partial(_write_group, sink), sink, top)
 
 
-def _write_group(sink: Sink, group: Group) -> StoredPart:
+def _write_group(sink: Sink, group: AdjacencyGroup) -> StoredPart:
     runs = group.runs
     cut = len(runs) - group.has_tail
     blocks = (*_write_runs(runs[:cut], sink), *_write_runs(runs[cut:], sink))
@@ -185,8 +185,8 @@ def _write_runs(runs: tuple[AdjacencyRun, ...], sink: Sink) -> list[tuple[Block,
 class _GroupForm:
     kind = "group"
 
-    def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> Group:
-        group = Group(None, tuple([_run_in(block, size) for block, size in blocks]))
+    def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> AdjacencyGroup:
+        group = AdjacencyGroup(None, tuple([_run_in(block, size) for block, size in blocks]))
         group.patch = patch
         if patch:
             end = len(patch) - _PATCH_END.size
@@ -200,17 +200,17 @@ class _GroupForm:
             group.nodes_with_dead = nodes_of(patch[24 * count : end], group.dead)
         return group
 
-    def fits(self, part: Group, patch: bytes) -> bool:
+    def fits(self, part: AdjacencyGroup, patch: bytes) -> bool:
         # Two roots with the same stored group may still differ in which entries are dead.
         return part.patch == patch and not part.dead
 
 
-def open_groups(adjacency: Adjacency, top: Directory) -> None:
+def open_groups(adjacency: Adjacency, top: DirectoryReader) -> None:
     """Give an empty adjacency the groups that ``top`` lists next."""
     open_parts(adjacency, "groups", _GroupForm(), top, adjacency.packing)
 
 
-def adopt_groups(adjacency: Adjacency, source: Source) -> None:
+def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:
     """Exchange the runs that have been written for stored ones."""
     if isinstance(groups := adjacency.groups, Unopened):
         groups.locate(source)
@@ -223,7 +223,7 @@ def adopt_groups(adjacency: Adjacency, source: Source) -> None:
             group.runs, group.legacy = runs, None
 
 
-def _stored_runs(runs: tuple[AdjacencyRun, ...], source: Source) -> tuple[AdjacencyRun, ...]:
+def _stored_runs(runs: tuple[AdjacencyRun, ...], source: BlockSource) -> tuple[AdjacencyRun, ...]:
     for count in range(len(runs), 1, -1):
         known = runs[count - 1].merged_into
         if known is not None and known[0] == runs[: count - 1] and known[1].locate(source):
@@ -232,7 +232,7 @@ def _stored_runs(runs: tuple[AdjacencyRun, ...], source: Source) -> tuple[Adjace
     return tuple([_stored_run(run, source) for run in runs])
 
 
-def _stored_run(run: AdjacencyRun, source: Source) -> AdjacencyRun:
+def _stored_run(run: AdjacencyRun, source: BlockSource) -> AdjacencyRun:
     block = run.block  # read once: a concurrent backup of the run may replace it
     if block is not None and block.locate(source) and run.extent is not block.extent:
         return _run_in(block, run.size)
@@ -248,5 +248,5 @@ def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -
         if size := len(entries[0]):
             block = _write_run(RunArrays.of(entries), store)
             block.locate(store)
-            groups[number] = Group(None, (_run_in(block, size),))
+            groups[number] = AdjacencyGroup(None, (_run_in(block, size),))
         yield

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypeVar
 
-from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.adjacency.groups import AdjacencyGroup
 from rayft.graph.storage.base.part_map import PartMap
 from rayft.graph.storage.cells.chunked import CellChunk
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, SparseChunk
@@ -55,7 +55,7 @@ def _sparse_bytes(chunk: SparseChunk) -> int:
     return held + _EDIT_BYTES * chunk.edit_count
 
 
-def _group_bytes(group: Group) -> int:
+def _group_bytes(group: AdjacencyGroup) -> int:
     size = _EDIT_BYTES * group.latest_count
     for run in group.runs:
         size += run.heap_bytes

@@ -13,10 +13,10 @@ import numpy as np
 
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
-    Listing,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Sink,
-    Source,
     Steps,
     Store,
     put,
@@ -27,7 +27,7 @@ from rayft.graph.storage.cells.heap import Heap, HeapBlocks, value_bytes
 from rayft.graph.storage.cells.portions import peeked
 from rayft.graph.storage.cells.stored_values import (
     PAGE_VALUES_MAX,
-    Page,
+    ValuePage,
     encode_page,
     page_of_records,
 )
@@ -57,7 +57,7 @@ def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
     runs = yield from _write_runs(heap, known.runs, pages, count, sink)
     if (pages, runs) != known:
         heap.written = HeapBlocks(pages, runs)
-    listing = Listing()
+    listing = DirectoryWriter()
     listing.numbers(size_bytes, heap.packs, heap.retired, len(pages), len(runs))
     for page in pages:
         listing.numbers(page.count, page.size)
@@ -69,11 +69,11 @@ def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
 
 
 def _write_pages(
-    heap: Heap, known: tuple[Page, ...], count: int, sink: Sink
-) -> Steps[tuple[Page, ...]]:
+    heap: Heap, known: tuple[ValuePage, ...], count: int, sink: Sink
+) -> Steps[tuple[ValuePage, ...]]:
     if known and HeapBlocks(known).count < count and _is_small(known[-1]):
         known = known[:-1]
-    pages: list[Page] = []
+    pages: list[ValuePage] = []
     for page in known:
         if not page.block.keep(sink):
             break
@@ -86,24 +86,24 @@ def _write_pages(
             data, taken = page_of_records(records)
         else:
             data, taken = encode_page(heap.peek(np.arange(first, stop)).tolist())
-        pages.append(Page(Block(put(sink, data)), first, taken, len(data)))
+        pages.append(ValuePage(Block(put(sink, data)), first, taken, len(data)))
         first, step = first + taken, min(2 * taken, PAGE_VALUES_MAX)
         yield
     return tuple(pages)
 
 
-def _is_small(page: Page) -> bool:
+def _is_small(page: ValuePage) -> bool:
     return page.size < _PAGE_BYTES_MIN and page.count < PAGE_VALUES_MAX
 
 
-def _needs_run(pages: tuple[Page, ...], start: int, count: int) -> bool:
+def _needs_run(pages: tuple[ValuePage, ...], start: int, count: int) -> bool:
     """Whether the values from ``start`` on are too many or too large to stay unhashed."""
     size_bytes = sum([page.size for page in pages if page.first + page.count > start])
     return count - start > _UNHASHED_MAX or size_bytes > _UNHASHED_BYTES_MAX
 
 
 def _write_runs(
-    heap: Heap, known: tuple[HashRun, ...], pages: tuple[Page, ...], count: int, sink: Sink
+    heap: Heap, known: tuple[HashRun, ...], pages: tuple[ValuePage, ...], count: int, sink: Sink
 ) -> Steps[tuple[HashRun, ...]]:
     runs, merged = list(known), list[HashRun]()
     if _needs_run(pages, HeapBlocks(runs=known).hashed, count):
@@ -140,7 +140,7 @@ def _write_runs(
     return (*runs, HashRun(start, count, blocks, lasts))
 
 
-def open_heap(directory: Directory) -> Heap:
+def open_heap(directory: DirectoryReader) -> Heap:
     """Make the heap that a directory describes."""
     heap = Heap()
     heap.size_bytes, packs, retired, page_count, run_count = directory.numbers(5)
@@ -164,21 +164,25 @@ def open_heap(directory: Directory) -> Heap:
     return heap
 
 
-def _page(directory: Directory, name: bytes, first: int, count: int, size: int) -> Page:
+def _page(directory: DirectoryReader, name: bytes, first: int, count: int, size: int) -> ValuePage:
     if not 0 < count <= PAGE_VALUES_MAX:
         raise directory.malformed()
-    return Page(directory.block(name), first, count, size)
+    return ValuePage(directory.block(name), first, count, size)
 
 
 def _run(
-    directory: Directory, start: int, stop: int, names: tuple[bytes, ...], lasts: tuple[int, ...]
+    directory: DirectoryReader,
+    start: int,
+    stop: int,
+    names: tuple[bytes, ...],
+    lasts: tuple[int, ...],
 ) -> HashRun:
     if list(lasts) != sorted(lasts) or max(lasts, default=0) >> 32:
         raise directory.malformed()
     return HashRun(start, stop, list(map(directory.block, names)), list(lasts))
 
 
-def adopt_heap(heap: Heap, source: Source) -> None:
+def adopt_heap(heap: Heap, source: BlockSource) -> None:
     """Let a heap read the values that have been written from their blocks."""
     blocks = heap.written
     located = [page.block.locate(source) for page in blocks.pages]
@@ -204,7 +208,7 @@ def purged_heap(heap: Heap, is_used: BoolArray, store: Store) -> Steps[Heap]:
             freed = sum(map(value_bytes, lost)) - len(lost) * value_bytes(None)
             clean.size_bytes = max(clean.size_bytes - freed, 0)
             data = page.with_nulls(is_garbage)
-            pages[place] = Page(put_readable(store, data), page.first, page.count, len(data))
+            pages[place] = ValuePage(put_readable(store, data), page.first, page.count, len(data))
         yield
     for run in heap.written.runs:  # a short string can be guessed from its hash
         blocks, lasts = [], []

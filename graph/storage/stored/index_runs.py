@@ -21,11 +21,11 @@ import zstandard
 
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Extent,
-    Listing,
     Sink,
-    Source,
     Steps,
     Store,
     put,
@@ -89,7 +89,7 @@ class StoredRun(IndexRun):
         self._segments: list[IndexRun | None] = [None] * len(lasts)
         self._extents: list[Extent | None] = [None] * len(blocks)
 
-    def locate(self, source: Source) -> bool:
+    def locate(self, source: BlockSource) -> bool:
         """Locate the blocks and release those that have moved. Returns whether all were found."""
         for segment in self._segments[len(self.blocks) :]:
             if segment is None or segment.stored is None or not segment.stored.locate(source):
@@ -250,7 +250,7 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
     """Write the entries of one index, and return the name of their directory."""
     if (names := entries.stored) and all(map(sink.keep, names)):
         return names[-1]
-    parts, listing = entries.parts, Listing()
+    parts, listing = entries.parts, DirectoryWriter()
     listing.numbers(entries.changes, len(parts), len(entries.recent))
     for run, live in parts:
         stored = yield from _write_run(run, sink)
@@ -291,7 +291,7 @@ def _write_segment(entries: ByteArray, owners: IntArray, sink: Sink) -> Block:
     return Block(put(sink, owners.astype(np.int64).tobytes() + entries.tobytes()))
 
 
-def open_entries(directory: Directory) -> SortedEntries:
+def open_entries(directory: DirectoryReader) -> SortedEntries:
     """Make the entries that a directory describes."""
     changes, part_count, recent_count = directory.numbers(3)
     parts = tuple([_open_part(directory) for _ in range(part_count)])
@@ -300,7 +300,7 @@ def open_entries(directory: Directory) -> SortedEntries:
     return SortedEntries(parts, recent, size, changes)
 
 
-def _open_part(directory: Directory) -> Part:
+def _open_part(directory: DirectoryReader) -> Part:
     size, width, bits = directory.numbers(3)
     if not size or not ID_BYTES < width < 2**31 or not _SEGMENT_BITS_MIN <= bits < 32:
         raise directory.malformed()
@@ -319,7 +319,7 @@ def packed_marks(live: BoolArray | None) -> bytes:
     return zstandard.ZstdCompressor(level=1).compress(np.packbits(live).tobytes())
 
 
-def open_marks(directory: Directory, size: int) -> BoolArray | None:
+def open_marks(directory: DirectoryReader, size: int) -> BoolArray | None:
     """Decode ``size`` marks that ``packed_marks`` has encoded."""
     packed = directory.data()
     if not packed:
@@ -334,7 +334,7 @@ def open_marks(directory: Directory, size: int) -> BoolArray | None:
 
 
 def _run(
-    directory: Directory,
+    directory: DirectoryReader,
     size: int,
     width: int,
     bits: int,
@@ -345,7 +345,7 @@ def _run(
     return StoredRun(size, width, bits, first, list(lasts), list(map(directory.block, names)))
 
 
-def adopt_entries(entries: SortedEntries, source: Source) -> None:
+def adopt_entries(entries: SortedEntries, source: BlockSource) -> None:
     """Replace written runs by their stored form, in all roots that share ``entries``."""
     parts = []
     for run, live in entries.parts:

@@ -9,7 +9,15 @@ from __future__ import annotations
 from functools import partial
 
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.base.blocks import Block, Directory, Listing, Sink, Source, Steps, put
+from rayft.graph.storage.base.blocks import (
+    Block,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
+    Sink,
+    Steps,
+    put,
+)
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.cells.packing import Pack, Packing
 from rayft.graph.storage.reading.state import RootState
@@ -17,10 +25,10 @@ from rayft.graph.storage.reading.state import RootState
 __all__ = ["adopt_packs", "open_packs", "write_packs"]
 
 
-def write_packs(root: RootState, sink: Sink, top: Listing) -> Steps[None]:
+def write_packs(root: RootState, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     """Write the packs of a root that nobody changes, and list them in ``top``."""
     for entities in (root.alive, root.table):
-        listing = Listing()
+        listing = DirectoryWriter()
         for pack in entities.packing.packs.values():
             block = pack.block
             if block is None or not block.keep(sink):
@@ -31,7 +39,7 @@ def write_packs(root: RootState, sink: Sink, top: Listing) -> Steps[None]:
         top.directories.append(listing.put(sink))
 
 
-def open_packs(root: RootState, top: Directory) -> None:
+def open_packs(root: RootState, top: DirectoryReader) -> None:
     """Give a new root the packs that ``top`` lists next."""
     for of_nodes in (True, False):
         directory = top.next_directory()
@@ -39,7 +47,7 @@ def open_packs(root: RootState, top: Directory) -> None:
         root.set_packing(of_nodes, packing)
 
 
-def _opened(directory: Directory) -> Packing:
+def _opened(directory: DirectoryReader) -> Packing:
     packs, previous = [], -1
     while directory.has_more:
         first, last, size = directory.numbers(3)
@@ -50,7 +58,7 @@ def _opened(directory: Directory) -> Packing:
     return Packing(packs)
 
 
-def adopt_packs(root: RootState, source: Source) -> None:
+def adopt_packs(root: RootState, source: BlockSource) -> None:
     """Let a root read from ``source`` the packs that have been written."""
     for entities in (root.alive, root.table):
         for pack in entities.packing.packs.values():

@@ -23,17 +23,25 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from rayft.graph.limits import ID_MAX
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
-    Listing,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Shared,
     Sink,
-    Source,
     Steps,
 )
 from rayft.graph.storage.cells.chunked import CHUNK_BITS
 from rayft.graph.storage.cells.packing import Packing
 
-__all__ = ["Blocks", "Form", "StoredPart", "Unopened", "open_parts", "read_parts", "write_parts"]
+__all__ = [
+    "Blocks",
+    "PartFactory",
+    "StoredPart",
+    "Unopened",
+    "open_parts",
+    "read_parts",
+    "write_parts",
+]
 
 _DIRECTORY_BITS = 8
 _LISTING_BITS = 4
@@ -44,7 +52,7 @@ Blocks = tuple[tuple[Block, int], ...]
 StoredPart = tuple[Blocks, bytes]
 
 
-class Form(Protocol[T]):
+class PartFactory(Protocol[T]):
     """Makes the parts of one piece."""
 
     # Parts of one kind with the same number and blocks may be equal.
@@ -63,7 +71,7 @@ class _Listed(dict[int, Blocks]):
 
     __slots__ = ("__weakref__", "name")
 
-    def __init__(self, parent: Directory, name: bytes) -> None:
+    def __init__(self, parent: DirectoryReader, name: bytes) -> None:
         self.name = name
         listing = parent.directory(name)
         while listing.has_more:
@@ -76,7 +84,7 @@ class _Listed(dict[int, Blocks]):
         return [block for blocks in self.values() for block, _ in blocks]
 
 
-class _Opened(NamedTuple):
+class _OpenedDirectory(NamedTuple):
     """An opened directory. ``places`` has the low bits of the numbers of the parts with patches."""
 
     listings: tuple[_Listed, ...]
@@ -121,8 +129,8 @@ class Unopened(MutableMapping[int, T]):
         self,
         piece: object,
         attribute: str,
-        form: Form[T],
-        opened: list[_Opened],
+        form: PartFactory[T],
+        opened: list[_OpenedDirectory],
         shared: Shared,
         packing: Packing,
     ) -> None:
@@ -140,7 +148,7 @@ class Unopened(MutableMapping[int, T]):
         for directory in self._opened.values():
             yield from directory.parts()
 
-    def locate(self, source: Source) -> None:
+    def locate(self, source: BlockSource) -> None:
         """Find the blocks that have moved, and forget the parts that may read their old places."""
         self._made = {}
         for directory in self._opened.values():
@@ -207,7 +215,10 @@ class Unopened(MutableMapping[int, T]):
 
 
 def write_parts(
-    parts: MutableMapping[int, T], write: Callable[[T], StoredPart], sink: Sink, top: Listing
+    parts: MutableMapping[int, T],
+    write: Callable[[T], StoredPart],
+    sink: Sink,
+    top: DirectoryWriter,
 ) -> Steps[None]:
     """Write the parts of a piece that nobody changes, and list their directories in ``top``.
 
@@ -234,9 +245,9 @@ def _kept(part: StoredPart, sink: Sink) -> StoredPart:
 def _write_directory(
     first: int, parts: Iterable[tuple[int, StoredPart]], sink: Sink
 ) -> Steps[bytes]:
-    directory, patches = Listing(), {}
+    directory, patches = DirectoryWriter(), {}
     for _, some in groupby(parts, lambda item: item[0] >> _LISTING_BITS):
-        listing = Listing()
+        listing = DirectoryWriter()
         for number, (blocks, patch) in some:
             if blocks:
                 listing.numbers(number, len(blocks), *[size for _, size in blocks])
@@ -254,20 +265,20 @@ def _write_directory(
 
 
 def open_parts(
-    piece: Any, attribute: str, form: Form[Any], top: Directory, packing: Packing
+    piece: Any, attribute: str, form: PartFactory[Any], top: DirectoryReader, packing: Packing
 ) -> None:
     """Set a piece's dictionary, its ``attribute``, to the parts that ``top`` lists next."""
     opened = [_open_directory(top.next_directory()) for _ in range(top.number())]
     setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
 
 
-def read_parts(top: Directory) -> Iterator[tuple[int, StoredPart]]:
+def read_parts(top: DirectoryReader) -> Iterator[tuple[int, StoredPart]]:
     """Yield the parts that ``top`` lists next as they were stored, each with its number."""
     for _ in range(top.number()):
         yield from _open_directory(top.next_directory()).parts()
 
 
-def _open_directory(directory: Directory) -> _Opened:
+def _open_directory(directory: DirectoryReader) -> _OpenedDirectory:
     first, places = directory.number(), directory.data()
     lengths, patches = directory.numbers(len(places)), directory.data()
     if (
@@ -280,4 +291,4 @@ def _open_directory(directory: Directory) -> _Opened:
         directory.shared.part(("listing", name), partial(_Listed, directory, name))
         for name in directory.directories
     ]
-    return _Opened(tuple(listings), first, places, lengths, patches)
+    return _OpenedDirectory(tuple(listings), first, places, lengths, patches)

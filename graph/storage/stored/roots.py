@@ -20,16 +20,16 @@ import numpy as np
 from rayft.graph.errors import CorruptionError, LimitError
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
-    Listing,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Shared,
     Sink,
-    Source,
     Steps,
     blocks_of,
     put,
 )
-from rayft.graph.storage.cdc.change_log import ChangeLog, Segment, log_parts, with_part
+from rayft.graph.storage.cdc.change_log import ChangeLog, ChangeSegment, log_parts, with_part
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.legacy.adjacency import adopt_sides, list_sides, open_sides, write_sides
@@ -97,7 +97,7 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
     for array in arrays_of(root):
         array.is_stored |= bool(array.chunks)
     topology, type_count = root.topology, len(root.type_names)
-    top = Listing()
+    top = DirectoryWriter()
     if version == SEARCH_VERSION:
         if searches := (yield from write_searches(root, sink)):
             top.directories.append(searches)
@@ -131,13 +131,15 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
     return top.put(sink)
 
 
-def _write_changes(log: ChangeLog, sink: Sink, top: Listing) -> Steps[None]:
-    listings: dict[int, Listing] = {}
+def _write_changes(log: ChangeLog, sink: Sink, top: DirectoryWriter) -> Steps[None]:
+    listings: dict[int, DirectoryWriter] = {}
     for segment in log.segments:
         block = segment.block
         if block is None or not block.keep(sink):
             block = segment.block = Block(put(sink, segment.packed))
-        listing = listings.setdefault(segment.first // _TRANSACTIONS_PER_DIRECTORY, Listing())
+        listing = listings.setdefault(
+            segment.first // _TRANSACTIONS_PER_DIRECTORY, DirectoryWriter()
+        )
         listing.numbers(segment.first, segment.count, segment.size)
         listing.leaves.append(block.name)
         yield
@@ -153,7 +155,7 @@ def _write_changes(log: ChangeLog, sink: Sink, top: Listing) -> Steps[None]:
 
 def open_root(
     top: bytes,
-    source: Source,
+    source: BlockSource,
     shared: Shared | None = None,
     lend: Lender | None = None,
 ) -> Root:
@@ -168,7 +170,7 @@ def open_root(
     Raises:
         CorruptionError: a block is missing, or a directory is damaged or of another version.
     """
-    directory = Directory(source, top, shared)
+    directory = DirectoryReader(source, top, shared)
     version = directory.number()
     if version & ~WITH_PACKS not in (LEGACY_VERSION, VERSION, SEARCH_VERSION):
         raise CorruptionError(
@@ -181,12 +183,12 @@ def open_root(
         raise directory.malformed() from error
 
 
-def version_of(top: bytes, source: Source) -> int:
+def version_of(top: bytes, source: BlockSource) -> int:
     """The version in which a root is stored. Raises ``CorruptionError``."""
-    return Directory(source, top).number()
+    return DirectoryReader(source, top).number()
 
 
-def searches_of(top: Directory) -> bytes | None:
+def searches_of(top: DirectoryReader) -> bytes | None:
     """The name of the directory of a root's search and vector indexes, which it can do without."""
     return (
         top.directories[0]
@@ -195,7 +197,7 @@ def searches_of(top: Directory) -> bytes | None:
     )
 
 
-def _open(top: Directory, version: int, lend: Lender | None) -> Root:
+def _open(top: DirectoryReader, version: int, lend: Lender | None) -> Root:
     stored = StoredSearches(top, are_listed=version & ~WITH_PACKS == SEARCH_VERSION)
     if version == LEGACY_VERSION:
         root, indexes, constraints = described(top.data())
@@ -235,7 +237,7 @@ def _index(root: Root, info: IndexInfo, stored: StoredSearches, lend: Lender | N
     return build_index(root, info, hurried=True)
 
 
-def _open_changes(top: Directory) -> ChangeLog:
+def _open_changes(top: DirectoryReader) -> ChangeLog:
     part_count, directory_count = top.numbers(2)
     log = ChangeLog()
     for _ in range(part_count):
@@ -245,14 +247,14 @@ def _open_changes(top: Directory) -> ChangeLog:
         directory = top.next_directory()
         while directory.has_more:
             first, count, size = directory.numbers(3)
-            segments.append(Segment(first, count, size, directory.next_block()))
+            segments.append(ChangeSegment(first, count, size, directory.next_block()))
     return replace(log, segments=tuple(segments))
 
 
 # adopting
 
 
-def adopt(root: Root, source: Source) -> None:
+def adopt(root: Root, source: BlockSource) -> None:
     """Make ``root`` read from ``source`` the parts that it shares with roots stored there.
 
     That frees the heap, and the files from which blocks have moved, once older forks have ended.

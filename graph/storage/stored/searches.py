@@ -20,21 +20,26 @@ import numpy as np
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import (
     Block,
-    Directory,
-    Listing,
+    BlockSource,
+    DirectoryReader,
+    DirectoryWriter,
     Sink,
-    Source,
     Steps,
     Store,
     put,
 )
 from rayft.graph.storage.index.search_entries import (
-    Part,
+    LiveSegment,
     SearchEntries,
     SearchIndex,
     Tree,
 )
-from rayft.graph.storage.index.segments import DamagedSegmentError, Dictionary, Page, Segment
+from rayft.graph.storage.index.segments import (
+    DamagedSegmentError,
+    Segment,
+    SegmentPage,
+    TermDictionary,
+)
 from rayft.graph.storage.index.text_keys import encoded
 from rayft.graph.storage.index.vector_segments import VectorSegment
 from rayft.graph.storage.schema import VECTOR, IndexInfo
@@ -73,7 +78,7 @@ def has_unstored_searches(root: Root) -> bool:
 
 def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
     """Write the indexes, and return the name of their directory; None if there are none."""
-    listing = Listing()
+    listing = DirectoryWriter()
     for name, entries in root.searches.items():
         index, written = root.schema.indexes[name], None
         assert isinstance(index, SearchIndex)
@@ -92,7 +97,7 @@ def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
 
     An index that is still being filled is written only to free memory, and is never opened.
     """
-    listing = Listing()
+    listing = DirectoryWriter()
     listing.data(b"" if tree.filling else index.terms_version)
     for segment, live, _, sums in tree.all_parts():
         if not (tree.filling and segment.is_damaged):
@@ -103,7 +108,7 @@ def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
 
 
 def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
-    listing = Listing()
+    listing = DirectoryWriter()
     for page in segment.pages():
         held, block = page.held, page.block
         try:
@@ -133,7 +138,7 @@ def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
 class StoredSearches:
     """The stored indexes of a root that is being opened. Their directory is the next of ``top``."""
 
-    def __init__(self, top: Directory, *, are_listed: bool) -> None:
+    def __init__(self, top: DirectoryReader, *, are_listed: bool) -> None:
         self._top = top
         self._names: dict[bytes, bytes] = {}
         if are_listed:
@@ -159,14 +164,14 @@ class StoredSearches:
         return index
 
 
-def _open_part(index: Directory, name: bytes, fields: int) -> Part:
+def _open_part(index: DirectoryReader, name: bytes, fields: int) -> LiveSegment:
     segment = index.shared.part(("segment", name), partial(_open_segment, index, name, fields))
     live = open_marks(index, segment.size)
     size = segment.size if live is None else int(np.count_nonzero(live))
-    return Part(segment, live, size, index.numbers(2 * fields))
+    return LiveSegment(segment, live, size, index.numbers(2 * fields))
 
 
-def _open_segment(index: Directory, name: bytes, fields: int) -> Segment:
+def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
     """Open a segment with ``fields`` dictionaries. A segment of vectors has none."""
     directory = index.directory(name)
     size, first, last, size_bytes = directory.numbers(4)
@@ -189,28 +194,30 @@ def _open_segment(index: Directory, name: bytes, fields: int) -> Segment:
     for _ in range(fields):
         term_count, page_count = directory.numbers(2)
         fences = [directory.data() for _ in range(page_count)]
-        dictionaries.append(Dictionary(term_count, fences, [_next_page(directory) for _ in fences]))
+        dictionaries.append(
+            TermDictionary(term_count, fences, [_next_page(directory) for _ in fences])
+        )
     return Segment(size, first, last, size_bytes, head, dictionaries)
 
 
-def _next_page(directory: Directory) -> Page:
+def _next_page(directory: DirectoryReader) -> SegmentPage:
     # A block of its own, because equal bytes may be parsed differently elsewhere.
     block = Block(directory.next_name())
     if not block.locate(directory.source):
         raise directory.malformed()
-    return Page(None, block)
+    return SegmentPage(None, block)
 
 
 # upkeep
 
 
-def adopt_searches(root: Root, source: Source) -> None:
+def adopt_searches(root: Root, source: BlockSource) -> None:
     """Switch written segments to reading from their blocks, in all roots that share them."""
     for segment in _segments(root):
         _adopt_segment(segment, source)
 
 
-def _adopt_segment(segment: Segment, source: Source) -> None:
+def _adopt_segment(segment: Segment, source: BlockSource) -> None:
     for page in segment.pages():
         if page.block is not None and page.block.locate(source):
             page.held = None

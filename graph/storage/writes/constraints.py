@@ -27,7 +27,7 @@ from rayft.graph.storage.index.ranges import complete, complete_keys
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, TYPE, UNIQUE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.write_set import Step
-from rayft.graph.storage.writes.outcome import Rows, outcome
+from rayft.graph.storage.writes.outcome import ConstrainedEntities, outcome
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Claims", "check_constraints", "check_required", "check_values", "claimed_keys"]
@@ -57,14 +57,16 @@ def claimed_keys(root: IndexReads, steps: Sequence[Step]) -> Iterator[tuple[str,
             yield rows.rule.name, complete_keys(_keys(root, rows))
 
 
-def _keys(root: IndexReads, rows: Rows) -> list[Any]:
+def _keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
     index = root.schema.indexes[rows.rule.name]
     if type(rows.ids) is list:
         return [*map(index.key, zip(*rows.columns, strict=True))]
     return index.keys(rows.columns)
 
 
-def _check_unique(root: IndexReads, steps: Sequence[Step], rows: Rows, seen: set[bytes]) -> None:
+def _check_unique(
+    root: IndexReads, steps: Sequence[Step], rows: ConstrainedEntities, seen: set[bytes]
+) -> None:
     """Check that the keys of some entities differ from each other, the ``seen`` and the root's."""
     rule, keys, before = rows.rule, complete_keys(_keys(root, rows)), len(seen)
     seen.update(keys)
@@ -117,7 +119,7 @@ def check_required(root: IndexReads, steps: Sequence[Step]) -> None:
             _check_required(rows)
 
 
-def _check_required(rows: Rows) -> None:
+def _check_required(rows: ConstrainedEntities) -> None:
     if not isinstance(rows.ids, list):
         check_values(rows.rule, rows.ids, rows.columns)
     elif rows.rule.kind == TYPE or any(v is None for column in rows.columns for v in column):

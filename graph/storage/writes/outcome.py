@@ -43,7 +43,7 @@ from rayft.graph.storage.write_set import (
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Rows", "outcome"]
+__all__ = ["ConstrainedEntities", "outcome"]
 
 # Up to this number of entities, reading one by one is faster than using arrays.
 _FEW_ROWS = 32
@@ -62,17 +62,18 @@ _OF_RELATIONSHIPS = (
 _Said = defaultdict[tuple[str, str], dict[int, Any]]
 
 
-class Rows(Struct):
+class ConstrainedEntities(Struct):
     """Entities that end with the label or type of ``rule``, with their values of its properties."""
 
     rule: ConstraintInfo
     ids: list[int] | IntArray
     columns: list[Any]  # lists if ``ids`` is a list, else vectors
-    # The entities whose keys in the root are obsolete: they are deleted, or appear in a ``Rows``.
+    # The entities whose keys in the root are obsolete: they are deleted, or appear in a
+    # ``ConstrainedEntities``.
     replaced: Container[int] = ()
 
 
-def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[Rows]:
+def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[ConstrainedEntities]:
     """The final states of at least those entities that may newly break a constraint."""
     labels, keys, types, relationship_keys = root.schema.guarded
     creations: list[Any] = []
@@ -99,12 +100,14 @@ def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[Rows]:
     return _column_set(root, others[0]) if is_column else _changed(root, creations + others)
 
 
-def _created(root: IndexReads, creations: list[Any]) -> Iterator[Rows]:
+def _created(root: IndexReads, creations: list[Any]) -> Iterator[ConstrainedEntities]:
     """Yield the states of new entities from their creation steps; no later step changes them."""
     for step in creations:
         for rule in root.schema.rules_on(_names_of_new(step)):
             if type(step) in ENTITY_CHANGES:
-                yield Rows(rule, [step.id], [[step.properties.get(k)] for k in rule.properties])
+                yield ConstrainedEntities(
+                    rule, [step.id], [[step.properties.get(k)] for k in rule.properties]
+                )
                 continue
             for start in range(0, len(step.ids), SLICE_KEYS):
                 ids = step.ids[start : start + SLICE_KEYS]
@@ -114,7 +117,7 @@ def _created(root: IndexReads, creations: list[Any]) -> Iterator[Rows]:
                     else Vector.nulls(Kind.OBJECT, len(ids))
                     for key in rule.properties
                 ]
-                yield Rows(rule, ids, columns)
+                yield ConstrainedEntities(rule, ids, columns)
 
 
 def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
@@ -123,7 +126,7 @@ def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
     return zip(repeat(NODE), step.labels)
 
 
-def _column_set(root: IndexReads, step: Any) -> Iterator[Rows]:
+def _column_set(root: IndexReads, step: Any) -> Iterator[ConstrainedEntities]:
     """The states of entities of which one step sets a key. Its values stay a vector."""
     entity, touched = _COLUMNS[type(step)], dict[int, bool]()
     _say(touched, step.ids, True)
@@ -137,12 +140,12 @@ def _column_set(root: IndexReads, step: Any) -> Iterator[Rows]:
             if len(rows := np.flatnonzero(root.members(rule, ids))):
                 new, stored = step.values.take(rows + start), root.values_of(rule, ids[rows])
                 pairs = zip(rule.top_keys, stored, strict=True)
-                yield Rows(
+                yield ConstrainedEntities(
                     rule, ids[rows], [new if k == step.key else v for k, v in pairs], touched
                 )
 
 
-def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[Rows]:
+def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[ConstrainedEntities]:
     """Yield the entities' states after all steps. Unwritten values come from the root."""
     guarded = root.schema.guarded
     labels, values = _Said(dict), _Said(dict)
@@ -190,7 +193,7 @@ def _say(said: dict[int, Any], ids: int | IntArray, value: Any) -> None:
 
 def _rows(
     root: IndexReads, rule: ConstraintInfo, members: dict[int, bool], values: list[dict[int, Any]]
-) -> Iterator[Rows]:
+) -> Iterator[ConstrainedEntities]:
     touched = members.copy()
     for said in values:
         touched.update(said)
@@ -206,6 +209,6 @@ def _rows(
             stored = map(Vector.to_list, root.values_of(rule, array := np.array(ids, np.int64)))
         columns = [[*map(said.get, ids, old)] for said, old in zip(values, stored, strict=False)]
         if len(ids) > _FEW_ROWS:
-            yield Rows(rule, array, [*map(Vector.from_values, columns)], touched)
+            yield ConstrainedEntities(rule, array, [*map(Vector.from_values, columns)], touched)
         elif ids:
-            yield Rows(rule, ids, columns, touched)
+            yield ConstrainedEntities(rule, ids, columns, touched)

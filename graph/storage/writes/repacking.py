@@ -24,7 +24,7 @@ from rayft.graph.storage.cells.relocation import Relocation
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Packer", "make_slots", "pack_chunks", "unpack_all"]
+__all__ = ["Repacker", "make_slots", "pack_chunks", "unpack_all"]
 
 # A chunk with more entities is left alone, because reads of a pack pay for the translation.
 _THIN_ENTITIES_MAX = CHUNK_IDS // 8
@@ -40,12 +40,12 @@ _FULL_PART = 0.75
 _CHURN_PART = 1 / 16
 
 
-class _Survey(NamedTuple):
+class _PackingSurvey(NamedTuple):
     unused_ids: int  # when the survey began
     next_chunk: int | None  # None when it has ended
 
 
-class Packer:
+class Repacker:
     """Packs the successive roots of one database, and remembers how far it has come.
 
     Its state only saves work: any state is correct for any root.
@@ -54,7 +54,7 @@ class Packer:
     __slots__ = ("_surveys",)
 
     def __init__(self) -> None:
-        self._surveys = [_Survey(0, None)] * 2  # of the relationships, and of the nodes
+        self._surveys = [_PackingSurvey(0, None)] * 2  # of the relationships, and of the nodes
 
     def pack(
         self, root: RootState, *, thorough: bool = False, goes_on: Callable[[], bool] = lambda: True
@@ -70,29 +70,29 @@ class Packer:
             if start is None:
                 continue
             for numbers, following in _runs(root, of_nodes, start):
-                self._surveys[of_nodes] = _Survey(unused_ids, following)
+                self._surveys[of_nodes] = _PackingSurvey(unused_ids, following)
                 if numbers:
                     pack_chunks(root, of_nodes, numbers)
                     changed = True
                 if (numbers or following > start) and not goes_on():
                     return changed
-            self._surveys[of_nodes] = _Survey(unused_ids, None)
+            self._surveys[of_nodes] = _PackingSurvey(unused_ids, None)
         return changed
 
     def is_due(self, root: RootState) -> bool:
         """Whether ``pack`` would begin or continue a survey. This reads no block."""
         return any(self._due(root, nodes, False).next_chunk is not None for nodes in (True, False))
 
-    def _due(self, root: RootState, of_nodes: bool, thorough: bool) -> _Survey:
+    def _due(self, root: RootState, of_nodes: bool, thorough: bool) -> _PackingSurvey:
         survey, entities = self._surveys[of_nodes], root.alive if of_nodes else root.table
         unused_ids = _next_id(root, of_nodes) - entities.count
         has_churned = abs(unused_ids - survey.unused_ids) > _CHURN_PART * entities.count
         chunk_count = max(len(entities.chunks), len(entities.packing.packs))
         if unused_ids < CHUNK_IDS or root.dangling:
-            return _Survey(unused_ids, None)
+            return _PackingSurvey(unused_ids, None)
         is_wasteful = entities.count < _FULL_PART * CHUNK_IDS * chunk_count
         if thorough or (survey.next_chunk is None and has_churned and is_wasteful):
-            return _Survey(unused_ids, 0)
+            return _PackingSurvey(unused_ids, 0)
         return survey
 
 
@@ -110,7 +110,7 @@ def _live_offsets(entities: Chunked, number: int) -> IntArray:
 
 
 @dataclass(slots=True)
-class _Run:
+class _ChunkRun:
     """Neighbouring chunks that could become one pack."""
 
     numbers: list[int] = field(default_factory=list)
@@ -120,14 +120,14 @@ class _Run:
     packs: int = 0
     is_half_dead: bool = False  # whether one of the packs is
 
-    def has_room(self, other: _Run) -> bool:
+    def has_room(self, other: _ChunkRun) -> bool:
         return (
             self.entities + other.entities <= CHUNK_IDS
             and self.entries + other.entries <= _STEP_ENTRIES_MAX
             and (self.chunks + other.chunks <= _STEP_CHUNKS_MAX or len(self.numbers) < 2)
         )
 
-    def extend(self, other: _Run) -> None:
+    def extend(self, other: _ChunkRun) -> None:
         self.numbers += other.numbers
         self.entities += other.entities
         self.entries += other.entries
@@ -140,7 +140,7 @@ class _Run:
         return len(self.numbers) >= least or self.is_half_dead
 
 
-def _candidate(root: RootState, of_nodes: bool, number: int) -> _Run | None:
+def _candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None:
     """One chunk as a run, or None if the chunk is to stay as it is."""
     entities = _entities(root, of_nodes)
     pack, count = entities.packing.packs.get(number), len(_live_offsets(entities, number))
@@ -155,7 +155,7 @@ def _candidate(root: RootState, of_nodes: bool, number: int) -> _Run | None:
     if entries > _STEP_ENTRIES_MAX:  # beside the lists of a hub, the empty cells do not matter
         return None
     is_half_dead = pack is not None and 2 * count <= pack.size
-    return _Run([number], count, entries, chunks, int(pack is not None), is_half_dead)
+    return _ChunkRun([number], count, entries, chunks, int(pack is not None), is_half_dead)
 
 
 def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[int], int]]:
@@ -163,7 +163,7 @@ def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[in
 
     The caller must merge them before it asks for more.
     """
-    entities, run = _entities(root, of_nodes), _Run()
+    entities, run = _entities(root, of_nodes), _ChunkRun()
     order = sorted({*entities.order(), *entities.packing.packs})
     newest = _next_id(root, of_nodes) >> CHUNK_BITS  # this chunk is still being filled
     for number in order[bisect_left(order, start) : bisect_left(order, newest)]:
@@ -175,9 +175,9 @@ def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[in
                 packs = _entities(root, of_nodes).packing.packs
                 firsts = [first for first in packs if run.numbers[0] <= first < number]
                 made = [_candidate(root, of_nodes, first) for first in firsts]
-                run = next(filter(None, made), _Run())
+                run = next(filter(None, made), _ChunkRun())
             if candidate is None or not run.has_room(candidate):
-                run = _Run()
+                run = _ChunkRun()
                 yield [], number
         if candidate is not None:
             run.extend(candidate)

@@ -161,20 +161,20 @@ _FIRST_DAY: Final = 678_576  # the ordinal of the first modified Julian day
 
 
 @dataclass(frozen=True, slots=True)
-class _Part:
+class _PatternElement:
     """A part of a date pattern: a literal, a letter repeated ``count`` times, or an option."""
 
     text: str
     count: int = 0
-    inner: tuple[_Part, ...] | None = None
+    inner: tuple[_PatternElement, ...] | None = None
     # Whether digits follow at once, so that a number must not take more than its own.
     tight: bool = False
     # The width to which the field is left-padded with blanks: the number of p's before its letter.
     width: int = 0
 
 
-def _parts(text: str, private: bool, strict: bool) -> tuple[_Part, ...]:
-    levels: list[list[_Part]] = [[]]
+def _parts(text: str, private: bool, strict: bool) -> tuple[_PatternElement, ...]:
+    levels: list[list[_PatternElement]] = [[]]
     known = "aBEGS" + _ZONE_LETTERS + "".join(_NUMBERS) + "I" + ("cFgNW" if strict else "")
     width = 0
     for token in TOKEN.finditer(text):
@@ -187,26 +187,26 @@ def _parts(text: str, private: bool, strict: bool) -> tuple[_Part, ...]:
                 raise ValueError(f"Unknown pattern letter: {letters}")
             if letters[0] in "IRT" and not private:
                 raise ValueError(f"Unknown pattern letter: {letters[0]}")
-            levels[-1].append(_Part(letters[0], len(letters), width=width))
+            levels[-1].append(_PatternElement(letters[0], len(letters), width=width))
             width = 0
         elif other == "[":
             levels.append([])
         elif other == "]" and len(levels) > 1:
             inner = tuple(levels.pop())
-            levels[-1].append(_Part("", inner=inner))
+            levels[-1].append(_PatternElement("", inner=inner))
         elif other in ("]", "{", "}", "#", "'"):
             raise ValueError(f"Pattern includes reserved or unmatched character: {other}")
         else:
             quoted = token["quoted"]
             literal = other if quoted is None else quoted.replace("''", "'") or "'"
-            levels[-1].append(_Part(literal))
+            levels[-1].append(_PatternElement(literal))
     while len(levels) > 1:
         inner = tuple(levels.pop())
-        levels[-1].append(_Part("", inner=inner))
+        levels[-1].append(_PatternElement("", inner=inner))
     return tuple(levels[0])
 
 
-class _Missing(Exception):
+class _MissingField(Exception):
     """A field that a pattern writes is not there."""
 
 
@@ -239,16 +239,16 @@ class DatePattern:
             fields = fields_of(moment.astimezone(fixed_zone(0)))
         try:
             return self._written(self._parts, fields)
-        except _Missing as missing:
+        except _MissingField as missing:
             raise ValueError(f"Unsupported field: {missing}") from None
 
-    def _written(self, parts: tuple[_Part, ...], fields: Fields) -> str:
+    def _written(self, parts: tuple[_PatternElement, ...], fields: Fields) -> str:
         found: list[str] = []
         for part in parts:
             if part.inner is not None:
                 try:
                     found.append(self._written(part.inner, fields))
-                except _Missing:
+                except _MissingField:
                     continue
             elif part.count:
                 text = _strict_text(part.text, part.count, fields) if self.strict else None
@@ -293,7 +293,7 @@ class DatePattern:
             fields.update(month=day.month, day=day.day)
         return fields
 
-    def _read(self, parts: tuple[_Part, ...]) -> str:
+    def _read(self, parts: tuple[_PatternElement, ...]) -> str:
         found: list[str] = []
         for place, part in enumerate(parts):
             if part.inner is not None:
@@ -301,7 +301,7 @@ class DatePattern:
             elif part.count:
                 self._letters.append((part.text, part.count))
                 found.append(f" {{0,{part.width}}}+" if part.width else "")
-                following = parts[place + 1] if place + 1 < len(parts) else _Part("")
+                following = parts[place + 1] if place + 1 < len(parts) else _PatternElement("")
                 tight = following.count > 0 and following.text in {*_NUMBERS, "S"}
                 if self.strict and (words := _words(part.text, part.count)):
                     found.append(f"({'|'.join(words)})")
@@ -539,7 +539,7 @@ def _zone_text(letter: str, count: int, fields: Fields, legacy: bool) -> str:
     name = fields.get("zone")
     if letter == "R":
         if name is None:
-            raise _Missing("ZoneRegion")
+            raise _MissingField("ZoneRegion")
         return f"[{name}]"
     if letter == "V" or (letter in "zv" and name is not None):
         return _zone_name(name, count, fields) if letter != "V" and name else name or _plain(fields)
@@ -575,7 +575,7 @@ def _zone_name(name: str, count: int, fields: Fields) -> str:
 def _field(fields: Fields, name: str) -> int:
     value = fields.get(name)
     if value is None:
-        raise _Missing(name)
+        raise _MissingField(name)
     return int(value)
 
 

@@ -12,14 +12,14 @@ from pathlib import Path
 
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.backup_file import BackupHead
-from rayft.actors.database.storage.backup_manifest import Job, Wanted
+from rayft.actors.database.storage.backup_manifest import BackupJobKind, BackupRequest
 from rayft.actors.tools.backup.incremental import IncrementalBackup
 from rayft.actors.tools.backup.leases import Lease
 from rayft.actors.tools.backup.listing import backup_heads, log_heads
 from rayft.actors.tools.backup.locations import Location, location_of
 from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.tools.backup.point_in_time import chains_of
-from rayft.actors.tools.backup.schedule import Schedule
+from rayft.actors.tools.backup.schedule import BackupSchedule
 from rayft.actors.tools.backup.verification import restorable_moments
 from tests.life.life import Life, check, require, step
 from tests.life.model import Database, Model
@@ -75,15 +75,18 @@ def _run_schedule(life: Life, *, is_extra: bool) -> None:
         values = {"after": after, "archived": archived, "archived_ms": archived_ms, "users": True}
         return AnswerOfLog(*site.run("BACKUP LOG", **values)[0])
 
-    def make(name: str, lease: Lease, job: Job) -> BackupHead:
+    def make(name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
         site.settle()
-        shared, wanted = IncrementalBackup(lease, say), Wanted(users=True, branches=True, job=job)
+        shared, wanted = (
+            IncrementalBackup(lease, say),
+            BackupRequest(users=True, branches=True, job=job),
+        )
         rows = site.run("BACKUP DATABASE", known=shared.known, **wanted.parameters())
         state.due += [] if is_extra else [name]
         return shared.receive(name, (part for (part,) in rows), lambda *_: None)
 
     state.archiver = state.archiver or LogArchiver(location, ask, report=say, with_passwords=True)
-    schedule = Schedule(location, make, KEEP, report=say, archiver=state.archiver)
+    schedule = BackupSchedule(location, make, KEEP, report=say, archiver=state.archiver)
     schedule.once(timedelta(hours=1), is_extra=is_extra)
     state.needs_backup = False
 

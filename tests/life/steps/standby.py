@@ -10,7 +10,7 @@ import pytest
 
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
-from rayft.actors.tools.backup.standby.database import NotFollowing, Progress
+from rayft.actors.tools.backup.standby.database import NotFollowing, StandbyProgress
 from tests.life.life import Life, require, step
 from tests.life.model import Graph
 from tests.life.site import PASSWORD, Site
@@ -26,7 +26,7 @@ class Following:
     graphs: dict[str, Graph] = field(default_factory=dict)  # that it had then
 
 
-def _rounds(life: Life, *, replace: bool = False, confirmed: str = "") -> Iterator[Progress]:
+def _rounds(life: Life, *, replace: bool = False, confirmed: str = "") -> Iterator[StandbyProgress]:
     target = life.state(Following).site.driver_of()
     command = StandbyCluster(life.site.driver_of(), "the first cluster", target)
     return islice(command.run(replace=replace, report=life.story.append, confirmed=confirmed), 5)

@@ -7,11 +7,11 @@ from contextlib import suppress
 from pytest import MonkeyPatch
 
 from rayft.actors.database.execution import executor
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.gateway.cluster import caller, moving
 from rayft.actors.database.groups import copies
 from rayft.actors.database.moves import protocol
-from rayft.actors.database.moves.protocol import Advance, Stage
+from rayft.actors.database.moves.protocol import Advance, MoveStage
 from rayft.actors.database.state_machine import commands
 from rayft.actors.database.state_machine.moving.arrivals import Arrivals
 from rayft.actors.database.state_machine.moving.mover import Mover
@@ -24,7 +24,7 @@ __all__ = ["PATCHES"]
 
 def frozen_database_takes_writes(patch: MonkeyPatch) -> None:
     """a source goes on writing while the last blocks are copied"""
-    patch.setattr(Database, "is_frozen", False)
+    patch.setattr(ServerDatabase, "is_frozen", False)
 
 
 def served_before_left(patch: MonkeyPatch) -> None:
@@ -32,8 +32,8 @@ def served_before_left(patch: MonkeyPatch) -> None:
     ask = moving.MoveDriver._ask
 
     async def ask_(self, group, step):
-        if step == Advance(step.move, Stage.LEFT):
-            await ask(self, step.move.target, Advance(step.move, Stage.SERVING))
+        if step == Advance(step.move, MoveStage.LEFT):
+            await ask(self, step.move.target, Advance(step.move, MoveStage.SERVING))
         return await ask(self, group, step)
 
     patch.setattr(moving.MoveDriver, "_ask", ask_)
@@ -41,13 +41,15 @@ def served_before_left(patch: MonkeyPatch) -> None:
 
 def left_after_kept(patch: MonkeyPatch) -> None:
     """a move goes on after its source has given the writes back"""
-    patch.setitem(protocol._FOLLOWS, Stage.LEFT, (Stage.FROZEN, Stage.KEPT))
-    patch.setattr(moving, "_DECIDED", set(moving._DECIDED) - {Stage.KEPT})
+    patch.setitem(protocol._FOLLOWS, MoveStage.LEFT, (MoveStage.FROZEN, MoveStage.KEPT))
+    patch.setattr(moving, "_DECIDED", set(moving._DECIDED) - {MoveStage.KEPT})
 
 
 def kept_after_left(patch: MonkeyPatch) -> None:
     """a move is given up after its source has let go of the database"""
-    patch.setitem(protocol._FOLLOWS, Stage.KEPT, (Stage.COPYING, Stage.FROZEN, Stage.LEFT))
+    patch.setitem(
+        protocol._FOLLOWS, MoveStage.KEPT, (MoveStage.COPYING, MoveStage.FROZEN, MoveStage.LEFT)
+    )
 
 
 def frozen_for_ever(patch: MonkeyPatch) -> None:

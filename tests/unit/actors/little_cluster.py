@@ -18,17 +18,17 @@ from typing import Any
 from actor_fakes import MemoryDisk
 from neo4j.time import DateTime
 
-from rayft.actors.base.addresses import Place
+from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import RaftInfo, Request
 from rayft.actors.database.server.administration_server import PeerMet
-from rayft.actors.database.server.assembly import Assembly, Surroundings
+from rayft.actors.database.server.assembly import Assembly, ServerEnvironment
 from rayft.actors.database.server.info import raft_info, storage_info
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_loop import run_here
 from rayft.actors.database.server.server_settings import ServerSettings
-from rayft.actors.database.storage.data_directory import FORMAT_VERSION, Identity
+from rayft.actors.database.storage.data_directory import FORMAT_VERSION, ServerIdentity
 from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.actors.raft.messages import PeerDown
 from rayft.actors.raft.ready import Role
@@ -88,7 +88,7 @@ class _Mailbox(Mailbox):
 
 
 class _Directory:
-    def __init__(self, disk: Any, identity: Identity) -> None:
+    def __init__(self, disk: Any, identity: ServerIdentity) -> None:
         self.disk = disk
         self.identity = identity
 
@@ -114,7 +114,7 @@ class Server:
         self.id = server_id
         self.disk: Any = MemoryDisk()
         self.memory = ProcessMemory()  # likewise
-        self.identity = Identity(FORMAT_VERSION, server_id, "", 0, f"{server_id:016x}")
+        self.identity = ServerIdentity(FORMAT_VERSION, server_id, "", 0, f"{server_id:016x}")
         self.lives = 0
         self.ended: BaseException | None = None
         self.alive = False
@@ -134,7 +134,7 @@ class Server:
             self.directory,
             self,
             self.inbox,
-            Surroundings(
+            ServerEnvironment(
                 thread_time=lambda: cluster.processor_seconds,  # a slow machine makes no write long
                 fail=self.fail,
                 clock=lambda: cluster.now,
@@ -159,7 +159,7 @@ class Server:
             PeerMet(
                 other.id,
                 identity.incarnation,
-                Place(f"10.0.0.{other.id}:7000", identity.directory),
+                ServerLocation(f"10.0.0.{other.id}:7000", identity.directory),
                 {},
                 witness=other.assembly.is_witness,
             )
@@ -273,7 +273,7 @@ class LittleCluster:
         return ServerSettings(**{**fields, **self._settings})
 
     def further_surroundings(self, server: Server) -> dict[str, Any]:
-        """Fields of ``Surroundings`` that a subclass gives a server."""
+        """Fields of ``ServerEnvironment`` that a subclass gives a server."""
         return {}
 
     def part_threads(self, is_alive: Callable[[], bool]) -> PartThreads:

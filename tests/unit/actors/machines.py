@@ -22,7 +22,7 @@ from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Request, Run
 from rayft.actors.database.server.dispatch import Dispatcher
-from rayft.actors.database.state_machine.events import Proposal
+from rayft.actors.database.state_machine.events import WriteProposal
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.storage.snapshots import SnapshotStore
@@ -137,10 +137,10 @@ class OneMachine:
         self.replies.remove(reply)
         return reply
 
-    def proposals(self) -> list[Proposal]:
+    def proposals(self) -> list[WriteProposal]:
         """What was proposed since the last call."""
-        found = [event for event in self.posted if isinstance(event, Proposal)]
-        self.posted[:] = [event for event in self.posted if not isinstance(event, Proposal)]
+        found = [event for event in self.posted if isinstance(event, WriteProposal)]
+        self.posted[:] = [event for event in self.posted if not isinstance(event, WriteProposal)]
         return found
 
     def take(self) -> dict[int, Reply]:

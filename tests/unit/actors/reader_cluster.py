@@ -20,7 +20,7 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.session.transaction import Result, Transaction
+from rayft.actors.database.gateway.session.transaction import GatewayTransaction, StatementResult
 from rayft.actors.database.readers.board import BOARD_BYTES, Board
 from rayft.actors.database.readers.reader import Reader
 from rayft.actors.database.rpc.codec import decode_requests
@@ -185,7 +185,7 @@ class ClientTransaction:
 
     def __init__(self, cluster: ReaderCluster, router: Router, **fields: Any) -> None:
         client = Client(next(_NUMBERS), CLUSTER)
-        self.steps = Transaction(router.delivery, client, Begin(**fields), router.notify)
+        self.steps = GatewayTransaction(router.delivery, client, Begin(**fields), router.notify)
         self.start = partial(Pending, cluster, router)
 
     def send(self, query: str, rows: int = -1, **parameters: Any) -> Pending:
@@ -194,7 +194,7 @@ class ClientTransaction:
     def run(self, query: str, **parameters: Any) -> list[list[Any]]:
         return rows_of(self.send(query, **parameters).result().reply)
 
-    def fetch(self, result: Result, rows: int | None = -1) -> list[list[Any]]:
+    def fetch(self, result: StatementResult, rows: int | None = -1) -> list[list[Any]]:
         return rows_of(self.start(self.steps.fetch(result, rows)).result())
 
     def commit(self) -> int:

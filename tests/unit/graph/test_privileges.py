@@ -2,7 +2,7 @@
 
 import pytest
 
-from rayft.graph.privileges import Action, Restrictions, privileges, restrictions_of
+from rayft.graph.privileges import GraphAction, Restrictions, privileges, restrictions_of
 
 ALL = privileges("ALL")
 
@@ -23,19 +23,19 @@ def test_nothing_is_hidden_from_a_reader():
 )
 def test_one_granted_label_is_enough_and_one_denied_label_too_much(labels, found):
     given = privileges("TRAVERSE", labels=["A"]) | privileges("TRAVERSE", labels=["C"], denied=True)
-    assert Restrictions(given).rule(Action.TRAVERSE, of_nodes=True).allows(labels) is found
+    assert Restrictions(given).rule(GraphAction.TRAVERSE, of_nodes=True).allows(labels) is found
 
 
 def test_denying_match_of_a_key_hides_only_the_property():
     limited = restrictions_of(ALL | privileges("MATCH", labels=["A"], keys=["x"], denied=True))
-    assert limited.rule(Action.TRAVERSE, of_nodes=True).allows_all
-    assert not limited.rule(Action.READ, of_nodes=True, key="x").allows(["A"])
-    assert limited.rule(Action.READ, of_nodes=True, key="y").allows_all
+    assert limited.rule(GraphAction.TRAVERSE, of_nodes=True).allows_all
+    assert not limited.rule(GraphAction.READ, of_nodes=True, key="x").allows(["A"])
+    assert limited.rule(GraphAction.READ, of_nodes=True, key="y").allows_all
 
 
 def test_a_denial_of_all_keys_wins_over_the_grant_of_one():
     given = privileges("READ", keys=["x"]) | privileges("READ", labels=["A"], denied=True)
-    rule = Restrictions(given).rule(Action.READ, of_nodes=True, key="x")
+    rule = Restrictions(given).rule(GraphAction.READ, of_nodes=True, key="x")
     assert (rule.allows(["A"]), rule.allows(["B"])) == (False, True)
 
 

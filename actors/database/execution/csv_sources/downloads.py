@@ -25,7 +25,7 @@ from urllib.parse import quote, urljoin, urlsplit
 
 from rayft.actors.base.addresses import write_host_port
 
-__all__ = ["HTTPS_PORT", "DownloadFailed", "Downloads"]
+__all__ = ["HTTPS_PORT", "CsvDownloads", "DownloadFailed"]
 
 HTTPS_PORT: Final = 443
 SECONDS_MAX = 120.0  # for a file, with all redirects
@@ -43,7 +43,7 @@ class DownloadFailed(Exception):
     """A download failed. The message shows no more of the URL than its host and port."""
 
 
-class Downloads:
+class CsvDownloads:
     """Downloads files from the allowed ``hosts``, each ``host:port`` in lower case.
 
     Another name of an allowed host is refused. Thread-safe.

@@ -21,7 +21,7 @@ from typing import IO, NoReturn
 from urllib.parse import unquote
 
 from rayft.actors.base.csv_reader import RECORD_CHARS_MAX, BadRecord, Fault, read_records
-from rayft.actors.database.execution.csv_sources.downloads import DownloadFailed, Downloads
+from rayft.actors.database.execution.csv_sources.downloads import CsvDownloads, DownloadFailed
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.csv_layout import DELIMITERS, delimiter_advice
 from rayft.graph.library.procedures.load_csv import NO_FILES_MESSAGE, CsvForm, CsvLines, shown_name
@@ -44,7 +44,7 @@ class CsvFiles:
     ``lines`` is a ``rayft.graph.library.procedures.load_csv.CsvSource``.
     """
 
-    def __init__(self, folder: str, downloads: Downloads) -> None:
+    def __init__(self, folder: str, downloads: CsvDownloads) -> None:
         self._folder = folder
         self._downloads = downloads
 

@@ -30,7 +30,7 @@ from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.writes.conflict_keys import conflict_keys, nodes_among
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Changes", "Reach"]
+__all__ = ["ChangedEntities", "Reach"]
 
 # A statement with more values is simply run again.
 _VALUES_MAX = 1_000
@@ -46,7 +46,7 @@ _Types = tuple[str, ...] | None
 _Constants = dict[str, list[Any]]  # all values that each variable may have
 
 
-class _Unknown(Exception):
+class _NotAnalyzable(Exception):
     """The analysis is impossible or too expensive."""
 
 
@@ -68,7 +68,10 @@ def _paths(clause: s.Clause) -> Sequence[s.PathPattern]:
 
 
 class _Finder:
-    """Walks through a statement's clauses. Raises ``_Unknown`` at one that is not anchored."""
+    """Walks through a statement's clauses.
+
+    Raises ``_NotAnalyzable`` at one that is not anchored.
+    """
 
     def __init__(self, parameters: Mapping[str, Any]) -> None:
         self.hops = 0
@@ -104,7 +107,7 @@ class _Finder:
     def _anchor(self, path: s.PathPattern, where: s.Expression | None) -> None:
         for step in path.relationships:
             if not isinstance(step, s.RelationshipPattern) or step.hops is not None:
-                raise _Unknown
+                raise _NotAnalyzable
         self.hops += len(path.relationships)
         if any(node.variable in self._bound for node in path.nodes):
             return
@@ -113,7 +116,7 @@ class _Finder:
                 if values is not None and all(_is_plain(value) for value in values):
                     self.values.append((key, _comparable(values)))
                     return
-        raise _Unknown
+        raise _NotAnalyzable
 
     def _equalities(
         self, node: s.NodePattern, where: s.Expression | None
@@ -190,7 +193,7 @@ def _comparable(values: Iterable[Any]) -> set[Any]:
 
 
 @dataclass(slots=True)
-class _Group:
+class _AnchorGroup:
     """The anchored statements with the same hops, by their numbers."""
 
     last: int = 0
@@ -204,7 +207,9 @@ class Reach:
     def __init__(self) -> None:
         self.count = 0
         self.last_unanchored = 0
-        self.groups: dict[tuple[int, _Types], _Group] = {}  # by the number and types of the hops
+        self.groups: dict[
+            tuple[int, _Types], _AnchorGroup
+        ] = {}  # by the number and types of the hops
         self.touched: set[int] = set()  # existing nodes that they have changed or connected
         self._reads: dict[object, ReadSet | None] = {}  # by shape
 
@@ -220,20 +225,20 @@ class Reach:
         finder = _Finder({**parameters, **prepared.literals})
         try:
             if reads is None or not isinstance(statement, s.Query):
-                raise _Unknown
+                raise _NotAnalyzable
             for clause in statement.parts[0].clauses:
                 finder.take(clause)
-        except _Unknown:
+        except _NotAnalyzable:
             self.last_unanchored = self.count
             return
         types = None if None in reads.types else tuple(sorted(filter(None, reads.types)))
-        group = self.groups.setdefault((finder.hops, types), _Group())
+        group = self.groups.setdefault((finder.hops, types), _AnchorGroup())
         group.last = self.count
         for key, values in finder.values:
             group.anchors.setdefault(key, {}).update(dict.fromkeys(values, self.count))
 
 
-class Changes(NamedTuple):
+class ChangedEntities(NamedTuple):
     """The entities that differ between two states. ``nodes`` includes the relationships' ends."""
 
     roots: tuple[Root, Root]
@@ -241,7 +246,7 @@ class Changes(NamedTuple):
     relationships: IntArray
 
     @staticmethod
-    def between(old: Root, new: Root, statements: int) -> Changes | None:
+    def between(old: Root, new: Root, statements: int) -> ChangedEntities | None:
         """The changes from ``old`` to ``new``.
 
         Returns None if the schemas differ, or if replaying ``statements`` statements is cheaper.
@@ -250,20 +255,20 @@ class Changes(NamedTuple):
 
         def check() -> None:
             if next(chunks) > statements:
-                raise _Unknown
+                raise _NotAnalyzable
 
         if old.schema is not new.schema and rules_of(old) != rules_of(new):
             return None
         try:
             found = diff(old, new, check)
-        except _Unknown:
+        except _NotAnalyzable:
             return None
         parts, relationships = [found.nodes.ids()], found.relationships.ids()
         for root in (old, new):
             parts += root.relationship_ends(relationships[root.relationships_alive(relationships)])
         nodes = distinct(np.concatenate(parts))
         is_few = len(nodes) <= min(_NEAR_MAX, _NODES_PER_STATEMENT * statements)
-        return Changes((old, new), nodes, relationships) if is_few else None
+        return ChangedEntities((old, new), nodes, relationships) if is_few else None
 
     def last_affected(self, reach: Reach) -> int:
         """The number of the last statement that may do something else in the new state, or 0."""

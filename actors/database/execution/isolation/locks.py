@@ -56,7 +56,7 @@ class Owner(Protocol):
     def idle_since(self) -> float: ...
 
 
-class _Entry(Struct, eq=False):
+class _TransactionLocks(Struct, eq=False):
     """The locks of one transaction."""
 
     owner: Owner
@@ -66,7 +66,7 @@ class _Entry(Struct, eq=False):
     wanted: KeySet = _NO_KEYS  # the last statement's keys, which are held unless it waits
     opposed: KeySet = _NO_KEYS  # the opposites of ``wanted``
     resume: Resume | None = None  # while it waits
-    behind: _Entry | None = None  # the entry that blocks this one
+    behind: _TransactionLocks | None = None  # the entry that blocks this one
     blocks_since: float = inf
 
     def holds(self, keys: KeySet) -> bool:
@@ -74,7 +74,7 @@ class _Entry(Struct, eq=False):
             return True
         return self.resume is None and self.wanted.meets(keys)
 
-    def competes_with(self, other: _Entry) -> bool:
+    def competes_with(self, other: _TransactionLocks) -> bool:
         return other is not self and not (self.owner.autocommit and other.owner.autocommit)
 
 
@@ -83,8 +83,8 @@ class WriteLocks:
 
     def __init__(self) -> None:
         self.mutex = threading.Lock()
-        self._entries: dict[Owner, _Entry] = {}
-        self._queue: list[_Entry] = []  # by ticket
+        self._entries: dict[Owner, _TransactionLocks] = {}
+        self._queue: list[_TransactionLocks] = []  # by ticket
         self._tickets = count()
         # A superset of the keys that are held or wanted. Most statements overlap none of them, and
         # need not check each transaction. None while there is only one transaction, or a large one.
@@ -112,7 +112,7 @@ class WriteLocks:
         with self.mutex:
             entry = self._entries.get(owner)
             if entry is None:
-                entry = self._entries[owner] = _Entry(owner)
+                entry = self._entries[owner] = _TransactionLocks(owner)
             if entry.statement != owner.statements:
                 entry.statement, entry.ticket = owner.statements, next(self._tickets)
                 if entry.wanted is not _NO_KEYS:
@@ -197,13 +197,13 @@ class WriteLocks:
         for owner in ended:
             self.release(owner)
 
-    def _holders(self, waiter: _Entry) -> Iterator[_Entry]:
+    def _holders(self, waiter: _TransactionLocks) -> Iterator[_TransactionLocks]:
         """The transactions whose locks conflict with what ``waiter`` wants."""
         for other in self._entries.values():
             if other.holds(waiter.opposed) and other.competes_with(waiter):
                 yield other
 
-    def _first_obstacle(self, entry: _Entry) -> _Entry | None:
+    def _first_obstacle(self, entry: _TransactionLocks) -> _TransactionLocks | None:
         """The entry that blocks ``entry``. A waiter is preferred, so that a release wakes few."""
         queue = self._queue
         if queue and not self._is_awaited(entry):
@@ -213,11 +213,11 @@ class WriteLocks:
                     return other
         return next(self._holders(entry), None)
 
-    def _is_awaited(self, entry: _Entry) -> bool:
+    def _is_awaited(self, entry: _TransactionLocks) -> bool:
         kept = entry.kept
         return bool(kept) and any(w is not entry and kept.meets(w.opposed) for w in self._queue)
 
-    def _refuse_deadlock(self, entry: _Entry) -> None:
+    def _refuse_deadlock(self, entry: _TransactionLocks) -> None:
         """Raise ``GraphError`` if a wait of ``entry`` would close a cycle of waits."""
         paths, seen = [[entry]] if self._is_awaited(entry) else [], {entry}
         for path in paths:
@@ -229,7 +229,7 @@ class WriteLocks:
                     seen.add(other)
                     paths.append([*path, other])
 
-    def _grant(self, waiters: list[_Entry]) -> list[Resume]:
+    def _grant(self, waiters: list[_TransactionLocks]) -> list[Resume]:
         """Grant locks to the ``waiters`` that are no longer blocked, oldest first."""
         resumed = []
         for waiter in sorted(waiters, key=_TICKET):
@@ -239,7 +239,7 @@ class WriteLocks:
                     resumed.append(self._leave_queue(waiter))
         return resumed
 
-    def _leave_queue(self, entry: _Entry) -> Resume:
+    def _leave_queue(self, entry: _TransactionLocks) -> Resume:
         resume, entry.resume, entry.behind = entry.resume, None, None
         assert resume is not None, "it waits"
         self._queue.remove(entry)

@@ -27,7 +27,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from rayft.actors.base import limits
-from rayft.actors.database.execution.isolation.anchors import Changes, Reach
+from rayft.actors.database.execution.isolation.anchors import ChangedEntities, Reach
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.sent_rows import KEPT_BYTES_MAX, SentRows
 from rayft.actors.database.execution.runtime import Runtime
@@ -57,7 +57,7 @@ from rayft.graph.storage.writes.conflict_keys import (
 )
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, UNIX_EPOCH_ORDINAL, Moment
 
-__all__ = ["SHORT_STATEMENTS_MAX", "Answered", "Recording", "Written", "nanoseconds"]
+__all__ = ["SHORT_STATEMENTS_MAX", "Answered", "Recording", "WrittenKeys", "nanoseconds"]
 
 # The memory overhead of a recorded statement, besides its text and parameters.
 STATEMENT_BYTES = 1_024
@@ -75,7 +75,7 @@ _OUTSIDE = "it has used LOAD CSV, a user's function or a gds procedure, which mu
 _Ranges = Sequence[tuple[bool, int, int]]
 
 
-class _Statement(Struct):
+class _RecordedStatement(Struct):
     prepared: Prepared
     request: Statement  # its parameters are still encoded: decoded ones take ten times the memory
     # The time and the seed are set on first use. Most statements need neither.
@@ -118,7 +118,7 @@ class Answered(Struct, array_like=True):
 class _LazyRandom(Struct):
     """Creates a statement's ``Random`` lazily, since that costs as much as a small statement."""
 
-    statement: _Statement
+    statement: _RecordedStatement
     seeds: Random
     rng: Random | None = None
 
@@ -139,7 +139,7 @@ class _Inputs(Struct):
     _reused: int = 0
     taken: list[tuple[bool, int, int]] = []
 
-    def begin(self, work: Transaction, statement: _Statement) -> None:
+    def begin(self, work: Transaction, statement: _RecordedStatement) -> None:
         self._statement, self._reused, self.taken = statement, 0, []
         # Each statement has its own generator: its rows may be read while a later one runs.
         work.random = _LazyRandom(statement, self._runtime.rng)  # type: ignore[assignment]
@@ -165,7 +165,7 @@ class _Inputs(Struct):
         return first
 
 
-class Written(Struct):
+class WrittenKeys(Struct):
     """The conflict keys and unique keys of what a transaction has written on ``root``."""
 
     root: Root
@@ -196,7 +196,7 @@ class Written(Struct):
             self.joined()
         return entities, unique
 
-    def go_on(self, root: Root, work: Transaction, ends: tuple[int, int]) -> Written:
+    def go_on(self, root: Root, work: Transaction, ends: tuple[int, int]) -> WrittenKeys:
         """Go on in a newer state, without the last statement if that lies beyond ``ends``."""
         keys = self._keys if ends == self.ends else self._keys[:-1]
         return replace(self, root=root, work=work, ends=ends, _keys=keys)
@@ -248,7 +248,7 @@ class Recording:
     ``work`` runs them on the transaction's present state.
     """
 
-    _last: _Statement  # the one that has run, and is not answered yet
+    _last: _RecordedStatement  # the one that has run, and is not answered yet
     _obstacle = ""
     _is_replaying = False
     _bytes = 0
@@ -266,10 +266,10 @@ class Recording:
         self.serializable = serializable
         self._context = context
         self._inputs = _Inputs(allocator, context.runtime)
-        self._statements: list[_Statement] = []
+        self._statements: list[_RecordedStatement] = []
         self._cursors: list[int] = []  # the places of those whose rows a cursor has sent
         self.work = self._begin(root, began)
-        self.written = Written(root, self.work)
+        self.written = WrittenKeys(root, self.work)
 
     def _begin(self, root: Root, began: Moment | None) -> Transaction:
         ids: Any = self._inputs
@@ -287,7 +287,7 @@ class Recording:
         Raises ``GraphError``.
         """
         work, inputs = self.work, self._inputs
-        statement = self._last = _Statement(prepared, sent)
+        statement = self._last = _RecordedStatement(prepared, sent)
         if prepared.shape.analysed.uses_gds:
             self.note_outside_effect()
         inputs.begin(work, statement)
@@ -359,7 +359,9 @@ class Recording:
         self._obstacle = obstacle
         for prepared, one in statements:
             seed = int(one.seed, 16) if one.seed else None
-            self._last = _Statement(prepared, one.request, one.now_ns, seed, (), one.generated)
+            self._last = _RecordedStatement(
+                prepared, one.request, one.now_ns, seed, (), one.generated
+            )
             if (rows := self.keep()) is not None:
                 rows.count, rows.has_more, rows.is_open = one.count, one.has_more, False
                 rows.foreign_digest = one.digest
@@ -417,10 +419,10 @@ class Recording:
 
     def _move(self, root: Root, only_if_small: bool, *, runs_all: bool = False) -> bool:
         work, statements = self._begin(root, self.work.began), self._statements
-        written, runs, changes, merged = Written(root, work), [], None, None
+        written, runs, changes, merged = WrittenKeys(root, work), [], None, None
         is_long = len(statements) > SHORT_STATEMENTS_MAX
         if is_long and self._context.limits.restrictions is None and not runs_all:
-            changes = Changes.between(self.written.root, root, len(statements))
+            changes = ChangedEntities.between(self.written.root, root, len(statements))
         affected = len(statements) if changes is None else self._last_affected(changes)
         for place, statement in enumerate(statements):
             if changes and place == affected and (merged := self._merged(changes, place, work)):
@@ -443,7 +445,7 @@ class Recording:
         self.work, self.written = work, written
         return True
 
-    def _last_affected(self, changes: Changes) -> int:
+    def _last_affected(self, changes: ChangedEntities) -> int:
         """The number of the last statement that must run again; 0 if none must."""
         reach, statements = self._reach or Reach(), self._statements
         self._reach = reach
@@ -458,7 +460,7 @@ class Recording:
         """How many steps the first ``count`` statements have written."""
         return self._statements[count - 1].ends[0] if count else 0
 
-    def _merged(self, changes: Changes, count: int, replay: Transaction) -> Root | None:
+    def _merged(self, changes: ChangedEntities, count: int, replay: Transaction) -> Root | None:
         """Merge changes into the transaction's graph, if the replay wrote the same as before."""
         whole, again, (old, new) = self.work.write_set, replay.write_set.steps, changes.roots
         before = whole.steps[: self._steps_of(count)]
@@ -485,7 +487,7 @@ class Recording:
         return merged
 
     def _replay(
-        self, work: Transaction, number: int, statement: _Statement, only_if_small: bool
+        self, work: Transaction, number: int, statement: _RecordedStatement, only_if_small: bool
     ) -> Result | None:
         try:
             parameters = statement.parameters()
@@ -521,14 +523,14 @@ def _ids_of(steps: list[Any]) -> KeySet:
     return KeySet(single, *[distinct(step.ids) for step in steps if hasattr(step, "ids")])
 
 
-def _are_small(statements: list[_Statement]) -> bool:
+def _are_small(statements: list[_RecordedStatement]) -> bool:
     return len(statements) <= SHORT_STATEMENTS_MAX and all(
         each.generated and len(each.request.parameters) <= limits.SHORT_REQUEST_BYTES_MAX
         for each in statements
     )
 
 
-def _conflict(number: int, statement: _Statement, what: str) -> ConflictError:
+def _conflict(number: int, statement: _RecordedStatement, what: str) -> ConflictError:
     text = statement.prepared.text
     shown = text if len(text) <= SHOWN_CHARS_MAX else f"{text[:SHOWN_CHARS_MAX]}..."
     return ConflictError(

@@ -32,7 +32,7 @@ from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.locator import Locator
 from rayft.actors.database.gateway.cluster.readers import ReaderPlace, Readers
 from rayft.actors.database.gateway.cluster.routing_table import routing_table
-from rayft.actors.database.gateway.cluster.steps import AnswerLost, Ask, Pause, ServerLost, Steps
+from rayft.actors.database.gateway.cluster.steps import AnswerLost, Ask, ServerLost, Sleep, Steps
 from rayft.actors.database.gateway.cluster.suspects import ReaderSuspects, Suspects
 from rayft.actors.database.gateway.cluster.view import ClusterView
 from rayft.actors.database.rpc.redirects import is_redirect
@@ -51,7 +51,7 @@ from rayft.actors.database.rpc.requests import (
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
-__all__ = ["READER_GRACE_SECONDS", "Answer", "Delivery"]
+__all__ = ["READER_GRACE_SECONDS", "Delivery", "ServerReply"]
 
 # The pause in seconds after a refusal, before the same server is asked again.
 RETRY_SECONDS = 0.02
@@ -71,7 +71,7 @@ READER_GRACE_SECONDS = 1.0
 NEW_READER_SECONDS = 5.0
 
 
-class Answer(Struct, gc=False):
+class ServerReply(Struct, gc=False):
     """A reply, and the server that gave it."""
 
     reply: Reply
@@ -131,7 +131,7 @@ class Delivery:
 
     # ----------------------------------------------------------------- requests
 
-    def write(self, client: Client, request: Request) -> Steps[Answer]:
+    def write(self, client: Client, request: Request) -> Steps[ServerReply]:
         """Have the leader execute and commit a request exactly once, or not at all.
 
         Raises ``NotLeader``, ``Overloaded`` or ``GraphError`` if it was not done, or
@@ -148,7 +148,7 @@ class Delivery:
                 except ServerLost as lost:
                     reply = yield from self._resolve(client, request, deadline, lost)
                     if reply.status is not Status.ABSENT:
-                        return Answer(reply, leader, term)
+                        return ServerReply(reply, leader, term)
                     self._lost(request, leader, term, lost)
                     continue
                 except TimeoutError:
@@ -158,7 +158,7 @@ class Delivery:
                         self._check_not_terminated(request)
                     if self._suspects:
                         self._suspects.note_answer(request, self._clock())
-                    return Answer(reply, leader, term)
+                    return ServerReply(reply, leader, term)
                 yield from self._refused(leader, term, reply)
         except NotDone:
             self._check_not_terminated(request)  # or a driver would run it again
@@ -187,7 +187,9 @@ class Delivery:
         _is_answered(reply)
         return reply
 
-    def read(self, client: Client, request: StateRequest, *, away: bool = False) -> Steps[Answer]:
+    def read(
+        self, client: Client, request: StateRequest, *, away: bool = False
+    ) -> Steps[ServerReply]:
         """Send a read request to one server after another, until one does not refuse it.
 
         With ``away``, a follower is asked if there is one. Raises ``NotLeader`` if no server can
@@ -211,7 +213,7 @@ class Delivery:
                     reply = yield self._ask(client, server, term, request, deadline)
                 except ServerLost as lost:
                     if self._lost(request, server, term, lost) and request.read_only:
-                        yield Pause(DEATH_SECONDS)
+                        yield Sleep(DEATH_SECONDS)
                     continue
                 except TimeoutError:
                     raise self._unanswered(request, server, term) from None
@@ -220,7 +222,7 @@ class Delivery:
                         self._check_not_terminated(request)
                     if self._suspects:
                         self._suspects.note_answer(request, self._clock())
-                    return Answer(reply, server, term)
+                    return ServerReply(reply, server, term)
                 may_offer = False
                 if reply.status is Status.DECLINED:
                     continue
@@ -234,7 +236,9 @@ class Delivery:
         finally:
             self._release(request)
 
-    def offer(self, client: Client, request: Begin | Backup | ReadPart) -> Steps[Answer | None]:
+    def offer(
+        self, client: Client, request: Begin | Backup | ReadPart
+    ) -> Steps[ServerReply | None]:
         """Have a reader of this machine answer a read; return None if a server must do so.
 
         Raises ``NotLeader`` or ``GraphError`` if readers have died while running its statement.
@@ -268,7 +272,7 @@ class Delivery:
                 except TimeoutError:
                     reply = Reply(request.id, Status.NOT_LEADER)
                 if reply.status in ANSWERS:
-                    return Answer(reply, reader.id, 0)
+                    return ServerReply(reply, reader.id, 0)
                 self._check_not_terminated(request)
                 readers.note_refusal(reader, statement, reply)
                 return None
@@ -466,7 +470,7 @@ class Delivery:
         view = self.view
         end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS
         while not (view.serving_leader or view.isolated) and (left := end - self._clock()) > 0:
-            yield Pause(min(left, POLL_SECONDS), for_leader=True, group=self.group)
+            yield Sleep(min(left, POLL_SECONDS), for_leader=True, group=self.group)
         groups = [one.view for one in self.locator.deliveries.values() if one is not self]
         return routing_table(view, database, groups)
 
@@ -489,7 +493,7 @@ class Delivery:
                 raise NoLeader(self._in_group(error_texts.NO_LEADER))
             if client.routed and view.isolated and not after:
                 raise NoLeader(self._in_group(error_texts.ISOLATED))
-            yield Pause(min(left, POLL_SECONDS), for_leader=True, group=self.group)
+            yield Sleep(min(left, POLL_SECONDS), for_leader=True, group=self.group)
         return view.leader, view.term
 
     def _refused(self, server: int, term: int, reply: Reply) -> Steps[None]:
@@ -500,7 +504,7 @@ class Delivery:
             if reply.index > term:  # it is in a later term, so it will never lead this one
                 view.vacant_term = term
         try:
-            yield Pause(RETRY_SECONDS)
+            yield Sleep(RETRY_SECONDS)
         finally:
             if not view.leader and view.term == term > view.vacant_term:
                 view.leader = server  # there is no news: it may have been about to lead
@@ -616,10 +620,10 @@ class Delivery:
         reason = error_texts.STALE if refusal.stale else error_texts.NO_READ_SERVER
         yield self._retry(min(deadline, began + patience), reason)
 
-    def _retry(self, deadline: float, reason: str) -> Pause:
+    def _retry(self, deadline: float, reason: str) -> Sleep:
         if self._clock() > deadline:
             raise NotLeader(self._in_group(reason))
-        return Pause(RETRY_SECONDS)
+        return Sleep(RETRY_SECONDS)
 
 
 def _is_answered(reply: Reply) -> bool:

@@ -36,7 +36,7 @@ _REPEAT_SECONDS: Final = 5.0
 
 
 @dataclass(slots=True)
-class _Heartbeat:
+class _LastHeartbeat:
     """The newest heartbeat to one server."""
 
     task: asyncio.Task[None] | None = None
@@ -53,7 +53,7 @@ class Heartbeats:
 
     def __init__(self, router: Router) -> None:
         self._first = router
-        self._sent: dict[Server, _Heartbeat] = {}
+        self._sent: dict[Server, _LastHeartbeat] = {}
         self._fetched_version = 0  # the newest catalog that was requested in this interval
 
     async def run(self) -> None:
@@ -68,7 +68,7 @@ class Heartbeats:
         for router in list(self._first.routers.values()):
             view = router.view
             for server_id, server in list(view.servers.items()):
-                heartbeat = self._sent[server] = earlier.get(server) or _Heartbeat()
+                heartbeat = self._sent[server] = earlier.get(server) or _LastHeartbeat()
                 if heartbeat.missed >= MISSED_MAX:
                     view.unresponsive.setdefault(server_id, view.clock())
                 # Peers would have replaced this server by now. A server without peers may be
@@ -80,7 +80,7 @@ class Heartbeats:
                 if heartbeat.task is None or heartbeat.task.done():
                     heartbeat.task = asyncio.create_task(self._send(router, server_id, heartbeat))
 
-    async def _send(self, router: Router, server_id: int, heartbeat: _Heartbeat) -> None:
+    async def _send(self, router: Router, server_id: int, heartbeat: _LastHeartbeat) -> None:
         caller, view = Caller(router), router.view
         with suppress(*FAILURES):
             try:

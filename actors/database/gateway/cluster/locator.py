@@ -22,7 +22,7 @@ from rayft.actors.database.databases.catalog import FIRST_GROUP, NO_GROUPS
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.database_names import DatabaseNames
-from rayft.actors.database.gateway.cluster.steps import Pause, ServerLost, Steps
+from rayft.actors.database.gateway.cluster.steps import ServerLost, Sleep, Steps
 from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS, FindDatabase
@@ -94,7 +94,7 @@ class Locator:
             return hinted
         first = self.deliveries[FIRST_GROUP].view
         while not first.term and (left := first.created_at + START_SECONDS - first.clock()) > 0:
-            yield Pause(left, for_leader=True)
+            yield Sleep(left, for_leader=True)
         version = self.catalog.version
         for delivery in self.by_health():
             reply = yield from _find(delivery, client, name.partition(SEPARATOR)[0])
@@ -128,7 +128,7 @@ class Locator:
         """Where to send a request after ``count`` redirects and this reply; None if it is final."""
         if is_redirect(reply) and count < REDIRECTS_MAX:
             if count:
-                yield Pause(REDIRECT_SECONDS)
+                yield Sleep(REDIRECT_SECONDS)
             return self._remember(client, name, reply.index, self.catalog.version)
         if reply.head == _NOT_FOUND and asked.group and not count:
             # The name may have been given to a database of another group a moment ago.

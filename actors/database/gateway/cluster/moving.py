@@ -26,7 +26,15 @@ from rayft.actors.database.gateway.cluster.publishing import (
     read_catalog,
     read_status,
 )
-from rayft.actors.database.moves.protocol import Advance, Answer, Fetch, Look, Stage, Step, Store
+from rayft.actors.database.moves.protocol import (
+    Advance,
+    Fetch,
+    Look,
+    MoveAnswer,
+    MoveStage,
+    Step,
+    Store,
+)
 from rayft.actors.database.moves.queue import EndMove, FailMove
 from rayft.actors.database.moves.rounds import Rounds
 from rayft.actors.database.moves.space import needed_bytes, shortage
@@ -44,7 +52,13 @@ _PAUSE_SECONDS: Final = 0.02
 _ATTEMPTS: Final = 4
 # If the source has put the freeze off for this time, the driver copies the new writes first.
 _FREEZE_SECONDS: Final = 1.0
-_DECIDED: Final = Stage.LEFT, Stage.KEPT, Stage.SERVING, Stage.DISCARDED, Stage.OVER
+_DECIDED: Final = (
+    MoveStage.LEFT,
+    MoveStage.KEPT,
+    MoveStage.SERVING,
+    MoveStage.DISCARDED,
+    MoveStage.OVER,
+)
 
 
 class _Decided(Exception):  # no error: the source's stage says how the move ends
@@ -77,14 +91,14 @@ class MoveDriver:
 
     async def end(self, reason: str) -> None:
         """Give the move up, unless the database has left. Then finish it either way."""
-        move, stage = self._move, Stage.KEPT
+        move, stage = self._move, MoveStage.KEPT
         if not move.failure:
-            stage = (await self._ask(move.source, Advance(move, Stage.KEPT))).stage
-        if stage is Stage.LEFT:
-            await self._ask(move.target, Advance(move, Stage.SERVING))
-        elif stage is Stage.KEPT:
+            stage = (await self._ask(move.source, Advance(move, MoveStage.KEPT))).stage
+        if stage is MoveStage.LEFT:
+            await self._ask(move.target, Advance(move, MoveStage.SERVING))
+        elif stage is MoveStage.KEPT:
             await change_groups(self._caller, FailMove(move.id, reason))
-            await self._ask(move.target, Advance(move, Stage.DISCARDED))
+            await self._ask(move.target, Advance(move, MoveStage.DISCARDED))
         else:
             return
         await change_groups(self._caller, EndMove(move.id))
@@ -93,15 +107,15 @@ class MoveDriver:
     async def serve_if_left(self) -> None:
         """Have the target serve a database that has left its source. No third group is needed."""
         move = self._move
-        if (await self._ask(move.source, Look(move))).stage is Stage.LEFT:
-            await self._ask(move.target, Advance(move, Stage.SERVING))
+        if (await self._ask(move.source, Look(move))).stage is MoveStage.LEFT:
+            await self._ask(move.target, Advance(move, MoveStage.SERVING))
 
     async def has_moved_without(self, lost: int) -> bool:
         """Whether the database counts as moved, by the group that survives the ``lost`` one."""
         move = self._move
         if lost == move.source:
-            return (await self._ask(move.target, Look(move))).stage is Stage.SERVING
-        return (await self._ask(move.source, Advance(move, Stage.KEPT))).stage is Stage.LEFT
+            return (await self._ask(move.target, Look(move))).stage is MoveStage.SERVING
+        return (await self._ask(move.source, Advance(move, MoveStage.KEPT))).stage is MoveStage.LEFT
 
     async def _check_room(self) -> None:
         """Raise ``_Decided`` if the database does not fit into the target."""
@@ -115,15 +129,15 @@ class MoveDriver:
     async def _hand_over(self) -> None:
         move = self._move
         await self._step(move.source, Look(move))
-        if (found := await self._step(move.target, Look(move))).stage is not Stage.READY:
+        if (found := await self._step(move.target, Look(move))).stage is not MoveStage.READY:
             if not found.data:
                 await self._check_room()
             # The target must have the database's record, and all that was revoked before.
             await publish(self._caller, (move.source, move.target), STEP_SECONDS)
-            await self._step(move.target, Advance(move, Stage.READY, await self._copy(found)))
-        await self._step(move.source, Advance(move, Stage.LEFT))
+            await self._step(move.target, Advance(move, MoveStage.READY, await self._copy(found)))
+        await self._step(move.source, Advance(move, MoveStage.LEFT))
 
-    async def _copy(self, target: Answer) -> bytes:
+    async def _copy(self, target: MoveAnswer) -> bytes:
         """Copy blocks in rounds, freezing the database for the last; return its top block."""
         known = target.data
         move, pieces, rounds = self._move, count(), Rounds(self._clock())
@@ -142,21 +156,21 @@ class MoveDriver:
             if piece.ends_round:
                 obstacle = "It changes faster than it can be copied"
                 if rounds.leaves_little(self._clock()):
-                    freeze = Advance(move, Stage.FROZEN)
+                    freeze = Advance(move, MoveStage.FROZEN)
                     obstacle = (await self._repeat(move.source, freeze, _FREEZE_SECONDS)).obstacle
                 if obstacle and self._clock() > deadline:
                     raise GraphError(obstacle)
                 deadline = min(deadline, self._clock() + OBSTACLE_SECONDS)
                 rounds.begin_next(self._clock())
 
-    async def _step(self, group: int, step: Step) -> Answer:
+    async def _step(self, group: int, step: Step) -> MoveAnswer:
         """Send a step until no obstacle is left. Raises ``_Decided``."""
         answer = await self._repeat(group, step, OBSTACLE_SECONDS)
         if answer.obstacle:
             raise GraphError(answer.obstacle)
         return answer
 
-    async def _repeat(self, group: int, step: Step, seconds: float) -> Answer:
+    async def _repeat(self, group: int, step: Step, seconds: float) -> MoveAnswer:
         """Repeat a step for up to ``seconds`` while it meets an obstacle. Raises ``_Decided``."""
         deadline = self._clock() + seconds
         while (answer := await self._ask(group, step)).obstacle and self._clock() <= deadline:
@@ -165,7 +179,7 @@ class MoveDriver:
             raise _Decided
         return answer
 
-    async def _ask(self, group: int, step: Step) -> Answer:
+    async def _ask(self, group: int, step: Step) -> MoveAnswer:
         request = MoveStep(step=msgpack.encode(step), timeout_ms=int(1000 * STEP_SECONDS))
         try:
             reply = await self._caller.in_group(group).write(request)
@@ -173,7 +187,7 @@ class MoveDriver:
             raise
         except FAILURES:
             raise GraphError(f"No leader of group {group} has answered") from None
-        return msgpack.decode(reply.body, type=Answer)
+        return msgpack.decode(reply.body, type=MoveAnswer)
 
 
 async def keep_moving(caller: Caller) -> None:

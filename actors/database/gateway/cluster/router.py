@@ -29,9 +29,9 @@ from rayft.actors.database.gateway.cluster.request_batcher import RequestBatcher
 from rayft.actors.database.gateway.cluster.steps import (
     AnswerLost,
     Ask,
-    Pause,
+    GatewayStep,
     ServerLost,
-    Step,
+    Sleep,
     Steps,
 )
 from rayft.actors.database.gateway.cluster.view import ClusterView, Server
@@ -53,7 +53,7 @@ GRACE_SECONDS = 0.05
 _LOST = Status.LOST  # members of an enumeration are slow to look up
 
 
-class _Waiting(Struct):
+class _PendingRequest(Struct):
     """A request that was sent and has not been answered."""
 
     ask: Ask
@@ -105,8 +105,8 @@ class Router:
         self.loop = loop
         self._outboxes: dict[Server, RequestBatcher] = {}
         self._attempts = itertools.count(1)
-        self._waiting: dict[int, _Waiting] = {}  # by the ids of the requests
-        self._pauses: dict[Resume, tuple[Pause, asyncio.TimerHandle]] = {}
+        self._waiting: dict[int, _PendingRequest] = {}  # by the ids of the requests
+        self._pauses: dict[Resume, tuple[Sleep, asyncio.TimerHandle]] = {}
         # One timer serves all requests, since nearly all are answered long before their deadlines.
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = inf
@@ -126,9 +126,9 @@ class Router:
 
     # ----------------------------------------------------------------- steps
 
-    def start(self, step: Step, resume: Resume) -> None:
+    def start(self, step: GatewayStep, resume: Resume) -> None:
         """Begin a step. ``resume`` is called once, later, unless the step is abandoned."""
-        if type(step) is Pause:
+        if type(step) is Sleep:
             owner = self.routers[step.group]
             owner._pauses[resume] = step, self.loop.call_later(step.seconds, owner._wake, resume)
             return
@@ -139,18 +139,18 @@ class Router:
             return
         server = (self.view.servers if step.server > 0 else self._readers)[step.server]
         request.attempt = next(self._attempts)
-        self._waiting[request.id] = _Waiting(step, request.attempt, server, resume)
+        self._waiting[request.id] = _PendingRequest(step, request.attempt, server, resume)
         server.waiting += 1
         self._outboxes[server].put(request)
         if step.deadline < self._timer_at:
             self._set_timer(step.deadline)
 
-    def abandon(self, step: Step, resume: Resume) -> None:
+    def abandon(self, step: GatewayStep, resume: Resume) -> None:
         """Give up a step that was started with ``resume``."""
         if isinstance(step, Ask):
             if waiting := self.routers[step.request.group]._waiting.pop(step.request.id, None):
                 waiting.server.waiting -= 1
-        elif type(step) is Pause and (paused := self.routers[step.group]._pauses.pop(resume, None)):
+        elif type(step) is Sleep and (paused := self.routers[step.group]._pauses.pop(resume, None)):
             paused[1].cancel()
 
     async def run(self, steps: Steps[T]) -> T:
@@ -297,7 +297,7 @@ class Router:
 
     # ----------------------------------------------------------------- ends of steps
 
-    def _end(self, waiting: _Waiting, result: Reply | Exception) -> None:
+    def _end(self, waiting: _PendingRequest, result: Reply | Exception) -> None:
         identity = waiting.ask.request.id
         if self._waiting.get(identity) is waiting:
             del self._waiting[identity]

@@ -24,7 +24,7 @@ from rayft.actors.database.rpc.connection import (
 )
 from rayft.actors.database.rpc.frames import (
     ANSWER_BYTES,
-    Caller,
+    CallerKind,
     FrameKind,
     FrameReader,
     Greeting,
@@ -32,7 +32,7 @@ from rayft.actors.database.rpc.frames import (
     encode_frame,
 )
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.message_order import Sender
+from rayft.actors.database.rpc.message_order import OrderedSender
 
 __all__ = ["ReaderSocket", "ServerChannel"]
 
@@ -46,11 +46,15 @@ ACKNOWLEDGE_SECONDS = 1.0
 UNREAD_BYTES_MAX = 256 * 2**20
 
 
-class _Protocol(asyncio.Protocol):
+class _ChannelProtocol(asyncio.Protocol):
     """The gateway's end of the socket: it performs the handshake, and then carries frames."""
 
     def __init__(
-        self, greeting: Greeting, secret: bytes, replied: Callable[[bytes], None], sender: Sender
+        self,
+        greeting: Greeting,
+        secret: bytes,
+        replied: Callable[[bytes], None],
+        sender: OrderedSender,
     ) -> None:
         self._greeting = greeting
         self._secret = secret
@@ -141,8 +145,8 @@ class ServerChannel:
         self._found_local = found_local
         self._server = server
         self._replied = replied
-        self._sender = Sender(self._call, stream)
-        self._protocol: _Protocol | None = None
+        self._sender = OrderedSender(self._call, stream)
+        self._protocol: _ChannelProtocol | None = None
         self._keeper: asyncio.Task[None] | None = None
         if dials and server.endpoints:
             self._keeper = asyncio.get_running_loop().create_task(self._keep_connected())
@@ -185,7 +189,7 @@ class ServerChannel:
                 await asyncio.sleep(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
                 failures += 1
 
-    async def _watch(self, protocol: _Protocol) -> None:
+    async def _watch(self, protocol: _ChannelProtocol) -> None:
         """Acknowledge replies periodically until the channel ends or its handshake times out."""
         deadline = asyncio.get_running_loop().time() + CONNECT_SECONDS_MAX
         while not protocol.ended.done():
@@ -194,7 +198,7 @@ class ServerChannel:
             if not self._sender.has_channel and asyncio.get_running_loop().time() > deadline:
                 protocol.close()  # whoever listens there does not answer
 
-    async def _connect(self) -> _Protocol | None:
+    async def _connect(self) -> _ChannelProtocol | None:
         """Connect to the server's first endpoint that can be reached; None if none can."""
         for endpoint in self._server.endpoints:
             target = target_of(endpoint)
@@ -207,17 +211,17 @@ class ServerChannel:
                 continue
         return None
 
-    async def _connect_to(self, family: int, address: Any) -> _Protocol:
+    async def _connect_to(self, family: int, address: Any) -> _ChannelProtocol:
         loop = asyncio.get_running_loop()
         opened = socket.socket(family, socket.SOCK_STREAM)
         try:
             opened.setblocking(False)
             await loop.sock_connect(opened, address)
             tune(opened)
-            greeting = Greeting.new(Caller.GATEWAY, self._key, self._sender.stream)
+            greeting = Greeting.new(CallerKind.GATEWAY, self._key, self._sender.stream)
 
-            def new_protocol() -> _Protocol:
-                return _Protocol(greeting, self._server.secret, self._replied, self._sender)
+            def new_protocol() -> _ChannelProtocol:
+                return _ChannelProtocol(greeting, self._server.secret, self._replied, self._sender)
 
             if family == getattr(socket, "AF_UNIX", None):
                 _, protocol = await loop.create_unix_connection(new_protocol, sock=opened)

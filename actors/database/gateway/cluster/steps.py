@@ -13,16 +13,16 @@ from msgspec import Struct
 
 from rayft.actors.database.rpc.requests import Request
 
-__all__ = ["AnswerLost", "Ask", "Pause", "ServerLost", "Step", "Steps"]
+__all__ = ["AnswerLost", "Ask", "GatewayStep", "ServerLost", "Sleep", "Steps"]
 
 T = TypeVar("T")
 
 
-class Step(Struct, gc=False):
-    """An operation that a generator waits for; the base class of ``Ask`` and ``Pause``."""
+class GatewayStep(Struct, gc=False):
+    """An operation that a generator waits for; the base class of ``Ask`` and ``Sleep``."""
 
 
-class Ask(Step):
+class Ask(GatewayStep):
     """The step that sends a request to a living server. Its result is the ``Reply``.
 
     Ends with ``ServerLost``, or with ``TimeoutError`` at the deadline.
@@ -36,7 +36,7 @@ class Ask(Step):
     patience: float
 
 
-class Pause(Step):
+class Sleep(GatewayStep):
     """The step that waits for ``seconds``. With ``for_leader``, a new leader ends it early."""
 
     seconds: float
@@ -44,7 +44,7 @@ class Pause(Step):
     group: int = 0  # whose leader
 
 
-Steps: TypeAlias = Generator[Step, Any, T]
+Steps: TypeAlias = Generator[GatewayStep, Any, T]
 
 
 class ServerLost(Exception):

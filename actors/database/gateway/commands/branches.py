@@ -14,7 +14,7 @@ from rayft.actors.database.databases import changes
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, decode_records
 from rayft.actors.database.databases.positions import datetime_of, position_of
 from rayft.actors.database.gateway.cluster.caller import Caller, value_of
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.databases import (
     apply_change,
     if_taken,
@@ -38,7 +38,7 @@ _PAST_COLUMNS: Final = ["name", "retention", "oldest", "bytes", "limit"]
 _LIFETIME_SECONDS_MAX: Final = 100 * 365 * 86_400
 
 
-def _parent(context: Context, parent: c.Text | None) -> str:
+def _parent(context: CommandContext, parent: c.Text | None) -> str:
     """The parent that a command names; empty if it names none."""
     name = "" if parent is None else name_of(context, parent)
     if parent is not None and not name:
@@ -46,7 +46,7 @@ def _parent(context: Context, parent: c.Text | None) -> str:
     return name
 
 
-def _names(context: Context, action: c.BranchAction) -> tuple[str, str, str]:
+def _names(context: CommandContext, action: c.BranchAction) -> tuple[str, str, str]:
     """The first fields of a ``BranchChange``."""
     return name_of(context, action.name), _parent(context, action.parent), context.step.database
 
@@ -57,7 +57,9 @@ def _about(change: changes.BranchChange) -> str:
     return change.parent or change.name.rpartition(SEPARATOR)[0] or session
 
 
-async def _ask_holders(context: Context, name: str, request: requests.StateRequest) -> list[Any]:
+async def _ask_holders(
+    context: CommandContext, name: str, request: requests.StateRequest
+) -> list[Any]:
     """The answer of a database's group, or for "" those of all groups that are in reach."""
     caller = context.caller
     if name or not caller.router.locator.has_groups:
@@ -88,7 +90,7 @@ async def _ask_holders(context: Context, name: str, request: requests.StateReque
     return [one for one in answers if one is not None] or [await caller.read(request)]
 
 
-def _lifetime_ms(context: Context, action: c.CreateBranch) -> int:
+def _lifetime_ms(context: CommandContext, action: c.CreateBranch) -> int:
     """How long a new branch lives; 0 for no limit, which a null parameter asks for, too."""
     given = action.lifetime
     count = context.value(given) if isinstance(given, Parameter) else given
@@ -102,7 +104,7 @@ def _lifetime_ms(context: Context, action: c.CreateBranch) -> int:
     return ceil(seconds * 1000)
 
 
-async def _change(context: Context, action: c.BranchAction) -> Table | None:
+async def _change(context: CommandContext, action: c.BranchAction) -> Table | None:
     names = _names(context, action)
     change: changes.CreateBranch | changes.DropBranch | changes.MergeBranch | changes.ResetBranch
     match action:
@@ -119,7 +121,7 @@ async def _change(context: Context, action: c.BranchAction) -> Table | None:
     return await apply_change(context, [request_for(change)], about=_about(change))
 
 
-async def _show_conflicts(context: Context, action: c.ShowBranchConflicts) -> Table:
+async def _show_conflicts(context: CommandContext, action: c.ShowBranchConflicts) -> Table:
     change = changes.BranchConflicts(*_names(context, action), in_full=True)
     rows = value_of(await context.caller.write_about(_about(change), request_for(change)))
     return list(conflicts.COLUMNS), await asyncio.to_thread(lambda: list(map(decode_row, rows)))
@@ -129,7 +131,7 @@ def _time(time_ms: int) -> DateTime | None:
     return datetime_of(time_ms) if time_ms else None
 
 
-async def _show(context: Context, action: c.ShowBranches) -> Table:
+async def _show(context: CommandContext, action: c.ShowBranches) -> Table:
     name, rows = _parent(context, action.parent), []
     branches = {  # two groups may list one that is moving
         record.name: (record, size)
@@ -143,7 +145,7 @@ async def _show(context: Context, action: c.ShowBranches) -> Table:
     return _COLUMNS, sorted(rows, key=lambda row: str(row[0]))
 
 
-async def _show_past(context: Context, action: c.ShowPast) -> Table:
+async def _show_past(context: CommandContext, action: c.ShowPast) -> Table:
     only = _parent(context, action.name)
     answers = await _ask_holders(context, only, requests.ShowPast(name=only))
     found = {row[0]: row for rows in answers for row in rows}.values()
@@ -154,13 +156,13 @@ async def _show_past(context: Context, action: c.ShowPast) -> Table:
     return _PAST_COLUMNS, rows
 
 
-async def _reset(context: Context, action: c.ResetDatabase) -> Table | None:
+async def _reset(context: CommandContext, action: c.ResetDatabase) -> Table | None:
     to = position_of(context.value(action.to)).text
     change = changes.ResetDatabase(name_of(context, action.name), to)
     return await apply_change(context, [request_for(change)], about=change.name)
 
 
-async def _erase(context: Context, action: c.ErasePast) -> Table | None:
+async def _erase(context: CommandContext, action: c.ErasePast) -> Table | None:
     change = changes.ErasePast(name_of(context, action.name))
     return await apply_change(context, [request_for(change)], about=change.name)
 

@@ -12,10 +12,10 @@ from rayft.actors.database.rpc.introduction import Introduction
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 
-__all__ = ["BoltClient", "all_clients", "call_actor", "client_addresses"]
+__all__ = ["ConnectedClient", "all_clients", "call_actor", "client_addresses"]
 
 
-class BoltClient(NamedTuple):
+class ConnectedClient(NamedTuple):
     address: str
     metadata: dict[str, Any]  # of the transaction that it began last
 
@@ -37,9 +37,9 @@ async def client_addresses(caller: Caller, gateway: Introduction) -> dict[int, s
     return addresses
 
 
-async def all_clients(caller: Caller) -> dict[tuple[int, int], BoltClient]:
+async def all_clients(caller: Caller) -> dict[tuple[int, int], ConnectedClient]:
     """Fetch all gateways' clients, by the gateway's key and the connection's number."""
-    found: dict[tuple[int, int], BoltClient] = {}
+    found: dict[tuple[int, int], ConnectedClient] = {}
 
     async def metadata_at(gateway: Introduction) -> dict[int, bytes]:
         if gateway.key == caller.view.key:
@@ -52,7 +52,7 @@ async def all_clients(caller: Caller) -> dict[tuple[int, int], BoltClient]:
         )
         for number, address in (addresses or {}).items():
             metadata = unpack(packed[number], 0, RESULTS)[0] if number in packed else {}
-            found[gateway.key, number] = BoltClient(address, metadata)
+            found[gateway.key, number] = ConnectedClient(address, metadata)
 
     await asyncio.gather(*map(add, list(caller.view.gateway_processes.values())))
     return found

@@ -12,12 +12,12 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from rayft.actors.database.gateway.commands.clients import call_actor
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 
 __all__ = ["cluster_events"]
 
 
-async def cluster_events(context: Context) -> list[list[Any]]:
+async def cluster_events(context: CommandContext) -> list[list[Any]]:
     """Rows of time, event, server, term and observer, the newest first."""
     view, now = context.caller.view, datetime.now(UTC)
     histories = [(view.home, view.recent_events())]

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from rayft.actors.database.gateway.cluster.client import Client, close_clients, connections_of
 from rayft.actors.database.gateway.commands.clients import call_actor
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.user_tables import own_name_unless_administrator
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.statements.transaction_rows import connection_name
@@ -28,7 +28,7 @@ _Connection = tuple[dict[str, Any], Introduction | None]
 _NOT_FOUND: Final = "No connection found with this id"
 
 
-async def _visible(context: Context) -> dict[str, _Connection]:
+async def _visible(context: CommandContext) -> dict[str, _Connection]:
     """The client connections that the command's user may see, by their ids."""
     caller = context.caller
     only_of = await own_name_unless_administrator(context)
@@ -52,7 +52,7 @@ def _is_own(row: dict[str, Any], name: str, client: Client) -> bool:
     return bool(is_same and row["user"] == name)
 
 
-async def list_connections(context: Context) -> Rows:
+async def list_connections(context: CommandContext) -> Rows:
     """The rows of ``dbms.listConnections``, the oldest connection first."""
     found = sorted((await _visible(context)).items(), key=lambda item: item[1][0]["connected"])
     return [
@@ -74,11 +74,11 @@ def _time_text(seconds: float) -> str:
     return text.replace("+00:00", "Z")
 
 
-async def kill_connection(context: Context, name: str) -> Rows:
+async def kill_connection(context: CommandContext, name: str) -> Rows:
     return await kill_connections(context, [name])
 
 
-async def kill_connections(context: Context, names: list[Any]) -> Rows:
+async def kill_connections(context: CommandContext, names: list[Any]) -> Rows:
     """Close connections, the caller's own included. Their transactions are rolled back."""
     if not all(isinstance(name, str) for name in names):
         raise GraphError(

@@ -18,11 +18,11 @@ from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.commands import Text
 from rayft.graph.errors import GraphError
 
-__all__ = ["Context"]
+__all__ = ["CommandContext"]
 
 
 @dataclass
-class Context:
+class CommandContext:
     """One execution of a command: ``caller`` asks the servers in the client's name."""
 
     caller: Caller

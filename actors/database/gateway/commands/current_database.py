@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.gateway.session.databases import real_name, requested_name
 from rayft.actors.database.gateway.session.failures import RequestFailed
@@ -17,13 +17,13 @@ __all__ = ["FUNCTIONS", "resolved", "with_current"]
 _ROTATING_AGENTS: Final = ("rayft", "neo4j-java/")
 
 
-async def resolved(context: Context, name: str) -> str:
+async def resolved(context: CommandContext, name: str) -> str:
     """The real name of a database, or of the home database for "". Raises ``RequestFailed``."""
     router = context.caller.router
     return await router.run(real_name(router.delivery, context.caller.client, name))
 
 
-async def _use(context: Context, action: c.UseDatabase) -> Table:
+async def _use(context: CommandContext, action: c.UseDatabase) -> Table:
     """Choose the database of the connection's later transactions, if that can be relied on."""
     name = requested_name(context.string(action.name))
     wanted, obstacle = await resolved(context, name), _obstacle(context)
@@ -38,7 +38,7 @@ async def _use(context: Context, action: c.UseDatabase) -> Table:
     return [], []
 
 
-def _obstacle(context: Context) -> str:
+def _obstacle(context: CommandContext) -> str:
     """Why the client's next statement might not run in the database that it chooses now."""
     client = context.caller.client
     if context.step.explicit:
@@ -50,7 +50,7 @@ def _obstacle(context: Context) -> str:
     return ""
 
 
-async def _show(context: Context, action: c.ShowCurrentDatabase) -> Table:
+async def _show(context: CommandContext, action: c.ShowCurrentDatabase) -> Table:
     return ["Current"], [[await resolved(context, context.step.database)]]
 
 

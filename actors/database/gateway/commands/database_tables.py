@@ -29,7 +29,7 @@ from rayft.actors.database.databases.positions import datetime_of
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.cluster.view import ClusterView
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
 from rayft.bolt import status as codes
@@ -39,13 +39,13 @@ from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF
 
-__all__ = ["FUNCTIONS", "Listing", "database_rows", "default_language", "shown_databases"]
+__all__ = ["FUNCTIONS", "DatabaseListing", "database_rows", "default_language", "shown_databases"]
 
 _ALIAS_COLUMNS: Final = ["name", "composite", "database", "location", "url", "user"]
 
 
 @dataclass(frozen=True, slots=True)
-class Listing:
+class DatabaseListing:
     """The databases that a user may see, without ``system``."""
 
     records: Sequence[DatabaseRecord]
@@ -71,7 +71,7 @@ async def default_language(caller: Caller) -> int | None:
 
 async def shown_databases(
     caller: Caller, names: Sequence[str] | None = None, *, for_aliases: bool = False
-) -> Listing:
+) -> DatabaseListing:
     """Fetch the databases, or those with one of ``names``; "" stands for the home database.
 
     The leader is asked first. Clients want the answer most when there is none, so then any server
@@ -82,11 +82,13 @@ async def shown_databases(
     if listing is not None:
         return listing if for_aliases else await _completed(caller, listing, names)
     if names is not None and {"", *FIRST.names}.isdisjoint(names):
-        return Listing([])
-    return Listing([structs.replace(FIRST, language=await default_language(caller) or 0)])
+        return DatabaseListing([])
+    return DatabaseListing([structs.replace(FIRST, language=await default_language(caller) or 0)])
 
 
-async def _completed(caller: Caller, listing: Listing, names: Sequence[str] | None) -> Listing:
+async def _completed(
+    caller: Caller, listing: DatabaseListing, names: Sequence[str] | None
+) -> DatabaseListing:
     """Complete a listing with the fields and branches that only each database's group knows."""
     records = {record.number: record for record in listing.records}
     wants_branch = any(SEPARATOR in name for name in names or ())
@@ -104,7 +106,7 @@ async def _completed(caller: Caller, listing: Listing, names: Sequence[str] | No
 
 async def _listing(
     caller: Caller, names: Sequence[str] | None, for_aliases: bool
-) -> Listing | None:
+) -> DatabaseListing | None:
     """The databases as the caller's group knows them; None if none of its servers answers."""
     view, wanted = caller.view, None if names is None else list(names)
     attempts = [(view.serving_leader, requests.ShowDatabases(names=wanted))]
@@ -118,12 +120,14 @@ async def _listing(
         if server in view.servers and not view.is_witness(server):
             with suppress(ServerLost, TimeoutError):
                 found = await caller.ask(server, request, limits.LISTING_SECONDS_MAX)
-                return Listing(decode_records(found["records"]), found["home"], found["inherited"])
+                return DatabaseListing(
+                    decode_records(found["records"]), found["home"], found["inherited"]
+                )
     return None
 
 
 def database_rows(
-    caller: Caller, listing: Listing, *, with_system: bool = True, with_details: bool = True
+    caller: Caller, listing: DatabaseListing, *, with_system: bool = True, with_details: bool = True
 ) -> Table:
     """The rows of SHOW DATABASES: one for each database and each server of its group.
 
@@ -156,7 +160,7 @@ def database_rows(
     return [*SHOWN_COLUMNS["databases"], *more, *["group"] * with_group], rows
 
 
-def _details(record: DatabaseRecord, listing: Listing) -> list[Any]:
+def _details(record: DatabaseRecord, listing: DatabaseListing) -> list[Any]:
     """The last columns, which are the same for all servers."""
     language = f"CYPHER {record.language}" if record.language else None
     return [None, None, _created(record), *[None] * 5, language, _options(record, listing)]
@@ -187,7 +191,7 @@ def _created(record: DatabaseRecord) -> DateTime | None:
     return datetime_of(record.created_ms) if record.created_ms else None
 
 
-def _options(record: DatabaseRecord, listing: Listing) -> dict[str, Any]:
+def _options(record: DatabaseRecord, listing: DatabaseListing) -> dict[str, Any]:
     options = {
         "txLogEnrichment": record.capture != OFF and record.capture,
         "memoryLimit": record.memory_bytes_max,
@@ -201,7 +205,7 @@ def _options(record: DatabaseRecord, listing: Listing) -> dict[str, Any]:
     return {key: value for key, value in options.items() if value}
 
 
-async def _show(context: Context, action: c.ShowDatabases) -> Table:
+async def _show(context: CommandContext, action: c.ShowDatabases) -> Table:
     names = [str(context.value(name)).lower() for name in action.names] or _only_name(context)
     listing = await shown_databases(context.caller, names)
     with_system = names is None or SYSTEM.name in names
@@ -211,7 +215,7 @@ async def _show(context: Context, action: c.ShowDatabases) -> Table:
     )
 
 
-def _only_name(context: Context) -> list[str] | None:
+def _only_name(context: CommandContext) -> list[str] | None:
     """The only name that the command's WHERE can match, so that no other rows are built."""
     selection = context.step.command.selection
     if selection is None or selection.order is not None:
@@ -232,7 +236,7 @@ def _only_name(context: Context) -> list[str] | None:
     return [name] if isinstance(name, str) else None
 
 
-async def _show_aliases(context: Context, action: c.ShowAliases) -> Table:
+async def _show_aliases(context: CommandContext, action: c.ShowAliases) -> Table:
     names = None if action.name is None else [context.string(action.name).lower()]
     rows = [
         [alias, None, record.name, "local", None, None]

@@ -15,9 +15,9 @@ from rayft.actors.base import formats
 from rayft.actors.database.databases import changes
 from rayft.actors.database.databases.changes import Change, IfTaken
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, not_found
-from rayft.actors.database.databases.options import Options, read_options
+from rayft.actors.database.databases.options import DatabaseOptions, read_options
 from rayft.actors.database.gateway.cluster.caller import Caller, value_of
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.groups import with_facts_of_groups
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
@@ -36,7 +36,7 @@ _PACKER = Packer()
 _NAME_CHARS_MAX: Final = 256
 
 
-def name_of(context: Context, text: c.Text) -> str:
+def name_of(context: CommandContext, text: c.Text) -> str:
     return context.string(text)[:_NAME_CHARS_MAX]
 
 
@@ -46,7 +46,9 @@ def if_taken(action: c.CreateDatabase | c.CreateAlias | c.CreateBranch) -> IfTak
     return IfTaken.SKIP if action.if_not_exists else IfTaken.FAIL
 
 
-def _options(context: Context, given: tuple[c.DatabaseOption, ...] | Parameter) -> Options:
+def _options(
+    context: CommandContext, given: tuple[c.DatabaseOption, ...] | Parameter
+) -> DatabaseOptions:
     if not isinstance(given, Parameter):
         options = read_options(
             (key, context.value(value) if isinstance(value, Parameter) else value)
@@ -71,7 +73,7 @@ def request_for(change: Change) -> requests.Request:
 
 
 async def apply_change(
-    context: Context,
+    context: CommandContext,
     sent: list[requests.Request],
     on_error: Callable[[GraphError], None] | None = None,
     about: str | None = None,
@@ -105,7 +107,7 @@ async def apply_change(
     return None if is_deferred or any(not reply.body for reply in replies) else ([], [])
 
 
-async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
+async def _create(context: CommandContext, action: c.CreateDatabase) -> Table | None:
     options = _options(context, action.options)
     if options.fallback is not None:
         text = "A new database cannot have the option fallback. Nothing was changed."
@@ -133,7 +135,7 @@ async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
     return await apply_change(context, [request_for(change)], as_before_the_upgrade)
 
 
-async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
+async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | None:
     """Alter a database. Its language and change log have requests that format 3 knows, too."""
     name, options = name_of(context, action.name).lower(), _options(context, action.options)
     if not name:  # which a request would take for the home database
@@ -165,7 +167,7 @@ async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
     return await apply_change(context, sent, unless_missing, _if_branch(name))
 
 
-async def _change(context: Context, action: c.Action) -> Table | None:
+async def _change(context: CommandContext, action: c.Action) -> Table | None:
     change: Change
     match action:
         case c.StartDatabase(name) | c.StopDatabase(name):
@@ -201,7 +203,7 @@ async def change_log(caller: Caller, change: dict[str, Any]) -> int:
 
 
 async def _forward(
-    context: Context, action: c.BackupLog | c.RestoreDatabase | c.RestorePart
+    context: CommandContext, action: c.BackupLog | c.RestoreDatabase | c.RestorePart
 ) -> Table:
     """Forward a command of backup or restore to the leader, with its parameters unchanged."""
     kind = requests.BackupLog if isinstance(action, c.BackupLog) else requests.Restore

@@ -18,7 +18,7 @@ from rayft.actors.database.gateway.cluster.group_survey import (
 from rayft.actors.database.gateway.cluster.heartbeats import await_all_gateways
 from rayft.actors.database.gateway.cluster.moving import MoveDriver
 from rayft.actors.database.gateway.cluster.publishing import change_groups, publish, read_status
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.groups.changes import DropGroup, GiveUpGroup
 from rayft.actors.database.moves.queue import AddMoves
@@ -31,7 +31,7 @@ ARCHIVE_SECONDS = 45.0
 _POLL_SECONDS: Final = 0.2
 
 
-async def _drop(context: Context, action: c.DropGroup) -> Table | None:
+async def _drop(context: CommandContext, action: c.DropGroup) -> Table | None:
     caller, number = context.caller, action.number
     await change_groups(caller, AddMoves({}))  # has the leader check the client's right
     first = caller.as_cluster(FIRST_GROUP)

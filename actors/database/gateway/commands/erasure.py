@@ -22,7 +22,7 @@ from rayft.actors.database.gateway.cluster.publishing import (
     read_catalog,
 )
 from rayft.actors.database.gateway.cluster.steps import ServerLost
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.servers import administer
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
@@ -45,7 +45,7 @@ _NOT_DELETED: Final = (
 _MOVED: Final = "It was moving between groups meanwhile. Try again when it has arrived."
 
 
-async def _erase(context: Context, action: c.EraseDeletedData) -> Table:
+async def _erase(context: CommandContext, action: c.EraseDeletedData) -> Table:
     caller = context.caller
     only = "" if action.name is None else context.string(action.name)
     if caller.router.locator.has_groups:

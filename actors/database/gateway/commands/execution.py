@@ -29,7 +29,7 @@ from rayft.actors.database.gateway.commands import (
     user_tables,
     users,
 )
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.procedures import call_procedures
 from rayft.actors.database.gateway.commands.tables import Table, plan_summary, select
 from rayft.actors.database.gateway.session.events import Execute
@@ -44,7 +44,7 @@ from rayft.actors.database.statements.classification import (
     QueryWithTables,
     rules_of,
 )
-from rayft.actors.database.statements.rules import ExecutedBy, InTransaction, OpenTo, Rule
+from rayft.actors.database.statements.rules import ExecutedBy, InTransaction, OpenTo, StatementRule
 from rayft.bolt import status as codes
 from rayft.bolt.hydration import packer_for
 from rayft.bolt.notifications import OMITTED, ending, wanted
@@ -64,12 +64,12 @@ _SYSTEM_UPDATE: Final = {
 }
 
 
-async def _no_effect(context: Context, action: c.NoEffect) -> Table:
+async def _no_effect(context: CommandContext, action: c.NoEffect) -> Table:
     return list(action.columns), [list(row) for row in action.rows]
 
 
 # Each function returns its rows, or None if it has changed users or settings.
-FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]]] = {
+FUNCTIONS: Final[Mapping[type, Callable[[CommandContext, Any], Awaitable[Table | None]]]] = {
     **servers.FUNCTIONS,
     **groups.FUNCTIONS,
     **dropping_groups.FUNCTIONS,
@@ -96,12 +96,12 @@ async def execute(caller: Caller, step: Execute) -> Reply | requests.Statement:
     Raises ``RequestFailed``, and what ``Caller`` raises.
     """
     try:
-        return await _execute(Context(caller, step))
+        return await _execute(CommandContext(caller, step))
     except GraphError as error:
         raise RequestFailed(error.code, error.message) from None
 
 
-async def _execute(context: Context) -> Reply | requests.Statement:
+async def _execute(context: CommandContext) -> Reply | requests.Statement:
     command, statement = context.step.command, context.step.statement
     action, dialect = command.action, DIALECTS[statement.dialect]
     if isinstance(action, Invalid):
@@ -132,7 +132,7 @@ async def _execute(context: Context) -> Reply | requests.Statement:
     return reply((table[0], rows), more=summary | plan_summary(command, table))
 
 
-def _summary(context: Context) -> dict[str, Any]:
+def _summary(context: CommandContext) -> dict[str, Any]:
     """The type and the bookmark of a command that has been executed, if it is one that writes."""
     summary = {}
     if any(rule.transaction is InTransaction.DEFERRED for rule in rules_of(context.step.command)):
@@ -142,7 +142,7 @@ def _summary(context: Context) -> dict[str, Any]:
     return summary
 
 
-def _check_place(step: Execute, rule: Rule) -> None:
+def _check_place(step: Execute, rule: StatementRule) -> None:
     """Refuse a command that may not run in this transaction, or in this access mode."""
     name = step.command.name or "This procedure"
     if step.explicit and (
@@ -169,7 +169,7 @@ def _check_place(step: Execute, rule: Rule) -> None:
         )
 
 
-async def _check_need(caller: Caller, rule: Rule) -> None:
+async def _check_need(caller: Caller, rule: StatementRule) -> None:
     """Check the rights for a command where no server will check them."""
     if rule.need is OpenTo.CLUSTER and (
         caller.client.impersonated or not caller.client.login.trusted
@@ -188,7 +188,7 @@ async def _check_need(caller: Caller, rule: Rule) -> None:
             await asked.ask(asked.own_or_member(), requests.RaftInfo())
 
 
-async def _table_parameters(context: Context, action: QueryWithTables) -> dict[str, Any]:
+async def _table_parameters(context: CommandContext, action: QueryWithTables) -> dict[str, Any]:
     """The rows of a query's SHOW clauses, as the parameters that the engine expects."""
     default = await database_tables.default_language(context.caller)
     parameters = {}

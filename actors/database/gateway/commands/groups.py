@@ -32,7 +32,7 @@ from rayft.actors.database.gateway.cluster.publishing import (
     read_status,
     tell_host,
 )
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.groups.changes import ChangeHosts, CreateGroup
 from rayft.actors.database.groups.status import GroupStatus
@@ -49,7 +49,7 @@ _COLUMNS: Final = ("group", "servers", "leader", "databases", "status")
 _SPACE_COLUMNS: Final = ("sizeBytes", "freeBytes")
 
 
-async def _create(context: Context, action: c.CreateGroup) -> Table:
+async def _create(context: CommandContext, action: c.CreateGroup) -> Table:
     caller = context.caller.in_group(FIRST_GROUP)
     running = caller.view.introductions()
     oldest = min((one.format for one in running), default=formats.GROUPS)
@@ -86,7 +86,7 @@ async def _space_of(group: Caller, status: GroupStatus | None) -> list[int | Non
     return [None, None]
 
 
-async def _show(context: Context, action: c.ShowGroups) -> Table:
+async def _show(context: CommandContext, action: c.ShowGroups) -> Table:
     caller, numbers = context.caller, context.caller.groups()
     answers = await asyncio.gather(*(status_of(caller.in_group(number)) for number in numbers))
     found = {number: one for number, one in zip(numbers, answers, strict=True) if one is not None}

@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from rayft.actors.database.auth.memgraph_privileges import NO_DEFAULT_DATABASE, is_access
 from rayft.actors.database.auth.roles import FIRST_ROLES, PUBLIC
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.role_tables import (
-    Held,
+    HeldPrivilege,
     fetch,
     of_roles,
     of_users,
@@ -28,7 +28,7 @@ def _wrong(what: str) -> GraphError:
     return GraphError(what, code=codes.STATEMENT_ARGUMENT_ERROR)
 
 
-async def _members(context: Context, action: c.ShowMembers) -> Table:
+async def _members(context: CommandContext, action: c.ShowMembers) -> Table:
     name = context.string(action.name)
     request = requests.ShowUsers(read_only=context.step.read_only, wanted="members")
     listing = await fetch(context, request)
@@ -40,9 +40,9 @@ async def _members(context: Context, action: c.ShowMembers) -> Table:
     return ["role"], [[role] for role in roles[name]]
 
 
-async def _held_by(context: Context, name: str, kind: str) -> list[Held]:
+async def _held_by(context: CommandContext, name: str, kind: str) -> list[HeldPrivilege]:
     """The privileges of the user or the role with a name; ``kind`` may say which it is."""
-    found: list[list[Held]] = []
+    found: list[list[HeldPrivilege]] = []
     for asked in (kind,) if kind else ("USER", "ROLE"):
         users, roles = ([name], []) if asked == "USER" else ([], [name])
         request = requests.ShowUsers(
@@ -58,14 +58,14 @@ async def _held_by(context: Context, name: str, kind: str) -> list[Held]:
     return found[0]
 
 
-async def _privileges(context: Context, action: c.ShowPrivilegesFor) -> Table:
+async def _privileges(context: CommandContext, action: c.ShowPrivilegesFor) -> Table:
     held = await _held_by(context, context.string(action.name), action.kind)
     if action.only_databases:
         access = [one for one in held if is_access(one.privilege)]
         places = [{one.graph for one in access if one.privilege.denied is d} for d in (False, True)]
         return ["grants", "denies"], [["*" if "*" in each else sorted(each) for each in places]]
     everybodys = FIRST_ROLES[PUBLIC].privileges
-    by_subject: dict[str, list[Held]] = {}
+    by_subject: dict[str, list[HeldPrivilege]] = {}
     for one in held:
         privilege = one.privilege
         is_place = privilege == NO_DEFAULT_DATABASE or privilege.action is PrivilegeAction.ACCESS
@@ -75,7 +75,7 @@ async def _privileges(context: Context, action: c.ShowPrivilegesFor) -> Table:
     return ["privilege", "effective", "description"], rows
 
 
-def _subject(held: Held) -> str:
+def _subject(held: HeldPrivilege) -> str:
     """The subject of a row. Neo4j-style privileges are listed in Neo4j's syntax."""
     privilege = held.privilege
     if privilege.action is not PrivilegeAction.MEMGRAPH:
@@ -87,7 +87,7 @@ def _subject(held: Held) -> str:
     return f"{kind} :{names}" if names else f"ALL {kind}S"
 
 
-def _verdict(found: list[Held]) -> tuple[str, str]:
+def _verdict(found: list[HeldPrivilege]) -> tuple[str, str]:
     """The effective privilege on one subject, and a description of its sources."""
     sources = (
         f"{'DENIED' if one.privilege.denied else 'GRANTED'} TO {'ROLE' if one.role else 'USER'}"

@@ -33,7 +33,7 @@ from rayft.actors.database.gateway.cluster.publishing import (
     read_catalog,
     read_status,
 )
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.moves.balance import planned
 from rayft.actors.database.moves.queue import MOVES_MAX, AddMoves, SetDraining
@@ -57,13 +57,13 @@ async def _records(caller: Caller, names: list[str] | None = None) -> _Records:
     return {record.number: record for record in decode_records(found["records"])}
 
 
-async def _authorized(context: Context) -> Caller:
+async def _authorized(context: CommandContext) -> Caller:
     """Have the leader check the client's right to move databases; return the cluster's caller."""
     await change_groups(context.caller, AddMoves({}))
     return context.caller.as_cluster(FIRST_GROUP)
 
 
-async def _move(context: Context, action: c.MoveDatabase) -> Table:
+async def _move(context: CommandContext, action: c.MoveDatabase) -> Table:
     cluster, name = await _authorized(context), context.string(action.name)
     if SEPARATOR in name or name.lower() == SYSTEM_DATABASE:
         raise refused(f"'{name[:100]}' cannot move by itself. A branch moves with its database")
@@ -78,7 +78,7 @@ async def _move(context: Context, action: c.MoveDatabase) -> Table:
     return await _execute(context.caller, records, dict.fromkeys(records, action.group))
 
 
-async def _reallocate(context: Context, action: c.ReallocateDatabases) -> Table:
+async def _reallocate(context: CommandContext, action: c.ReallocateDatabases) -> Table:
     cluster = await _authorized(context)
     if not action.is_dry_run:
         if action.emptied is not None:
@@ -160,12 +160,12 @@ async def _await_moves(cluster: Caller, numbers: set[int]) -> tuple[Catalog, _Re
     )
 
 
-async def _enable(context: Context, action: c.EnableGroup) -> Table | None:
+async def _enable(context: CommandContext, action: c.EnableGroup) -> Table | None:
     is_changed = await change_groups(context.caller, SetDraining(action.number, draining=False))
     return None if is_changed else ([], [])
 
 
-async def _show(context: Context, action: c.ShowMoves) -> Table:
+async def _show(context: CommandContext, action: c.ShowMoves) -> Table:
     caller = context.caller.in_any_group()
     catalog, records = (await read_status(caller)).catalog, await _records(caller)
     rows: list[list[Any]] = []

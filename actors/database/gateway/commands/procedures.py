@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from rayft.actors.database.gateway.commands import connections
 from rayft.actors.database.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.database.gateway.commands.cluster_events import cluster_events
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.current_database import resolved
 from rayft.actors.database.gateway.commands.databases import change_log
 from rayft.actors.database.gateway.commands.progress import list_progress
@@ -55,7 +55,7 @@ _TYPES: Final[Mapping[str, Any]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class _Procedure:
+class _GatewayProcedure:
     """A procedure that a gateway answers: its function and its signature.
 
     ``inputs`` maps names to types. The last ``optional`` inputs may be left out, or be null.
@@ -66,7 +66,7 @@ class _Procedure:
     outputs: tuple[str, ...]
     optional: int = 0
 
-    async def call(self, context: Context, name: str, arguments: Sequence[Any]) -> Rows:
+    async def call(self, context: CommandContext, name: str, arguments: Sequence[Any]) -> Rows:
         required = len(self.inputs) - self.optional
         typed = (
             isinstance(value, _TYPES[kind]) or (value is None and place >= required)
@@ -82,7 +82,7 @@ class _Procedure:
         return await self.run(context, *arguments)
 
 
-async def call_procedures(context: Context, action: ProcedureCalls) -> Table:
+async def call_procedures(context: CommandContext, action: ProcedureCalls) -> Table:
     await check_execute(context, [call.name for call in action.calls])
     (part, *other_parts), first = action.query.parts, action.calls[0]
     plain = [each for each in first.arguments or () if isinstance(each, Literal | Parameter)]
@@ -97,7 +97,7 @@ async def call_procedures(context: Context, action: ProcedureCalls) -> Table:
 
 
 def _prepare(
-    context: Context, action: ProcedureCalls, loop: asyncio.AbstractEventLoop
+    context: CommandContext, action: ProcedureCalls, loop: asyncio.AbstractEventLoop
 ) -> tuple[Engine, Prepared]:
     """Prepare a statement for another thread, whose gateway procedures run in ``loop``."""
     from rayft.graph.cypher.runtime.procedure import Procedure
@@ -118,25 +118,27 @@ def _prepare(
     return engine, engine.prepare(context.step.command.text)
 
 
-async def _routing_table(context: Context, routing: Any, database: str | None = None) -> Rows:
+async def _routing_table(
+    context: CommandContext, routing: Any, database: str | None = None
+) -> Rows:
     """Return the routing table as a row, for drivers before Bolt 4.3, which lack ROUTE."""
     name = await resolved(context, requested_name(database))
     table = await context.caller.routing_table(name)
     return [[table["ttl"], table["servers"]]]
 
 
-async def _current_user(context: Context) -> Rows:
+async def _current_user(context: CommandContext) -> Rows:
     user = await own_user(context)
     flags = ["password_change_required"] if user["change_required"] else []
     return [[user["name"], user["roles"], flags]]
 
 
-async def _get_metadata(context: Context) -> Rows:
+async def _get_metadata(context: CommandContext) -> Rows:
     packed = context.caller.client.metadata
     return [[unpack(packed, 0, RESULTS)[0] if packed else {}]]
 
 
-async def _set_metadata(context: Context, data: dict[str, Any]) -> Rows:
+async def _set_metadata(context: CommandContext, data: dict[str, Any]) -> Rows:
     context.caller.client.set_metadata(data)
     return []
 
@@ -144,18 +146,18 @@ async def _set_metadata(context: Context, data: dict[str, Any]) -> Rows:
 # Procedures that ``rayft follow`` calls on a standby.
 
 
-async def _follow_begin(context: Context, source: str, replace: bool) -> Rows:
+async def _follow_begin(context: CommandContext, source: str, replace: bool) -> Rows:
     # The standby captures no changes until it has the copy, and with it the source's mode.
     await change_log(context.caller, {"source": source, "replace": replace, "mode": "OFF"})
     return []
 
 
-async def _follow_apply(context: Context, start: str, records: list[Any]) -> Rows:
+async def _follow_apply(context: CommandContext, start: str, records: list[Any]) -> Rows:
     await change_log(context.caller, {"from": start, "records": records})
     return []
 
 
-async def _follow_end(context: Context) -> Rows:
+async def _follow_end(context: CommandContext) -> Rows:
     await change_log(context.caller, {"source": ""})
     return []
 
@@ -163,11 +165,11 @@ async def _follow_end(context: Context) -> Rows:
 # Procedures for the needs of the Python handle and the command line beyond Cypher.
 
 
-async def _access(context: Context) -> Rows:
+async def _access(context: CommandContext) -> Rows:
     return [list(context.caller.router.in_group(0).access)]
 
 
-async def _register(context: Context, name: str, registration: bytes) -> Rows:
+async def _register(context: CommandContext, name: str, registration: bytes) -> Rows:
     reply = await context.caller.write(
         requests.Register(name=name, registration=bytes(registration))
     )
@@ -175,7 +177,7 @@ async def _register(context: Context, name: str, registration: bytes) -> Rows:
     return [[reply.index]]
 
 
-async def _client_counts(context: Context) -> Rows:
+async def _client_counts(context: CommandContext) -> Rows:
     """The number of clients of each server whose gateways answer."""
     gateways = list(context.caller.view.gateway_processes.values())
     answers = await asyncio.gather(*(client_addresses(context.caller, each) for each in gateways))
@@ -186,14 +188,14 @@ async def _client_counts(context: Context) -> Rows:
     return [list(pair) for pair in sorted(counts.items())]
 
 
-async def _statuses(context: Context) -> Rows:
+async def _statuses(context: CommandContext) -> Rows:
     servers = context.caller.view.introductions()
     answers = await asyncio.gather(*(call_actor(server, "status") for server in servers))
     statuses = sorted(filter(None, answers), key=lambda status: int(status["server_id"]))
     return [[repr(status)] for status in statuses]
 
 
-_ROUTING: Final = _Procedure(
+_ROUTING: Final = _GatewayProcedure(
     _routing_table, {"context": "map", "database": "string"}, ("ttl", "servers"), optional=1
 )
 _CONNECTION: Final = (
@@ -206,28 +208,36 @@ _CONNECTION: Final = (
     "clientAddress",
 )
 _KILLED: Final = ("connectionId", "username", "message")
-PROCEDURES: Final[Mapping[str, _Procedure]] = {
-    "dbms.listconnections": _Procedure(connections.list_connections, {}, _CONNECTION),
-    "dbms.killconnection": _Procedure(connections.kill_connection, {"id": "string"}, _KILLED),
-    "dbms.killconnections": _Procedure(connections.kill_connections, {"ids": "list"}, _KILLED),
+PROCEDURES: Final[Mapping[str, _GatewayProcedure]] = {
+    "dbms.listconnections": _GatewayProcedure(connections.list_connections, {}, _CONNECTION),
+    "dbms.killconnection": _GatewayProcedure(
+        connections.kill_connection, {"id": "string"}, _KILLED
+    ),
+    "dbms.killconnections": _GatewayProcedure(
+        connections.kill_connections, {"ids": "list"}, _KILLED
+    ),
     "dbms.routing.getroutingtable": _ROUTING,
     "dbms.cluster.routing.getroutingtable": _ROUTING,
-    "dbms.showcurrentuser": _Procedure(_current_user, {}, ("username", "roles", "flags")),
-    "gds.listprogress": _Procedure(
+    "dbms.showcurrentuser": _GatewayProcedure(_current_user, {}, ("username", "roles", "flags")),
+    "gds.listprogress": _GatewayProcedure(
         list_progress, {"jobId": "string", "showCompleted": "boolean"}, PROGRESS_COLUMNS, optional=2
     ),
-    "tx.getmetadata": _Procedure(_get_metadata, {}, ("metadata",)),
-    "tx.setmetadata": _Procedure(_set_metadata, {"data": "map"}, ()),
-    "rayft.cluster.events": _Procedure(
+    "tx.getmetadata": _GatewayProcedure(_get_metadata, {}, ("metadata",)),
+    "tx.setmetadata": _GatewayProcedure(_set_metadata, {"data": "map"}, ()),
+    "rayft.cluster.events": _GatewayProcedure(
         cluster_events, {}, ("time", "event", "server", "term", "observer")
     ),
-    "rayft.follow.begin": _Procedure(_follow_begin, {"source": "string", "replace": "boolean"}, ()),
-    "rayft.follow.apply": _Procedure(_follow_apply, {"from": "string", "records": "list"}, ()),
-    "rayft.follow.end": _Procedure(_follow_end, {}, ()),
-    "rayft.handle.access": _Procedure(_access, {}, ("address", "secret", "certificate")),
-    "rayft.handle.clients": _Procedure(_client_counts, {}, ("server", "clients")),
-    "rayft.handle.servers": _Procedure(_statuses, {}, ("status",)),
-    "rayft.handle.register": _Procedure(
+    "rayft.follow.begin": _GatewayProcedure(
+        _follow_begin, {"source": "string", "replace": "boolean"}, ()
+    ),
+    "rayft.follow.apply": _GatewayProcedure(
+        _follow_apply, {"from": "string", "records": "list"}, ()
+    ),
+    "rayft.follow.end": _GatewayProcedure(_follow_end, {}, ()),
+    "rayft.handle.access": _GatewayProcedure(_access, {}, ("address", "secret", "certificate")),
+    "rayft.handle.clients": _GatewayProcedure(_client_counts, {}, ("server", "clients")),
+    "rayft.handle.servers": _GatewayProcedure(_statuses, {}, ("status",)),
+    "rayft.handle.register": _GatewayProcedure(
         _register, {"name": "string", "registration": "byte array"}, ("index",)
     ),
 }

@@ -9,7 +9,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.servers import ask_all_groups
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.statements.transaction_rows import ROW
@@ -21,7 +21,7 @@ _BAR_CHARS = 10
 
 
 async def list_progress(
-    context: Context, job_id: str | None = None, _show_completed: bool | None = None
+    context: CommandContext, job_id: str | None = None, _show_completed: bool | None = None
 ) -> list[list[Any]]:
     """The rows of all running jobs, or of one. Raises ``GraphError`` if that one is missing."""
     answers = await ask_all_groups(context.caller, requests.ShowTransactions)

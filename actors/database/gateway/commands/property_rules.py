@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any, Final
 
 from rayft.actors.base import formats
-from rayft.actors.database.auth.roles import Privilege
+from rayft.actors.database.auth.roles import RolePrivilege
 from rayft.actors.database.gateway.cluster.group_survey import serving_groups
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import run_engine
 from rayft.graph.cypher.syntax.commands import ChangePrivileges
 from rayft.graph.cypher.syntax.literals import cypher_name, literal
@@ -27,7 +27,7 @@ _TEXTS: Final = {
 _NEGATED_TEXTS: Final = {"IS NULL": "{property} IS NOT NULL", "=": "{property} <> {value}"}
 
 
-async def stored_condition(context: Context, action: ChangePrivileges) -> str:
+async def stored_condition(context: CommandContext, action: ChangePrivileges) -> str:
     """Evaluate and check the operand of a change's condition, if any. Raises ``GraphError``."""
     if (written := action.condition) is None:
         return ""
@@ -70,7 +70,7 @@ def _check(operator: str, value: Any) -> None:
             )
 
 
-def pattern_text(privilege: Privilege) -> str:
+def pattern_text(privilege: RolePrivilege) -> str:
     """The pattern of a property-based privilege, from FOR on."""
     condition = PropertyCondition.decode(privilege.condition)
     name = f":{cypher_name(privilege.name)}" if privilege.name else ""

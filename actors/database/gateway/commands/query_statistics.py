@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.servers import ask_all_groups
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
@@ -19,12 +19,12 @@ from rayft.graph.cypher.syntax import commands as c
 __all__ = ["FUNCTIONS"]
 
 
-async def _show(context: Context, action: c.ShowQueryStatistics) -> Table:
+async def _show(context: CommandContext, action: c.ShowQueryStatistics) -> Table:
     answers = await ask_all_groups(context.caller, requests.QueryStatistics)
     return list(COLUMNS), await asyncio.to_thread(summed_rows, filter(None, answers.values()))
 
 
-async def _reset(context: Context, action: c.ResetQueryStatistics) -> Table:
+async def _reset(context: CommandContext, action: c.ResetQueryStatistics) -> Table:
     answers = await ask_all_groups(context.caller, requests.QueryStatistics, reset=True)
     servers = sorted({server for _, server in answers})
     silent = {server for (_, server), answer in answers.items() if answer is None}

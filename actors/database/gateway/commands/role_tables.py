@@ -14,11 +14,11 @@ from rayft.actors.database.auth.roles import (
     FIRST_ROLES,
     HOME_DATABASE,
     PUBLIC,
-    Privilege,
+    RolePrivilege,
     decode_privileges,
 )
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.property_rules import pattern_text
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.gateway.commands.user_tables import Users, yields_all
@@ -29,11 +29,11 @@ from rayft.graph.cypher.syntax.privileges import (
     DEFINITIONS,
     NODE,
     PrivilegeAction,
+    PrivilegeScope,
     Qualifier,
-    Scope,
 )
 
-__all__ = ["FUNCTIONS", "Held", "fetch", "of_roles", "of_users", "privilege_text"]
+__all__ = ["FUNCTIONS", "HeldPrivilege", "fetch", "of_roles", "of_users", "privilege_text"]
 
 _COLUMNS: Final = ["access", "action", "resource", "graph", "segment", "role", "immutable"]
 _EXECUTED: Final = {
@@ -43,7 +43,7 @@ _EXECUTED: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class _Listing:
+class _RoleListing:
     """A server's answer about roles (``user_registry.shown_users``)."""
 
     users: Users
@@ -52,23 +52,23 @@ class _Listing:
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class HeldPrivilege:
     """A privilege with the name of its database, and who has it."""
 
-    privilege: Privilege
+    privilege: RolePrivilege
     graph: str
     role: str | None  # None for a user's own privilege
     user: str | None = None
     label_set: Collection[str] = ()  # all names of its rule, if that has several
 
 
-async def fetch(context: Context, request: requests.StateRequest) -> _Listing:
+async def fetch(context: CommandContext, request: requests.StateRequest) -> _RoleListing:
     """Ask a server about users, roles and privileges."""
     found = await context.caller.read(request)
-    return _Listing(found["users"], found["roles"], found["databases"])
+    return _RoleListing(found["users"], found["roles"], found["databases"])
 
 
-async def _roles(context: Context, action: c.ShowRoles) -> Table:
+async def _roles(context: CommandContext, action: c.ShowRoles) -> Table:
     wanted = "members" if action.with_users or action.populated else "roles"
     request = requests.ShowUsers(read_only=context.step.read_only, wanted=wanted)
     listing = await fetch(context, request)
@@ -101,7 +101,7 @@ def _role_commands(members: Mapping[str, list[str]], with_users: bool) -> Iterat
             yield f"GRANT ROLE {shown} TO {quoted_name(name)}"
 
 
-async def _privileges(context: Context, action: c.ShowPrivileges) -> Table:
+async def _privileges(context: CommandContext, action: c.ShowPrivileges) -> Table:
     users, roles = list(map(context.string, action.users)), list(map(context.string, action.roles))
     client = context.caller.client
     if set(users) == {client.impersonated or client.login.name}:
@@ -114,12 +114,12 @@ async def _privileges(context: Context, action: c.ShowPrivileges) -> Table:
     return await _table(context, held, action.commands, for_users=bool(users))
 
 
-async def _own_privileges(context: Context, action: c.ShowOwnPrivileges) -> Table:
+async def _own_privileges(context: CommandContext, action: c.ShowOwnPrivileges) -> Table:
     listing = await fetch(context, requests.ShowMyself(read_only=True, with_privileges=True))
     return await _table(context, of_users(listing, []), action.commands, for_users=True)
 
 
-def of_roles(listing: _Listing, names: list[str]) -> Iterator[Held]:
+def of_roles(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]:
     """The privileges of the named roles; without names, those of all roles, and users' own."""
     for role in sorted(set(names) & listing.roles.keys() if names else listing.roles):
         yield from _decoded(listing, listing.roles[role], role, None)
@@ -127,7 +127,7 @@ def of_roles(listing: _Listing, names: list[str]) -> Iterator[Held]:
         yield from _decoded(listing, user.get("privileges", "[]"), None, user["name"])
 
 
-def of_users(listing: _Listing, names: list[str]) -> Iterator[Held]:
+def of_users(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]:
     """The privileges of the named users and of their roles; without names, of all in a listing."""
     for user in listing.users:
         if not names or user["name"] in names:
@@ -136,7 +136,9 @@ def of_users(listing: _Listing, names: list[str]) -> Iterator[Held]:
             yield from _decoded(listing, user.get("privileges", "[]"), None, user["name"])
 
 
-def _decoded(listing: _Listing, text: str, role: str | None, user: str | None) -> Iterator[Held]:
+def _decoded(
+    listing: _RoleListing, text: str, role: str | None, user: str | None
+) -> Iterator[HeldPrivilege]:
     """Yield encoded privileges, except those on databases that were dropped."""
     places = {EVERY_DATABASE: "*", HOME_DATABASE: "HOME"}
     privileges, label_sets = decode_privileges(text), dict[str, set[str]]()
@@ -146,10 +148,14 @@ def _decoded(listing: _Listing, text: str, role: str | None, user: str | None) -
     for privilege in privileges:
         graph = places.get(privilege.database) or listing.databases.get(str(privilege.database))
         if graph is not None:
-            yield Held(privilege, graph, role, user, label_sets.get(privilege.label_set, ()))
+            yield HeldPrivilege(
+                privilege, graph, role, user, label_sets.get(privilege.label_set, ())
+            )
 
 
-async def _table(context: Context, held: Iterator[Held], form: str, *, for_users: bool) -> Table:
+async def _table(
+    context: CommandContext, held: Iterator[HeldPrivilege], form: str, *, for_users: bool
+) -> Table:
     """Make the rows in a thread, since there may be a hundred thousand."""
     if form in ("", "REVOKE"):  # it is no privilege, but a copy of the role needs its command
         held = (one for one in held if one.privilege != NO_DEFAULT_DATABASE)
@@ -165,10 +171,12 @@ async def _table(context: Context, held: Iterator[Held], form: str, *, for_users
     return fields, await asyncio.to_thread(rows)
 
 
-def _row(held: Held) -> list[Any]:
+def _row(held: HeldPrivilege) -> list[Any]:
     privilege = held.privilege
     definition, name = DEFINITIONS[privilege.action], privilege.name or "*"
-    resource = {Scope.GRAPH: "graph", Scope.DATA: "all_data"}.get(definition.scope, "database")
+    resource = {PrivilegeScope.GRAPH: "graph", PrivilegeScope.DATA: "all_data"}.get(
+        definition.scope, "database"
+    )
     segment = f"{privilege.element}({name})" if privilege.element else "database"
     match definition.qualifier:
         case Qualifier.KEYS:
@@ -195,7 +203,7 @@ def _row(held: Held) -> list[Any]:
     ]
 
 
-def _command(held: Held, revokes: bool, for_users: bool) -> str:
+def _command(held: HeldPrivilege, revokes: bool, for_users: bool) -> str:
     """The command that gives a privilege, or takes it. For users, the role is ``$role``."""
     privilege = held.privilege
     verb = "DENY" if privilege.denied else "GRANT"
@@ -211,11 +219,11 @@ def _command(held: Held, revokes: bool, for_users: bool) -> str:
     return f"{begin} {privilege_text(held)} {preposition} {role}"
 
 
-def _database(held: Held) -> str:
+def _database(held: HeldPrivilege) -> str:
     return "*" if held.privilege.database == EVERY_DATABASE else quoted_name(held.graph)
 
 
-def privilege_text(held: Held) -> str:
+def privilege_text(held: HeldPrivilege) -> str:
     """A privilege as it stands between GRANT and TO."""
     privilege, definition = held.privilege, DEFINITIONS[held.privilege.action]
     name, key = (quoted_name(each) if each else "*" for each in (privilege.name, privilege.key))
@@ -225,7 +233,7 @@ def privilege_text(held: Held) -> str:
         names = f":{name}" if privilege.name else name
         return f"{privilege.key} ON {place} {names}" if privilege.element else privilege.key
     words, place = definition.words, definition.scope.value
-    if definition.scope in (Scope.DATABASE, Scope.GRAPH):
+    if definition.scope in (PrivilegeScope.DATABASE, PrivilegeScope.GRAPH):
         is_home = privilege.database == HOME_DATABASE
         place = f"HOME {place}" if is_home else f"{place} {_database(held)}"
     if privilege.condition:

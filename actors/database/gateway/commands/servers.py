@@ -10,7 +10,7 @@ from rayft.actors.base.errors import OLDER, NotDone, OutcomeUnknown
 from rayft.actors.base.formats import installed_version
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.steps import ServerLost
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.groups import changing_members
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
@@ -79,11 +79,11 @@ async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool
     return fields, rows
 
 
-async def _show_servers(context: Context, action: c.ShowServers) -> Table:
+async def _show_servers(context: CommandContext, action: c.ShowServers) -> Table:
     return await administer(context.caller, action, with_notes=context.has_yield)
 
 
-async def _restart(context: Context, action: c.RestartServer) -> Table:
+async def _restart(context: CommandContext, action: c.RestartServer) -> Table:
     checked(action)
     # Any server restarts its whole host, but only a member of a group knows the client's rights.
     host, callers = action.server_id, map(context.caller.in_group, context.caller.groups())
@@ -104,7 +104,7 @@ async def _restart(context: Context, action: c.RestartServer) -> Table:
     return fields, rows
 
 
-async def _raft_info(context: Context, action: c.ShowRaftInfo) -> Table:
+async def _raft_info(context: CommandContext, action: c.ShowRaftInfo) -> Table:
     caller = await context.caller.in_group_of(context.step.database)
     home = caller.view.home
     if caller.group not in caller.router.locator.groups_of_host():
@@ -119,19 +119,19 @@ async def _raft_info(context: Context, action: c.ShowRaftInfo) -> Table:
     return ["is_leader", "term_id"], [row]
 
 
-async def _storage_info(context: Context, action: c.ShowStorageInfo) -> Table:
+async def _storage_info(context: CommandContext, action: c.ShowStorageInfo) -> Table:
     caller = await context.caller.in_group_of(context.step.database)
     answers = await ask_all(caller, requests.StorageInfo)
     return ["server id", "item", "value"], [row for rows in answers.values() for row in rows or ()]
 
 
-async def _free_memory(context: Context, action: c.FreeMemory) -> Table:
+async def _free_memory(context: CommandContext, action: c.FreeMemory) -> Table:
     """Execute FREE MEMORY on all servers but those that are down or too old to know it."""
     await ask_all_groups(context.caller, requests.FreeMemory, limits.ADMINISTRATION_SECONDS_MAX)
     return [], []
 
 
-async def _version(context: Context, action: c.ShowVersion) -> Table:
+async def _version(context: CommandContext, action: c.ShowVersion) -> Table:
     return ["version"], [[installed_version()]]
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from msgspec.structs import replace
 
 from rayft.actors.database.auth.users import CLUSTER
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.rpc import requests
 from rayft.bolt import status as codes
 from rayft.graph.cypher.reports.plan_text import plan_text
@@ -36,7 +36,7 @@ ENGINE_BYTES_MAX = 2**30
 _OF_DRIVERS = ("dbms.routing.", "dbms.cluster.routing.", "rayft.handle.")
 
 
-async def check_execute(context: Context, names: Iterable[str]) -> None:
+async def check_execute(context: CommandContext, names: Iterable[str]) -> None:
     """Have a server check the privilege EXECUTE for calls, except for those of drivers.
 
     The name of a function ends with ``FUNCTION_SUFFIX``. One with a blank stands for a clause.
@@ -54,7 +54,7 @@ async def check_execute(context: Context, names: Iterable[str]) -> None:
 
 
 async def run_engine(
-    context: Context, prepare: Callable[[Engine], tuple[Engine, Prepared]]
+    context: CommandContext, prepare: Callable[[Engine], tuple[Engine, Prepared]]
 ) -> Table:
     """Prepare and run a statement without a graph in a thread, and return its result as a table.
 
@@ -77,15 +77,15 @@ async def run_engine(
         wait(check_execute(context, [name]))
 
     def rows() -> Table:
-        from rayft.graph.cypher.runtime.budget import Caller
+        from rayft.graph.cypher.runtime.budget import StatementCaller
         from rayft.graph.storage.store import Root
 
         @cache
-        def caller(_: object) -> Caller:
+        def caller(_: object) -> StatementCaller:
             request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
             for user in wait(context.caller.in_any_group().read(request)):
-                return Caller(user["name"], roles=tuple(user["roles"]))
-            return Caller()
+                return StatementCaller(user["name"], roles=tuple(user["roles"]))
+            return StatementCaller()
 
         settings = context.caller.router.delivery.queries
         seconds = min(settings.seconds(context.step.timeout_ms), ENGINE_SECONDS_MAX)
@@ -107,7 +107,7 @@ async def run_engine(
 
 
 async def select(
-    context: Context,
+    context: CommandContext,
     selection: ShowCommand | None,
     table: Table,
     shown: tuple[str, ...] = (),

@@ -18,8 +18,8 @@ from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import NotDone
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.cluster.termination import IN_DOUBT, NOWHERE, stop_retries
-from rayft.actors.database.gateway.commands.clients import BoltClient, all_clients, call_actor
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.clients import ConnectedClient, all_clients, call_actor
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.database_tables import default_language
 from rayft.actors.database.gateway.commands.servers import ask_all_groups
 from rayft.actors.database.gateway.commands.tables import Table, select
@@ -67,7 +67,7 @@ _GATEWAY_SILENT: Final = (
 _JOINED_ROWS_MAX: Final = 100_000
 
 
-async def _outcome(context: Context, action: c.ShowOutcome) -> Table:
+async def _outcome(context: CommandContext, action: c.ShowOutcome) -> Table:
     """Execute SHOW TRANSACTION OUTCOME for an idempotency key (``rayft.transaction_id``)."""
     if context.step.command.mode is Mode.EXPLAIN:  # asking would decide the outcome
         return _OUTCOME_COLUMNS, []
@@ -80,14 +80,18 @@ async def _outcome(context: Context, action: c.ShowOutcome) -> Table:
     return _OUTCOME_COLUMNS, [[name, _OUTCOMES[reply.status], committed_at]]
 
 
-async def _steps(context: Context, action: c.ShowTransactions | c.TerminateTransactions) -> Table:
+async def _steps(
+    context: CommandContext, action: c.ShowTransactions | c.TerminateTransactions
+) -> Table:
     explains = context.step.command.mode is Mode.EXPLAIN
     if isinstance(action, c.TerminateTransactions) and not explains:
         await _join(context, action.steps, dry_run=True)  # finds mistakes before anything ends
     return await _join(context, action.steps, dry_run=explains)
 
 
-async def _join(context: Context, steps: Sequence[c.TransactionStep], *, dry_run: bool) -> Table:
+async def _join(
+    context: CommandContext, steps: Sequence[c.TransactionStep], *, dry_run: bool
+) -> Table:
     """Run a chain of SHOW and TERMINATE clauses, each on the rows of those before it."""
     names: list[str] = []
     rows: list[list[Any]] = [[]]
@@ -118,7 +122,7 @@ async def _join(context: Context, steps: Sequence[c.TransactionStep], *, dry_run
     return names, rows
 
 
-def _ids(context: Context, step: c.TransactionStep, row: dict[str, Any]) -> list[str | None]:
+def _ids(context: CommandContext, step: c.TransactionStep, row: dict[str, Any]) -> list[str | None]:
     """The transaction ids that a clause names for one row of the clauses before it."""
     ids: list[Any] = []
     for given in step.ids:
@@ -142,7 +146,7 @@ def _ids(context: Context, step: c.TransactionStep, row: dict[str, Any]) -> list
 
 
 async def transaction_rows(
-    context: Context, ids: Sequence[str | None], default_version: int | None
+    context: CommandContext, ids: Sequence[str | None], default_version: int | None
 ) -> Table:
     """The transactions of the whole cluster, or those that ``ids`` name, the oldest first.
 
@@ -164,7 +168,7 @@ async def transaction_rows(
     ]
 
 
-def _own_row(context: Context) -> dict[str, Any]:
+def _own_row(context: CommandContext) -> dict[str, Any]:
     caller, query_id = context.caller, context.query_id
     return {
         "gateway": caller.view.key,
@@ -181,7 +185,9 @@ def _own_row(context: Context) -> dict[str, Any]:
     }
 
 
-def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version: int) -> list[Any]:
+def _shown(
+    row: dict[str, Any], server: int, client: ConnectedClient | None, version: int
+) -> list[Any]:
     key = {"rayft.transaction_id": row["name"]} if row["name"] else {}
     started = row["started"]  # a string in Cypher 5
     return [
@@ -201,7 +207,7 @@ def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version:
     ]
 
 
-async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[Any]]:
+async def _terminate(context: CommandContext, ids: Sequence[str | None]) -> list[list[Any]]:
     """Terminate transactions on whichever server they run, and return a row for each."""
     names = [name for name in ids if name is not None]
     user = await _restricted_to(context)
@@ -225,7 +231,7 @@ async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[A
     return rows
 
 
-async def _restricted_to(context: Context) -> str | None:
+async def _restricted_to(context: CommandContext) -> str | None:
     """The user whose transactions the client may surely end; None for those of all users."""
     client = context.caller.client
     try:
@@ -236,7 +242,7 @@ async def _restricted_to(context: Context) -> str | None:
 
 
 async def _stop_retries(
-    context: Context, names: list[str], user: str | None
+    context: CommandContext, names: list[str], user: str | None
 ) -> dict[str, int | None]:
     """Have gateways stop retrying a user's transactions, and return the server that runs each.
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from rayft.actors.database.auth.users import CLUSTER
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
 from rayft.graph.cypher.syntax import commands as c
@@ -21,13 +21,13 @@ _USER_COLUMNS: Final = ["user", "roles", "passwordChangeRequired", "suspended", 
 _NAMELESS: Final = {"name": "", "roles": [], "change_required": False, "suspended": False}
 
 
-async def own_user(context: Context) -> Mapping[str, Any]:
+async def own_user(context: CommandContext) -> Mapping[str, Any]:
     """Fetch the record of the client's user from any server."""
     users: Users = await context.caller.in_any_group().read(requests.ShowMyself(read_only=True))
     return users[0] if users else _NAMELESS
 
 
-async def own_name_unless_administrator(context: Context) -> str | None:
+async def own_name_unless_administrator(context: CommandContext) -> str | None:
     """The client's user name, to which it is restricted; None for an administrator."""
     client = context.caller.client
     if client.login.number == CLUSTER and not client.impersonated:
@@ -37,13 +37,13 @@ async def own_name_unless_administrator(context: Context) -> str | None:
     return None if administers else client.impersonated or client.login.name
 
 
-def yields_all(context: Context) -> bool:
+def yields_all(context: CommandContext) -> bool:
     """Whether a command has YIELD, and so gets the columns that are not shown by default."""
     selection = context.step.command.selection
     return selection is not None and bool(selection.yields or selection.all_columns)
 
 
-async def _all_users(context: Context, *, with_hashes: bool = False) -> Users:
+async def _all_users(context: CommandContext, *, with_hashes: bool = False) -> Users:
     request = requests.ShowUsers(read_only=context.step.read_only, with_hashes=with_hashes)
     users: Users = await context.caller.read(request)
     return users
@@ -64,12 +64,12 @@ def _with_auth(users: Users, table: Table) -> Table:
     return [*fields, "provider", "auth"], [row + way for row, way in zip(rows, ways, strict=True)]
 
 
-async def _users(context: Context, action: c.ShowUsers) -> Table:
+async def _users(context: CommandContext, action: c.ShowUsers) -> Table:
     users = await _all_users(context)
     return _with_auth(users, _user_rows(users)) if action.with_auth else _user_rows(users)
 
 
-async def _user_commands(context: Context, action: c.ShowUserCommands) -> Table:
+async def _user_commands(context: CommandContext, action: c.ShowUserCommands) -> Table:
     """Statements that create the same users in another cluster."""
     users = await _all_users(context, with_hashes=True)
     width = 3 if yields_all(context) else 1
@@ -87,11 +87,11 @@ async def _user_commands(context: Context, action: c.ShowUserCommands) -> Table:
     return _with_auth(users, table) if action.with_auth else table
 
 
-async def _current_user(context: Context, action: c.ShowCurrentUser) -> Table:
+async def _current_user(context: CommandContext, action: c.ShowCurrentUser) -> Table:
     return _user_rows([await own_user(context)])
 
 
-async def _own_roles(context: Context, action: c.ShowOwnRoles) -> Table:
+async def _own_roles(context: CommandContext, action: c.ShowOwnRoles) -> Table:
     return ["role"], [[role] for role in (await own_user(context))["roles"]]
 
 

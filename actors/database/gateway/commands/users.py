@@ -20,7 +20,7 @@ from rayft.actors.database.auth.passwords import PASSWORD_BYTES_MAX, is_allowed,
 from rayft.actors.database.auth.role_changes import refused
 from rayft.actors.database.auth.user_changes import Change, change_record
 from rayft.actors.database.gateway.cluster.caller import Caller
-from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.property_rules import stored_condition
 from rayft.actors.database.gateway.commands.servers import ask_all
 from rayft.actors.database.gateway.commands.tables import Table
@@ -36,11 +36,11 @@ __all__ = ["FUNCTIONS", "catch_up"]
 _PACKER = Packer()
 
 
-async def _change_users(context: Context, action: c.Action) -> Table | None:
+async def _change_users(context: CommandContext, action: c.Action) -> Table | None:
     return await _apply(context, await _change(context, action))
 
 
-async def _apply(context: Context, change: Change) -> Table | None:
+async def _apply(context: CommandContext, change: Change) -> Table | None:
     """Make a change, now or at COMMIT. Returns a table without rows if it has no effect."""
     has_effect = context.step.held is None or await _would_have_effect(context.caller, change)
 
@@ -65,7 +65,7 @@ async def _would_have_effect(caller: Caller, change: Change) -> bool:
         return True  # COMMIT reports what is wrong
 
 
-async def _change(context: Context, action: c.Action) -> Change:
+async def _change(context: CommandContext, action: c.Action) -> Change:
     """Turn a command into a change of users, with parameters resolved and passwords hashed."""
     string = context.string
     match action:
@@ -102,11 +102,11 @@ async def _change(context: Context, action: c.Action) -> Change:
     return kind(tuple(map(string, action.roles)), tuple(map(string, action.users)))
 
 
-async def _change_roles(context: Context, action: c.Action) -> Table | None:
+async def _change_roles(context: CommandContext, action: c.Action) -> Table | None:
     return await _apply(context, await _role_change(context, action))
 
 
-async def _role_change(context: Context, action: c.Action) -> Change:
+async def _role_change(context: CommandContext, action: c.Action) -> Change:
     """Turn a command into a change of roles, with parameters resolved."""
     string = context.string
     match action:
@@ -140,11 +140,11 @@ async def _role_change(context: Context, action: c.Action) -> Change:
     )
 
 
-def _home_of(context: Context, settings: c.UserSettings) -> str | None:
+def _home_of(context: CommandContext, settings: c.UserSettings) -> str | None:
     return None if settings.home is None else context.string(settings.home)
 
 
-async def _hash_of(context: Context, settings: c.UserSettings) -> str | None:
+async def _hash_of(context: CommandContext, settings: c.UserSettings) -> str | None:
     if settings.password is None:
         return None
     password = context.string(settings.password)

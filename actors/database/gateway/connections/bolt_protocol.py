@@ -20,27 +20,27 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import Client, Login
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.cluster.steps import Ask, Pause, Step
+from rayft.actors.database.gateway.cluster.steps import Ask, GatewayStep, Sleep
 from rayft.actors.database.gateway.commands.execution import execute
 from rayft.actors.database.gateway.connections.admission import Visitor
 from rayft.actors.database.gateway.connections.cohort import Cohort
 from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail
 from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.gateway.session.events import (
-    Answered,
-    Apply,
+    AnsweredRequest,
+    ApplyDeferred,
     Drain,
     Execute,
     LogOn,
     Measure,
-    Ready,
+    SessionEffects,
 )
 from rayft.actors.database.gateway.session.session import Session
 
 __all__ = ["BoltProtocol", "Services"]
 
 
-_ROUTED = (Ask, Pause)
+_ROUTED = (Ask, Sleep)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +80,7 @@ class BoltProtocol(asyncio.Protocol):
         self._closed = closed
         self._transport: asyncio.Transport | None = None
         self._trail: AuditTrail | None = None
-        self._step: Step | None = None  # the step that is being performed
+        self._step: GatewayStep | None = None  # the step that is being performed
         # The task that performs the step, if the router does not.
         self._task: asyncio.Future[Any] | None = None
         self._reading = True
@@ -110,7 +110,7 @@ class BoltProtocol(asyncio.Protocol):
             return
         self._services.cohort.join(self._advance, self._router.loop)
         if self.session.connection.queue_full:
-            self._perform(Ready())  # which stops reading
+            self._perform(SessionEffects())  # which stops reading
 
     def eof_received(self) -> bool:
         self._perform(self.session.close())
@@ -144,7 +144,7 @@ class BoltProtocol(asyncio.Protocol):
             self.abort()
         return False
 
-    def _perform(self, ready: Ready) -> None:
+    def _perform(self, ready: SessionEffects) -> None:
         transport = self._transport
         assert transport is not None
         if ready.abandon:
@@ -163,7 +163,7 @@ class BoltProtocol(asyncio.Protocol):
             self._reading = not self._reading
             transport.resume_reading() if self._reading else transport.pause_reading()
 
-    def _start(self, step: Step) -> None:
+    def _start(self, step: GatewayStep) -> None:
         self._step = step
         if isinstance(step, _ROUTED):
             self._router.start(step, self._resume)
@@ -174,21 +174,21 @@ class BoltProtocol(asyncio.Protocol):
             self._task = asyncio.ensure_future(self._work_for(step))
             self._task.add_done_callback(self._on_task_done)
 
-    def _work_for(self, step: Step) -> Awaitable[Any]:
+    def _work_for(self, step: GatewayStep) -> Awaitable[Any]:
         if isinstance(step, LogOn):
             return self._log_on(step.token)
         if isinstance(step, Execute):
             client = self.session.client
             router = self._router.in_group(client.system_group)
             return execute(Caller(router, client, step.database), step)
-        assert isinstance(step, Apply)
+        assert isinstance(step, ApplyDeferred)
         return step.change()
 
     def _resume(self, result: Any) -> None:
         self._step = self._task = None
         self._perform(self.session.resume(result))
 
-    def _check_drained(self, step: Step | None) -> None:
+    def _check_drained(self, step: GatewayStep | None) -> None:
         if isinstance(step, Drain) and step is self._step and self.session.writable:
             self._resume(None)
 
@@ -225,7 +225,7 @@ class BoltProtocol(asyncio.Protocol):
         silent = now - max(session.last_used, self._kept_alive)
         if session.busy and session.writable and silent > limits.SILENCE_SECONDS_MAX / 3:
             self._kept_alive = now
-            self._perform(Ready(output=[session.connection.keep_alive()]))
+            self._perform(SessionEffects(output=[session.connection.keep_alive()]))
 
     def overdue(self, now: float, idle_seconds_max: float) -> str:
         """Why the connection should be ended now; empty if it should not."""
@@ -252,7 +252,7 @@ class BoltProtocol(asyncio.Protocol):
             self._transport.abort()
 
 
-def _audit(trail: AuditTrail, answers: list[Answered]) -> None:
+def _audit(trail: AuditTrail, answers: list[AnsweredRequest]) -> None:
     for answered in answers:
         trail.impersonated = answered.impersonated
         trail.answered(answered.request, answered.code, answered.user, answered.database)

@@ -54,7 +54,7 @@ if TYPE_CHECKING:  # many gateways are asked nothing by HTTP
 
 from rayft.actors.database.gateway.cluster import error_texts
 
-__all__ = ["Page", "Pages", "header_of", "health"]
+__all__ = ["HttpPage", "Pages", "header_of", "health"]
 
 _OF_SERVERS = {
     "/health/server": ServerProbe.why_not_answering,
@@ -69,7 +69,7 @@ _HOST = re.compile(r"[A-Za-z0-9._-]+(:\d{1,5})?|\[[0-9A-Fa-f:.]+\](:\d{1,5})?")
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class HttpPage:
     """The response to an HTTP GET. It is plain text unless ``headers`` override the defaults."""
 
     status: int
@@ -98,25 +98,25 @@ class Pages:
         self._probe = cache(lambda group: ServerProbe(router.in_group(group)))
         self.audit: AuditLog | None = None  # hears of logins that failed
 
-    async def answer(self, request: Request, client: str, encrypted: bool) -> Page:
+    async def answer(self, request: Request, client: str, encrypted: bool) -> HttpPage:
         """Answer a request from the address ``client``, which came over TLS if ``encrypted``."""
         if getattr(request, "method", "GET") != "GET":  # older versions of websockets read no other
-            return Page(405, "This is the port of a database (Bolt): GET only.\n")
+            return HttpPage(405, "This is the port of a database (Bolt): GET only.\n")
         path, _, query = request.path.partition("?")
         if path.startswith("/health"):
             return await self._health_page(path, dict(parse_qsl(query)).get("group"))
         if path == "/metrics":
             return await self._metrics_page(header_of(request, "Authorization"), client)
         if found := web_file(path, header_of(request, "Accept")):
-            return Page(200, *found)
+            return HttpPage(200, *found)
         return _discovery(
             header_of(request, "Host"), encrypted, self._router.delivery.queries.edition
         )
 
-    async def _health_page(self, path: str, named: str | None) -> Page:
+    async def _health_page(self, path: str, named: str | None) -> HttpPage:
         locator = self._router.locator
         if not locator.has_groups or self._router.view.leaving:
-            return Page(*await self._health_of(FIRST_GROUP, path))
+            return HttpPage(*await self._health_of(FIRST_GROUP, path))
         groups = [one.group for one in locator.by_health() if named in (None, str(one.group))]
         if named is None and path in _OF_SERVERS:
             return await self._host_page(path)
@@ -125,9 +125,9 @@ class Pages:
             pages.append(await self._group_page(group, path, needs_leader=named is not None))
             if pages[-1].status == OK:
                 return pages[-1]
-        return pages[0] if pages else Page(NOT_FOUND, "There is no such group.\n")
+        return pages[0] if pages else HttpPage(NOT_FOUND, "There is no such group.\n")
 
-    async def _host_page(self, path: str) -> Page:
+    async def _host_page(self, path: str) -> HttpPage:
         """Fail if a server fails for a reason of this host, or if all of them fail."""
         groups = self._router.locator.groups_of_host()
         pages = await asyncio.gather(*(self._group_page(group, path) for group in groups))
@@ -149,7 +149,7 @@ class Pages:
             return view.home not in view.servers and not view.is_serving
         return not (view.is_serving and probe.leader_is_well)
 
-    async def _group_page(self, group: int, path: str, *, needs_leader: bool = False) -> Page:
+    async def _group_page(self, group: int, path: str, *, needs_leader: bool = False) -> HttpPage:
         status, text = await self._health_of(group, path)
         view = self._router.in_group(group).view
         if status == OK and path not in ("/health/alive", "/health/server"):
@@ -157,7 +157,9 @@ class Pages:
                 status, text = _verdict(path, error_texts.NO_LEADER)
             elif view.is_blank:
                 status, text = _verdict(path, _BLANK)
-        return Page(status, error_texts.in_group(group, text) if status == UNAVAILABLE else text)
+        return HttpPage(
+            status, error_texts.in_group(group, text) if status == UNAVAILABLE else text
+        )
 
     async def _health_of(self, group: int, path: str) -> tuple[int, str]:
         if path in _OF_SERVERS:
@@ -167,7 +169,7 @@ class Pages:
             return _verdict(path, await self._probe(group).why_writes_are_refused())
         return status, text
 
-    async def _metrics_page(self, authorization: str, client: str) -> Page:
+    async def _metrics_page(self, authorization: str, client: str) -> HttpPage:
         """Answer /metrics, after checking the login unless the metrics are open."""
         login = None
         try:
@@ -176,10 +178,12 @@ class Pages:
         except RequestFailed as refusal:
             if self.audit is not None:
                 self.audit.logged_on(client, getattr(refusal, "user", ""), refusal.code)
-            return Page(401, f"{refusal.message}\n", {"WWW-Authenticate": 'Basic realm="rayft"'})
+            return HttpPage(
+                401, f"{refusal.message}\n", {"WWW-Authenticate": 'Basic realm="rayft"'}
+            )
         except NotDone as error:
-            return Page(503, f"{error}\n")
-        return Page(200, await self._metrics.text(login), {"Content-Type": CONTENT_TYPE_LATEST})
+            return HttpPage(503, f"{error}\n")
+        return HttpPage(200, await self._metrics.text(login), {"Content-Type": CONTENT_TYPE_LATEST})
 
 
 def header_of(request: Request, name: str) -> str:
@@ -201,9 +205,9 @@ def _token(authorization: str) -> dict[str, str]:
     return {"scheme": "basic", "principal": name, "credentials": password}
 
 
-def _discovery(host: str, encrypted: bool, edition: str) -> Page:
+def _discovery(host: str, encrypted: bool, edition: str) -> HttpPage:
     if not _HOST.fullmatch(host):
-        return Page(400, "The Host header is missing or invalid.\n")
+        return HttpPage(400, "The Host header is missing or invalid.\n")
     secure = "+s" if encrypted else ""
     document = {
         "query": f"http{'s' if encrypted else ''}://{host}/db/{{databaseName}}/query/v2",
@@ -216,7 +220,7 @@ def _discovery(host: str, encrypted: bool, edition: str) -> Page:
         "Content-Type": "application/json",
         "Access-Control-Allow-Origin": "*",  # Neo4j Browser comes from elsewhere
     }
-    return Page(200, json.dumps(document) + "\n", headers)
+    return HttpPage(200, json.dumps(document) + "\n", headers)
 
 
 # Health checks for load balancers.

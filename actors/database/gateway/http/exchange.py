@@ -1,9 +1,9 @@
 """One HTTP request with a body, and its response, after which the connection closes.
 
-``Exchange`` is a socket's protocol, and the interface for a handler (``query_api.py``). The handler
-gets the request's headers first, so that the client is known before its body is read. It then reads
-the body and streams the response. The ``h11`` library handles the wire format. If the client
-disconnects before the response is complete, the handler is cancelled.
+``HttpExchange`` is a socket's protocol, and the interface for a handler (``query_api.py``). The
+handler gets the request's headers first, so that the client is known before its body is read. It
+then reads the body and streams the response. The ``h11`` library handles the wire format. If the
+client disconnects before the response is complete, the handler is cancelled.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.connections.admission import Visitor
 
-__all__ = ["Exchange", "Refused"]
+__all__ = ["HttpExchange", "HttpRefusal"]
 
 
-class Refused(Exception):
+class HttpRefusal(Exception):
     """An error response: an HTTP status, with a status code and a message as Neo4j has them."""
 
     def __init__(
@@ -36,17 +36,17 @@ class Refused(Exception):
         self.headers = headers or {}
 
 
-class Exchange(asyncio.Protocol):
+class HttpExchange(asyncio.Protocol):
     """The asyncio protocol of one HTTP request, and the handler's access to it.
 
     Args:
         visitor: the connection's slot in the gateway's admission control.
         encrypted: whether this is within TLS.
-        handler: answers the request, and may raise ``Refused``.
+        handler: answers the request, and may raise ``HttpRefusal``.
     """
 
     def __init__(
-        self, visitor: Visitor, encrypted: bool, handler: Callable[[Exchange], Awaitable[None]]
+        self, visitor: Visitor, encrypted: bool, handler: Callable[[HttpExchange], Awaitable[None]]
     ) -> None:
         self.visitor = visitor
         self.encrypted = encrypted
@@ -73,12 +73,15 @@ class Exchange(asyncio.Protocol):
         return self._headers.get(name.lower(), "")
 
     async def body(self) -> bytes:
-        """Read the whole request body. Raises ``Refused`` if it is too long or does not arrive."""
+        """Read the whole request body.
+
+        Raises ``HttpRefusal`` if it is too long or does not arrive.
+        """
         remedy = "Send the parameters in several requests."
         return b"".join([piece async for piece in self.pieces(limits.HTTP_BODY_BYTES_MAX, remedy)])
 
     async def pieces(self, bytes_max: int, remedy: str) -> AsyncIterator[bytes]:
-        """Yield the request body as it arrives. Raises ``Refused`` as ``body`` does."""
+        """Yield the request body as it arrives. Raises ``HttpRefusal`` as ``body`` does."""
         size = 0
         if self._http.they_are_waiting_for_100_continue:
             self._write(h11.InformationalResponse(status_code=100, headers=[]))
@@ -90,13 +93,13 @@ class Exchange(asyncio.Protocol):
                     event = await self._next()
             except TimeoutError:
                 late = "The body did not arrive in time."
-                raise Refused(408, "Neo.ClientError.Request.Invalid", late) from None
+                raise HttpRefusal(408, "Neo.ClientError.Request.Invalid", late) from None
             if not isinstance(event, h11.Data):
                 return
             size += len(event.data)
             if size > bytes_max:
                 message = f"The body is longer than {bytes_max} bytes. {remedy}"
-                raise Refused(413, "Neo.ClientError.Request.Invalid", message)
+                raise HttpRefusal(413, "Neo.ClientError.Request.Invalid", message)
             yield bytes(event.data)
 
     def start(self, status: int, headers: Mapping[str, str]) -> None:
@@ -158,8 +161,8 @@ class Exchange(asyncio.Protocol):
                 await self._handler(self)
             except h11.RemoteProtocolError as error:
                 status = 431 if error.error_status_hint == 431 else 400
-                raise Refused(status, "Neo.ClientError.Request.Invalid", f"{error}.") from None
-        except Refused as refusal:
+                raise HttpRefusal(status, "Neo.ClientError.Request.Invalid", f"{error}.") from None
+        except HttpRefusal as refusal:
             if not self.started:
                 await self._refuse(refusal)
         except TimeoutError:
@@ -174,7 +177,7 @@ class Exchange(asyncio.Protocol):
     async def _read_head(self) -> None:
         request = await self._next()
         if not isinstance(request, h11.Request):
-            raise Refused(400, "Neo.ClientError.Request.Invalid", "This is no request of HTTP.")
+            raise HttpRefusal(400, "Neo.ClientError.Request.Invalid", "This is no request of HTTP.")
         self.method = request.method.decode("ascii")
         self.path = request.target.decode("ascii", "replace").partition("?")[0]
         for name, value in request.headers:
@@ -191,7 +194,7 @@ class Exchange(asyncio.Protocol):
             self._transport.resume_reading()  # to notice when the client leaves
         return event
 
-    async def _refuse(self, refusal: Refused) -> None:
+    async def _refuse(self, refusal: HttpRefusal) -> None:
         document = {"errors": [{"code": refusal.code, "message": refusal.message}]}
         text = json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()
         headers = {"Content-Type": "application/json", **refusal.headers}

@@ -14,15 +14,15 @@ from datetime import UTC, datetime, timedelta
 from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import DEFAULT_ALIAS, DEFAULT_DATABASE
 from rayft.actors.database.gateway.http.bolt_client import BoltClient
-from rayft.actors.database.gateway.http.exchange import Refused
+from rayft.actors.database.gateway.http.exchange import HttpRefusal
 from rayft.actors.database.rpc.requests import TokenUser
 from rayft.bolt import status as codes
 
-__all__ = ["OpenTransaction", "OpenTransactions"]
+__all__ = ["HttpTransaction", "HttpTransactions"]
 
 
 @dataclass(slots=True)
-class OpenTransaction:
+class HttpTransaction:
     """An open transaction of the Query API, and the Bolt client whose session has it."""
 
     id: str
@@ -36,30 +36,33 @@ class OpenTransaction:
         return {"id": self.id, "expires": f"{expires:%Y-%m-%dT%H:%M:%SZ}"}
 
 
-class OpenTransactions:
+class HttpTransactions:
     """The open transactions of a gateway's Query API. It belongs to the event loop."""
 
     def __init__(self) -> None:
-        self._open: dict[str, OpenTransaction] = {}
+        self._open: dict[str, HttpTransaction] = {}
 
-    def add(self, client: BoltClient, database: str) -> OpenTransaction:
-        """Register a transaction that is about to begin. Raises ``Refused`` at the limit."""
+    def add(self, client: BoltClient, database: str) -> HttpTransaction:
+        """Register a transaction that is about to begin. Raises ``HttpRefusal`` at the limit."""
         if len(self._open) >= limits.HTTP_TRANSACTIONS_MAX:
-            raise Refused(
+            raise HttpRefusal(
                 503,
                 codes.NO_THREADS_AVAILABLE,
                 f"{len(self._open)} transactions of the Query API are open at this server already. "
                 "Nothing was done. Commit or roll back others, or try again.",
             )
-        opened = OpenTransaction(secrets.token_hex(8), client, database)
+        opened = HttpTransaction(secrets.token_hex(8), client, database)
         self._open[opened.id] = opened
         return opened
 
-    def take(self, transaction_id: str, asker: BoltClient, database: str) -> OpenTransaction:
-        """Reserve a transaction for a request. Raises ``Refused`` if it is unknown or in use."""
+    def take(self, transaction_id: str, asker: BoltClient, database: str) -> HttpTransaction:
+        """Reserve a transaction for a request.
+
+        Raises ``HttpRefusal`` if it is unknown or in use.
+        """
         opened = self._open.get(transaction_id)
         if opened is None or _user_of(opened.client) != _user_of(asker):
-            raise Refused(
+            raise HttpRefusal(
                 404,
                 codes.REQUEST_INVALID,
                 f'Transaction with Id: "{transaction_id:.40}" was not found. It has ended, was not '
@@ -67,14 +70,14 @@ class OpenTransactions:
                 "requests of a transaction to the same one, as the same user with the same roles.",
             )
         if _plain(database) != _plain(opened.database):
-            raise Refused(
+            raise HttpRefusal(
                 404,
                 codes.REQUEST_INVALID,
                 f"This transaction was begun in the database '{opened.database}'. Send its "
                 "requests to the path with that name. Nothing was done.",
             )
         if opened.timer is None:
-            raise Refused(
+            raise HttpRefusal(
                 400,
                 "Neo.ClientError.Transaction.TransactionAccessedConcurrently",
                 "Another request is using this transaction. Send them one after another.",
@@ -83,12 +86,12 @@ class OpenTransactions:
         opened.timer = None
         return opened
 
-    def give_back(self, opened: OpenTransaction) -> None:
+    def give_back(self, opened: HttpTransaction) -> None:
         """Release a transaction after a request, and start its idle timer."""
         loop = asyncio.get_running_loop()
         opened.timer = loop.call_later(limits.TRANSACTION_IDLE_SECONDS_MAX, self.end, opened)
 
-    def end(self, opened: OpenTransaction) -> None:
+    def end(self, opened: HttpTransaction) -> None:
         """Forget a transaction and close its session, which rolls back unless it has committed."""
         if opened.timer is not None:
             opened.timer.cancel()

@@ -14,10 +14,10 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Sequence
 
-__all__ = ["Origins"]
+__all__ = ["OriginPolicy"]
 
 
-class Origins:
+class OriginPolicy:
     """Decides by ``Origin`` and ``Host`` whether a web page may use the Query API.
 
     Args:

@@ -31,9 +31,9 @@ from rayft.actors.database.gateway.http.answers import (
     summary_of,
 )
 from rayft.actors.database.gateway.http.bolt_client import BoltClient, BoltFailure
-from rayft.actors.database.gateway.http.exchange import Exchange, Refused
-from rayft.actors.database.gateway.http.open_transactions import OpenTransaction, OpenTransactions
-from rayft.actors.database.gateway.http.origins import Origins
+from rayft.actors.database.gateway.http.exchange import HttpExchange, HttpRefusal
+from rayft.actors.database.gateway.http.open_transactions import HttpTransaction, HttpTransactions
+from rayft.actors.database.gateway.http.origins import OriginPolicy
 from rayft.actors.database.gateway.http.query_body import QueryBody, read_body
 from rayft.actors.database.gateway.http.uploads import Uploads
 from rayft.bolt import status as codes
@@ -55,14 +55,16 @@ class QueryApi:
     ask.
     """
 
-    def __init__(self, new_session: Callable[[Visitor], BoltProtocol], origins: Origins) -> None:
+    def __init__(
+        self, new_session: Callable[[Visitor], BoltProtocol], origins: OriginPolicy
+    ) -> None:
         self._new_session = new_session
         self._origins = origins
         self._uploads = Uploads()
-        self._transactions = OpenTransactions()
+        self._transactions = HttpTransactions()
 
-    async def answer(self, exchange: Exchange) -> None:
-        """Route and answer one HTTP request. Raises ``Refused`` for an error response."""
+    async def answer(self, exchange: HttpExchange) -> None:
+        """Route and answer one HTTP request. Raises ``HttpRefusal`` for an error response."""
         path = _PATH.fullmatch(exchange.path)
         if path is None:
             raise _invalid(
@@ -74,14 +76,14 @@ class QueryApi:
         if exchange.method != "POST" and not rolls_back:
             raise _invalid(405, f"{exchange.method} is not possible here. Use POST.")
         if reason := self._origins.refusal(exchange.header("Origin"), exchange.header("Host")):
-            raise Refused(403, codes.FORBIDDEN, reason)
+            raise HttpRefusal(403, codes.FORBIDDEN, reason)
         client = await self._log_on(exchange)
         if is_upload:
             await self._upload(client, exchange, unquote(database))
             return
         kept = False
         try:
-            answer = _Answer(exchange, await _read(exchange, unquote(database)))
+            answer = _QueryResponder(exchange, await _read(exchange, unquote(database)))
             if explicit:
                 end = answer.roll_back if rolls_back else answer.commit if commits else None
                 kept = await self._use(client, transaction_id, answer, end)
@@ -93,7 +95,7 @@ class QueryApi:
             if not kept:
                 client.close()
 
-    async def _upload(self, client: BoltClient, exchange: Exchange, database: str) -> None:
+    async def _upload(self, client: BoltClient, exchange: HttpExchange, database: str) -> None:
         try:
             await client.run(_EMPTY_WRITE, QueryBody().parameters, {"db": database})
         except BoltFailure as failure:
@@ -106,7 +108,7 @@ class QueryApi:
         self,
         client: BoltClient,
         transaction_id: str | None,
-        answer: _Answer,
+        answer: _QueryResponder,
         end: Callable[[BoltClient], Awaitable[None]] | None,
     ) -> bool:
         """Run one request in an explicit transaction, which stays open unless ``end`` is given.
@@ -136,8 +138,11 @@ class QueryApi:
             self._transactions.end(opened)
         return end is None and opened.client is client
 
-    async def _log_on(self, exchange: Exchange) -> BoltClient:
-        """Open a Bolt session with a request's credentials. Raises ``Refused`` if that fails."""
+    async def _log_on(self, exchange: HttpExchange) -> BoltClient:
+        """Open a Bolt session with a request's credentials.
+
+        Raises ``HttpRefusal`` if that fails.
+        """
         client = BoltClient(self._new_session(exchange.visitor), exchange.ends)
         agent = exchange.header("User-Agent")[:_AGENT_CHARS_MAX]
         try:
@@ -150,10 +155,10 @@ class QueryApi:
         return client
 
 
-class _Answer:
+class _QueryResponder:
     """Runs the query of one request, and writes the response."""
 
-    def __init__(self, exchange: Exchange, query: QueryBody) -> None:
+    def __init__(self, exchange: HttpExchange, query: QueryBody) -> None:
         self.exchange = exchange
         self.query = query
         self.begins = False  # the request begins an explicit transaction
@@ -165,7 +170,7 @@ class _Answer:
             raise _invalid(400, "The body has no statement.")
         await self._end(await self._result(client, self.query.transaction))
 
-    async def go_on(self, opened: OpenTransaction) -> None:
+    async def go_on(self, opened: HttpTransaction) -> None:
         """Run the query in an open transaction. A request without a query only keeps it open."""
         summary = await self._result(opened.client, {})
         await self._end({**summary, "transaction": opened.described()})
@@ -222,8 +227,8 @@ class _Answer:
         self.exchange.start(202, {"Content-Type": self._form.media_type})
 
 
-async def _read(exchange: Exchange, database: str) -> QueryBody:
-    """Read and parse a request's JSON body. Raises ``Refused`` if it is not valid."""
+async def _read(exchange: HttpExchange, database: str) -> QueryBody:
+    """Read and parse a request's JSON body. Raises ``HttpRefusal`` if it is not valid."""
     media_type = exchange.header("Content-Type").partition(";")[0].strip().lower()
     body = await exchange.body()
     if not body:
@@ -234,7 +239,7 @@ async def _read(exchange: Exchange, database: str) -> QueryBody:
     return await asyncio.to_thread(read) if len(body) > _ASIDE_BYTES else read()
 
 
-def _form(exchange: Exchange) -> Document | Lines:
+def _form(exchange: HttpExchange) -> Document | Lines:
     form = answer_form(exchange.header("Accept"))
     if form is None:
         raise _invalid(406, f"Answers are JSON. Send the header Accept: {PLAIN_JSON}.")
@@ -254,7 +259,7 @@ def _token(authorization: str) -> dict[str, str]:
     if scheme.lower() == "bearer" and encoded.strip():  # Neo4j's clients send it in base64
         return {"scheme": "bearer", "credentials": text or encoded.strip()}
     if scheme.lower() != "basic" or not colon:
-        raise Refused(
+        raise HttpRefusal(
             401,
             codes.REQUEST_INVALID_FORMAT,
             "The Authorization header cannot be read. It is: Basic, a blank, and name:password in "
@@ -281,10 +286,10 @@ _STATUSES = (
 )
 
 
-def _refused(failure: BoltFailure) -> Refused:
+def _refused(failure: BoltFailure) -> HttpRefusal:
     status = next(status for beginning, status in _STATUSES if failure.code.startswith(beginning))
-    return Refused(status, failure.code, failure.message, _CHALLENGE if status == 401 else None)
+    return HttpRefusal(status, failure.code, failure.message, _CHALLENGE if status == 401 else None)
 
 
-def _invalid(status: int, message: str) -> Refused:
-    return Refused(status, codes.REQUEST_INVALID, message)
+def _invalid(status: int, message: str) -> HttpRefusal:
+    return HttpRefusal(status, codes.REQUEST_INVALID, message)

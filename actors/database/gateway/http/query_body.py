@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, NoReturn
 
 from rayft.actors.database.gateway.http.bolt_client import DIALECT
-from rayft.actors.database.gateway.http.exchange import Refused
+from rayft.actors.database.gateway.http.exchange import HttpRefusal
 from rayft.actors.database.gateway.http.typed_json import ValueRefused, value_of
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
@@ -50,7 +50,10 @@ class QueryBody:
 
 
 def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
-    """Parse a request's body, with parameters in typed JSON if ``typed``. Raises ``Refused``."""
+    """Parse a request's body, with parameters in typed JSON if ``typed``.
+
+    Raises ``HttpRefusal``.
+    """
     found = _parsed(body) if body.strip() else {}
     mode = found.get("accessMode", "WRITE").upper()
     if mode not in ("READ", "WRITE"):
@@ -119,4 +122,4 @@ def _no_number(name: str) -> NoReturn:
 
 
 def _refuse(message: str) -> NoReturn:
-    raise Refused(400, codes.REQUEST_INVALID, message)
+    raise HttpRefusal(400, codes.REQUEST_INVALID, message)

@@ -19,7 +19,7 @@ from contextlib import asynccontextmanager, suppress
 
 from rayft.actors.base import limits
 from rayft.actors.base.addresses import join_host_port
-from rayft.actors.database.gateway.http.exchange import Exchange, Refused
+from rayft.actors.database.gateway.http.exchange import HttpExchange, HttpRefusal
 from rayft.bolt import status as codes
 
 __all__ = ["Uploads"]
@@ -36,8 +36,8 @@ class Uploads:
     def __init__(self) -> None:
         self._turn = asyncio.Lock()
 
-    async def answer(self, exchange: Exchange, database: str, token: Mapping[str, str]) -> None:
-        """Answer the request of a client that has logged on. Raises ``Refused``."""
+    async def answer(self, exchange: HttpExchange, database: str, token: Mapping[str, str]) -> None:
+        """Answer the request of a client that has logged on. Raises ``HttpRefusal``."""
         scheme = "bolt+ssc" if exchange.encrypted else "bolt"
         address = f"{scheme}://{join_host_port(*exchange.ends['sockname'][:2])}"
         login = {"address": address, "database": database, "token": token}
@@ -45,7 +45,7 @@ class Uploads:
             await asyncio.wait_for(self._turn.acquire(), _TURN_SECONDS_MAX)
         except TimeoutError:
             busy = "This server is importing other files. Try again later, or at another server."
-            raise Refused(503, codes.DATABASE_UNAVAILABLE, busy) from None
+            raise HttpRefusal(503, codes.DATABASE_UNAVAILABLE, busy) from None
         try:
             async with _process() as (reader, writer), asyncio.timeout(limits.UPLOAD_SECONDS_MAX):
                 with suppress(ConnectionError):  # the process has ended, and its lines say why

@@ -107,7 +107,7 @@ class LoginRefused(RequestFailed):
 
 
 @dataclass(frozen=True, slots=True)
-class _Identity:
+class _UserIdentity:
     """A server's answer to the look-up of a user name (``user_registry.identity``)."""
 
     password: str | None
@@ -179,7 +179,7 @@ class Authenticator:
         identity = await self._prove(name, password, host)
         return Login(identity.login, name)
 
-    async def _prove(self, name: str, password: str, host: str) -> _Identity:
+    async def _prove(self, name: str, password: str, host: str) -> _UserIdentity:
         identity, address = await self._identify(name), address_key(host)
         if await self._prove_in_turn(identity, password, address):
             return identity
@@ -201,7 +201,7 @@ class Authenticator:
             self._known.popitem(last=False)
         return proven
 
-    async def _prove_in_turn(self, identity: _Identity, password: str, address: str) -> bool:
+    async def _prove_in_turn(self, identity: _UserIdentity, password: str, address: str) -> bool:
         """Compare a password with the remembered one, if the user has logged on from ``address``.
 
         A guess is counted before its wait, so more connections or hanging up gain nothing.
@@ -224,8 +224,8 @@ class Authenticator:
         return is_right
 
     async def _prove_slowly(
-        self, identity: _Identity, name: str, password: str, host: str
-    ) -> _Identity:
+        self, identity: _UserIdentity, name: str, password: str, host: str
+    ) -> _UserIdentity:
         wait = self._failures.wait(name, host)
         if wait > 0:
             raise LoginRefused(
@@ -267,7 +267,7 @@ class Authenticator:
             answer = {"overloaded" if isinstance(error, Overloaded) else "not_done": str(error)}
         return json.dumps(answer).encode()
 
-    async def _ask_first(self, name: str, password: str, host: str) -> _Identity | None:
+    async def _ask_first(self, name: str, password: str, host: str) -> _UserIdentity | None:
         """Run ``_prove`` in the first process. Returns None if that process is gone."""
         if not (data := await ask_first(self._first, json.dumps([name, password, host]).encode())):
             return None
@@ -283,11 +283,11 @@ class Authenticator:
 
     # ----------------------------------------------------------------- passwords
 
-    def _digest(self, identity: _Identity, password: str) -> bytes:
+    def _digest(self, identity: _UserIdentity, password: str) -> bytes:
         data = identity.login.to_bytes(8) + password.encode("utf-8", "surrogatepass")
         return hashlib.blake2b(data, key=self._key).digest()
 
-    def _is_proven(self, identity: _Identity, password: str) -> bool:
+    def _is_proven(self, identity: _UserIdentity, password: str) -> bool:
         known = self._proven.get(identity.login)
         return (
             known is not None
@@ -295,7 +295,7 @@ class Authenticator:
             and hmac.compare_digest(known, self._digest(identity, password))
         )
 
-    async def _matches(self, identity: _Identity, password: str) -> bool:
+    async def _matches(self, identity: _UserIdentity, password: str) -> bool:
         """Check a password against a user's hash. An unknown user takes just as long."""
         right = await matches_aside(password, identity.password or NO_PASSWORD)
         if not right or identity.password is None or identity.suspended:
@@ -303,14 +303,14 @@ class Authenticator:
         self._remember(identity, password)
         return True
 
-    def _remember(self, identity: _Identity, password: str) -> None:
+    def _remember(self, identity: _UserIdentity, password: str) -> None:
         self._proven[identity.login] = self._digest(identity, password)
         while len(self._proven) > PROVEN_MAX:
             self._proven.popitem(last=False)
 
     # ----------------------------------------------------------------- servers
 
-    async def _identify(self, name: str) -> _Identity:
+    async def _identify(self, name: str) -> _UserIdentity:
         """Look a user up on the home server, or on any other if that does not answer."""
         deadline = self._clock() + FIRST_USER_SECONDS
         while True:
@@ -341,7 +341,7 @@ class Authenticator:
             servers.sort(key=lambda pair: not pair[0].view.may_read(pair[1]))
         return servers
 
-    async def _ask(self, caller: Caller, server: int, name: str) -> _Identity | None:
+    async def _ask(self, caller: Caller, server: int, name: str) -> _UserIdentity | None:
         try:
             return _identity(await caller.ask(server, Identify(name=name, read_only=True)))
         except (ServerLost, TimeoutError, GraphError):
@@ -355,7 +355,7 @@ class Authenticator:
         except (ServerLost, TimeoutError, GraphError):
             return None
 
-    async def _confirm(self, name: str, known: _Identity) -> _Identity:
+    async def _confirm(self, name: str, known: _UserIdentity) -> _UserIdentity:
         """Look a user up on the leader; fall back on ``known`` if that is current enough."""
         caller = self._caller.in_any_group()
         try:
@@ -419,8 +419,8 @@ class Authenticator:
                 await asyncio.sleep(RETRY_SECONDS)
 
 
-def _identity(found: dict[str, Any]) -> _Identity:
-    return _Identity(*(found[column.name] for column in fields(_Identity)))
+def _identity(found: dict[str, Any]) -> _UserIdentity:
+    return _UserIdentity(*(found[column.name] for column in fields(_UserIdentity)))
 
 
 def _refused(message: str, user: str = "") -> LoginRefused:
@@ -439,7 +439,7 @@ ENTRIES_MAX = 10_000
 
 
 @dataclass(slots=True)
-class _Record:
+class _UserRecord:
     count: int = 0
     last: float = 0.0
     until: float = 0.0
@@ -450,7 +450,7 @@ class LoginFailures:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._records: OrderedDict[tuple[str, str], _Record] = OrderedDict()
+        self._records: OrderedDict[tuple[str, str], _UserRecord] = OrderedDict()
 
     def wait(self, name: str, host: str) -> float:
         """The seconds that a user must wait before the next login from ``host``; 0 for none."""
@@ -464,7 +464,7 @@ class LoginFailures:
         for key, free in _keys(name, host):
             record = self._records.pop(key, None)
             if record is None or now - record.last > FORGET_SECONDS:
-                record = _Record()
+                record = _UserRecord()
             self._records[key] = record
             record.count += 1
             record.last = now

@@ -1,4 +1,4 @@
-"""A session's output to its runner: ``Ready``, and the steps that need the event loop."""
+"""A session's output to its runner: ``SessionEffects``, and the steps that need the event loop."""
 
 from __future__ import annotations
 
@@ -8,11 +8,20 @@ from typing import Any
 from msgspec import Struct
 
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
-from rayft.actors.database.gateway.cluster.steps import Step
+from rayft.actors.database.gateway.cluster.steps import GatewayStep
 from rayft.actors.database.rpc.requests import Request, Statement
 from rayft.graph.cypher.syntax.commands import Command
 
-__all__ = ["Answered", "Apply", "Drain", "Execute", "HeldChange", "LogOn", "Measure", "Ready"]
+__all__ = [
+    "AnsweredRequest",
+    "ApplyDeferred",
+    "Drain",
+    "Execute",
+    "HeldChange",
+    "LogOn",
+    "Measure",
+    "SessionEffects",
+]
 
 # A change of users or settings that is made when its transaction commits. It returns its log index.
 HeldChange = Callable[[], Awaitable[int]]
@@ -20,17 +29,17 @@ HeldChange = Callable[[], Awaitable[int]]
 Measure = Callable[[str, str, float], None]
 
 
-class Drain(Step):
+class Drain(GatewayStep):
     """The step that waits until the client has read enough of what it was sent."""
 
 
-class LogOn(Step):
+class LogOn(GatewayStep):
     """The step that checks the token of HELLO or LOGON. Its result is a ``Login``."""
 
     token: dict[str, Any]
 
 
-class Execute(Step):
+class Execute(GatewayStep):
     """The step that executes a command: a statement that is not only a graph query.
 
     The result is a ``Reply`` with the whole answer, or the ``Statement`` that a server is to run.
@@ -47,13 +56,13 @@ class Execute(Step):
     timeout_ms: int = 0  # that the client has asked for
 
 
-class Apply(Step):
+class ApplyDeferred(GatewayStep):
     """The step that makes a transaction's deferred change. Its result is the log index."""
 
     change: HeldChange
 
 
-class Answered(Struct):
+class AnsweredRequest(Struct):
     """The record of an answered Bolt request, for the audit log."""
 
     request: Any
@@ -63,12 +72,12 @@ class Answered(Struct):
     impersonated: str  # as whom ``user`` has asked
 
 
-class Ready(Struct):
+class SessionEffects(Struct):
     """The effects that a session asks for, to be performed in the order of the fields."""
 
     abandon: bool = False  # give up the step that is under way
     output: list[bytes] = []  # for the client
     notices: list[tuple[Request, int]] = []  # for ``Router.notify``
-    answered: list[Answered] = []  # for the audit log
-    step: Step | None = None  # to be started; ``Session.resume`` takes its result
+    answered: list[AnsweredRequest] = []  # for the audit log
+    step: GatewayStep | None = None  # to be started; ``Session.resume`` takes its result
     close: bool = False  # end the connection

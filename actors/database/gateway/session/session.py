@@ -5,9 +5,9 @@
     ready = session.resume(result)    # the result of ``ready.step``, or its error
     ready = session.close()           # the connection is gone
 
-``bolt.ServerConnection`` knows the protocol, and ``Transaction`` the servers. The session answers
-one request at a time. Each handler is a generator, which yields the steps for which it must wait
-(``cluster/steps.py``, ``events.py``). A RESET, or the client's end, interrupts the handler.
+``bolt.ServerConnection`` knows the protocol, and ``GatewayTransaction`` the servers. The session
+answers one request at a time. Each handler is a generator, which yields the steps for which it must
+wait (``cluster/steps.py``, ``events.py``). A RESET, or the client's end, interrupts the handler.
 
 A RUN and the PULL behind it travel to the server as one request. BEGIN is answered here, and
 travels with the transaction's first statement. ``databases.py`` says in which database that runs.
@@ -27,7 +27,7 @@ from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import NOBODY, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
 from rayft.actors.database.gateway.cluster.routing_table import home_routing_table
-from rayft.actors.database.gateway.cluster.steps import Step, Steps
+from rayft.actors.database.gateway.cluster.steps import GatewayStep, Steps
 from rayft.actors.database.gateway.session import options
 from rayft.actors.database.gateway.session.databases import (
     known_name,
@@ -38,18 +38,18 @@ from rayft.actors.database.gateway.session.databases import (
     shown_name,
 )
 from rayft.actors.database.gateway.session.events import (
-    Answered,
-    Apply,
+    AnsweredRequest,
+    ApplyDeferred,
     Drain,
     Execute,
     HeldChange,
     LogOn,
     Measure,
-    Ready,
+    SessionEffects,
 )
 from rayft.actors.database.gateway.session.failures import RequestFailed, failure_of, interrupted
 from rayft.actors.database.gateway.session.table_reply import table_reply, without_database
-from rayft.actors.database.gateway.session.transaction import Result, Transaction
+from rayft.actors.database.gateway.session.transaction import GatewayTransaction, StatementResult
 from rayft.actors.database.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Cancel, Request, Statement
@@ -90,7 +90,7 @@ _ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"  # Neo4j's code for a seco
 _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
 # The maximum length of the user agent, which a gateway keeps for each connection.
 AGENT_CHARS_MAX = 256
-_END_OF_PHASE = Step()
+_END_OF_PHASE = GatewayStep()
 
 
 class Session:
@@ -100,7 +100,7 @@ class Session:
         self, client: Client, delivery: Delivery, measure: Measure, *, audited: bool
     ) -> None:
         self.client = client
-        self._audited = audited  # whether ``Ready.answered`` is wanted
+        self._audited = audited  # whether ``SessionEffects.answered`` is wanted
         self.connection = ServerConnection()
         self.writable = True  # false while the client does not read what it was sent
         self.busy = False  # a request is under way
@@ -108,43 +108,43 @@ class Session:
         self._delivery = delivery
         self._measure = measure
         self._clock = delivery.view.clock
-        self._ready = Ready()
+        self._ready = SessionEffects()
         self._request: Any = None  # the request that is being answered
         self._waiting = False  # the session waits for the result of a step, or for ``advance``
-        self._serving: Generator[Step | None, Any, None] | None = self._serve()
+        self._serving: Generator[GatewayStep | None, Any, None] | None = self._serve()
         self._greeting: dict[str, Any] = {}  # the extra fields of HELLO
         self._dialect = 0
         self._default_notifications = 0
         # The newest transaction, as long as it is explicit and open, or has an open result.
-        self._transaction: Transaction | None = None
+        self._transaction: GatewayTransaction | None = None
         self._database = ""  # that of queries without USE; empty for the home database
         self._database_named = False  # BEGIN or RUN has named it
         self._reached = ""  # the database of the newest statement, for the audit log
         self._notifications = 0
         self._own_timeout = False  # its client has given it less time than others have
         self._held: list[HeldChange] = []
-        self._results: dict[int, Result] = {}  # by qid
+        self._results: dict[int, StatementResult] = {}  # by qid
         self._begun = b""  # the answer to BEGIN, while it waits for that to the RUN behind it
 
     # ----------------------------------------------------------------- events
 
-    def receive(self, data: bytes) -> Ready | None:
+    def receive(self, data: bytes) -> SessionEffects | None:
         """Take bytes from the client. After None, ``advance`` must be called."""
         connection = self.connection
         connection.receive_data(data)
         if self.busy and connection.interrupt_pending and connection.state in INTERRUPTIBLE:
             self._ready.abandon = True
-            return self.resume(_Interrupted())
+            return self.resume(_ResetReceived())
         was_waiting, self._waiting = self._waiting, True
-        return Ready() if was_waiting else None
+        return SessionEffects() if was_waiting else None
 
-    def resume(self, result: Any) -> Ready:
+    def resume(self, result: Any) -> SessionEffects:
         """Resume the session with the result of its last step, or with that step's error."""
         while (ready := self.advance(result)) is None:
             result = None
         return ready
 
-    def advance(self, result: Any = None) -> Ready | None:
+    def advance(self, result: Any = None) -> SessionEffects | None:
         """Resume the session for one phase. After None, no other event may come before the next."""
         ready, serving = self._ready, self._serving
         if serving is not None:
@@ -160,10 +160,10 @@ class Session:
             if step is _END_OF_PHASE:
                 return None
             ready.step, self._waiting = step, step is not None
-        self._ready = Ready()
+        self._ready = SessionEffects()
         return ready
 
-    def close(self) -> Ready:
+    def close(self) -> SessionEffects:
         """End the running request and the open transaction, because the connection is gone."""
         if self._serving is not None:
             self._serving.close()
@@ -181,7 +181,7 @@ class Session:
 
     # ----------------------------------------------------------------- the loop
 
-    def _serve(self) -> Generator[Step | None, Any, None]:
+    def _serve(self) -> Generator[GatewayStep | None, Any, None]:
         """Answer requests until the connection ends. None is yielded to wait for more bytes."""
         connection = self.connection
         try:
@@ -210,7 +210,7 @@ class Session:
         try:
             if steps := handler(self, request):
                 yield from steps
-        except _Interrupted:
+        except _ResetReceived:
             self._drop_transaction(running=True)
             self._send(interrupted(request))
             self._report(codes.COMMIT_OUTCOME_UNKNOWN, interrupted=True)
@@ -231,7 +231,7 @@ class Session:
         self._measure(type(request).__name__, outcome, self.last_used - began)
         if self._audited:
             name = self.client.login.name if user is None else user
-            answered = Answered(request, code, name, self._reached, self.client.impersonated)
+            answered = AnsweredRequest(request, code, name, self._reached, self.client.impersonated)
             self._ready.answered.append(answered)
 
     def _end(self) -> None:
@@ -306,7 +306,7 @@ class Session:
 
     # ----------------------------------------------------------------- transactions
 
-    def _open(self, extra: dict[str, Any], *, autocommit: bool) -> Transaction:
+    def _open(self, extra: dict[str, Any], *, autocommit: bool) -> GatewayTransaction:
         """Make the transaction that the extra fields of BEGIN or RUN describe."""
         if self._transaction is not None:  # it was begun by the statement BEGIN
             self._drop_transaction()
@@ -325,7 +325,7 @@ class Session:
             begin.gateway_address = self.client.gateway_address
         timeout_ms = begin.timeout_ms
         self._own_timeout = timeout_ms > 0 and queries.seconds(timeout_ms) < queries.seconds(0)
-        self._transaction = Transaction(self._delivery, self.client, begin, self._notify)
+        self._transaction = GatewayTransaction(self._delivery, self.client, begin, self._notify)
         return self._transaction
 
     def _drop_transaction(self, *, running: bool = False) -> None:
@@ -388,7 +388,7 @@ class Session:
         elif transaction.server or not self._held:
             index = yield from transaction.commit()
         for change in self._held if commit else ():  # there is one at most
-            index = yield Apply(change)
+            index = yield ApplyDeferred(change)
         self._transaction, self._held = None, []
         self._results.clear()
         return index
@@ -426,11 +426,11 @@ class Session:
 
     def _run_statement(
         self,
-        transaction: Transaction,
+        transaction: GatewayTransaction,
         statement: Statement,
         command: Command | None,
         extra: dict[str, Any],
-    ) -> Steps[Result]:
+    ) -> Steps[StatementResult]:
         begin, database = transaction.begin, self._database
         is_part = begin.autocommit and options.PART in (extra.get("tx_metadata") or ())
         if use := use_clauses(statement.query):
@@ -458,7 +458,7 @@ class Session:
             step.timeout_ms = begin.timeout_ms
             outcome = yield step
             if isinstance(outcome, Reply):
-                return Result(outcome)
+                return StatementResult(outcome)
             statement = outcome
         if self._held:
             raise RequestFailed(codes.FORBIDDEN_IN_TRANSACTION, error_texts.NOT_ALONE)
@@ -479,7 +479,7 @@ class Session:
             names.append(self._database)
         return one_database(self._delivery, self.client, names, codes.STATEMENT_SYNTAX_ERROR)
 
-    def _run_keyword(self, request: bolt.Run, keyword: str) -> Steps[Result]:
+    def _run_keyword(self, request: bolt.Run, keyword: str) -> Steps[StatementResult]:
         """Answer BEGIN, COMMIT or ROLLBACK as a statement, which Memgraph's clients send."""
         if keyword == "BEGIN" and self._transaction is not None:
             raise RequestFailed(codes.REQUEST_INVALID, error_texts.BEGUN_ALREADY)
@@ -492,7 +492,9 @@ class Session:
             index = yield from self._end_transaction(commit=keyword == "COMMIT")
         summary = {"bookmark": bookmark_of(index)} if index else None
         name = known_name(self._delivery, self.client, self._database)
-        return Result(table_reply(([], []), self.connection.dialect, request.qid, name, summary))
+        return StatementResult(
+            table_reply(([], []), self.connection.dialect, request.qid, name, summary)
+        )
 
     def _pull(self, request: bolt.Pull) -> Steps[None]:
         reply = yield from self._fetch(request.qid, request.n)
@@ -566,7 +568,7 @@ def _before_bookmark(database: str) -> bytes:
     return success_prefix({"db": database} if database else {}, "bookmark", DIALECTS[0])
 
 
-class _Interrupted(BaseException):
+class _ResetReceived(BaseException):
     """A RESET has arrived. Like a cancellation, it is no error that a handler could catch."""
 
 

@@ -1,13 +1,13 @@
 """A client's transaction as its gateway sees it, whatever the protocol. It does no I/O.
 
-Every statement of the graph runs in a ``Transaction``. The server hears of the transaction with its
-first statement. An autocommit transaction has no other, and that request commits it, too.
+Every statement of the graph runs in a ``GatewayTransaction``. The server hears of the transaction
+with its first statement. An autocommit transaction has no other, and that request commits it, too.
 
 A transaction begins in a reader if one takes it, and moves to a server with the first statement
 that the reader declines (``readers/DESIGN.md``).
 
-The gateway keeps no rows. A ``Result`` only says where the next ones are, so a slow client holds
-memory nowhere but in the server's cursor.
+The gateway keeps no rows. A ``StatementResult`` only says where the next ones are, so a slow client
+holds memory nowhere but in the server's cursor.
 """
 
 from __future__ import annotations
@@ -23,7 +23,11 @@ from rayft.actors.base.errors import NotDone, NotLeader
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import Client
-from rayft.actors.database.gateway.cluster.delivery import READER_GRACE_SECONDS, Answer, Delivery
+from rayft.actors.database.gateway.cluster.delivery import (
+    READER_GRACE_SECONDS,
+    Delivery,
+    ServerReply,
+)
 from rayft.actors.database.gateway.cluster.readers import opening_of
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.gateway.session.failures import RequestFailed, leader_switched, rows_lost
@@ -50,13 +54,13 @@ from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.syntax.gds_names import CHANGES_CATALOG
 
-__all__ = ["Result", "Transaction"]
+__all__ = ["GatewayTransaction", "StatementResult"]
 
 ROLLBACK_SECONDS_MAX = 5.0
 _NOT_COMMITTED = (Status.ABSENT, Status.NOT_LEADER)
 
 
-class Result(Struct):
+class StatementResult(Struct):
     """The newest reply about a statement's result, and the cursor that has its other rows."""
 
     reply: Reply
@@ -65,7 +69,7 @@ class Result(Struct):
     committed: bool = False  # the statement has written, and is committed
 
 
-class Transaction:
+class GatewayTransaction:
     """A client's transaction at its gateway. Its methods are generators of steps.
 
     The methods raise ``RequestFailed`` and the errors of ``Delivery``. ``begin`` describes the
@@ -116,22 +120,22 @@ class Transaction:
         self._opening = 0  # its ``opening_of``, if there are readers, until it needs the leader
         self._unwritten = False  # the server has said that there is nothing to commit
 
-    def run(self, statement: Statement) -> Steps[Result]:
+    def run(self, statement: Statement) -> Steps[StatementResult]:
         """Run a statement, and fetch the first rows that it asks for."""
         self.used = True
         try:
             if not self.server:
                 reply = yield from self.open(statement)
-                return Result(reply, self.begin.id, self.server, reply.committed)
+                return StatementResult(reply, self.begin.id, self.server, reply.committed)
             request = Run(transaction=self.begin.id, statement=statement)
             reply = yield from self._ask(request, self.server)
             if self._opening and not reply.unwritten and reply.status is not Status.FAILED:
                 self._delivery.readers.note_move(self._opening)
                 self._opening = 0
             if reply.status is not Status.DECLINED:
-                return Result(self._checked(reply), request.id, self.server)
+                return StatementResult(self._checked(reply), request.id, self.server)
             reply = yield from self._leave_reader(statement, reply)
-            return Result(reply, self.begin.id, self.server)
+            return StatementResult(reply, self.begin.id, self.server)
         except RequestFailed as error:
             if error.detail != CHANGES_CATALOG or not self.begin.read_only:
                 raise
@@ -155,7 +159,7 @@ class Transaction:
             begin.staleness_ms_max, begin.bookmark = ANY_STALENESS, declined.index
             server = reader.introduction.server_id
             if (reply := (yield from self._ask(begin, server))).status in ANSWERS:
-                return self._begun(Answer(reply, server, 0))
+                return self._begun(ServerReply(reply, server, 0))
             if not delivery.view.serving_leader:
                 raise RequestFailed(codes.OUTDATED, error_texts.STATE_GONE)
         begin.read_only, begin.catalog_only = False, begin.read_only
@@ -197,7 +201,7 @@ class Transaction:
         if self._bookmark and group != self.group:
             request.bookmark = request.staleness_ms_max = 0
 
-    def _begun(self, answer: Answer) -> Reply:
+    def _begun(self, answer: ServerReply) -> Reply:
         begin, delivery = self.begin, self._delivery
         begin.statement, begin.moved = None, b""  # they may be large
         self.server = answer.server
@@ -219,7 +223,7 @@ class Transaction:
         yield from self.rollback()
         self.begin.database, self.database, self.server = database, "", 0
 
-    def back_up(self, statement: Statement) -> Steps[Result]:
+    def back_up(self, statement: Statement) -> Steps[StatementResult]:
         """Run BACKUP DATABASE, on any server that has the transaction's bookmark."""
         request = Backup(
             statement=statement,
@@ -239,9 +243,9 @@ class Transaction:
             return answer.reply
 
         reply = yield from self._delivery.locator.follow(self._client, request.database, send)
-        return Result(self._checked(reply), request.id, self.server)
+        return StatementResult(self._checked(reply), request.id, self.server)
 
-    def read_part(self, server: int, request: ReadPart) -> Steps[Result]:
+    def read_part(self, server: int, request: ReadPart) -> Steps[StatementResult]:
         """Read a part of a query's rows in another transaction's snapshot, which ``server`` has.
 
         A reader of this machine runs it if that has the same state of the database.
@@ -265,7 +269,7 @@ class Transaction:
             answer = yield from delivery.offer(self._client, request)
             reply = answer.reply if answer else (yield from self._ask_for_part(server, request))
         self.server = answer.server if answer else server
-        return Result(self._checked(reply), request.id, self.server)
+        return StatementResult(self._checked(reply), request.id, self.server)
 
     def _ask_for_part(self, server: int, request: ReadPart) -> Steps[Reply]:
         self.server = server
@@ -274,7 +278,7 @@ class Transaction:
         except (ServerLost, TimeoutError):
             raise RequestFailed(codes.TRANSACTION_TERMINATED, error_texts.PARTS_LOST) from None
 
-    def fetch(self, result: Result, rows: int | None) -> Steps[Reply]:
+    def fetch(self, result: StatementResult, rows: int | None) -> Steps[Reply]:
         """Fetch up to ``rows`` more rows of a result: all for -1. None discards the rest."""
         cursor = result.cursor
         request = Discard(cursor=cursor) if rows is None else Pull(cursor=cursor, rows=rows)

@@ -18,11 +18,11 @@ from typing import NamedTuple
 from rayft.actors.base import limits
 from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom
 from rayft.actors.database.databases.directory import DatabaseRecord
-from rayft.actors.database.execution.database import Database, open_graph
+from rayft.actors.database.execution.database import ServerDatabase, open_graph
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.state_parts import PARTS, Holder
 from rayft.actors.database.rpc.requests import KEPT_FOR_ARCHIVE, EraseDeletedData
-from rayft.actors.database.server.repair.jobs import Job, Runner
+from rayft.actors.database.server.repair.jobs import Job, JobRunner
 from rayft.actors.database.server.repair.rebuilding import Rebuilder, SideReplica
 from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.server.threads import MachineThread
@@ -54,7 +54,7 @@ _ASIDE = "diverged-", "before-recovery-"
 _Holder = list[str]  # its kind, its name, and the remedy
 
 
-class _Wanted(NamedTuple):
+class _ErasureRequest(NamedTuple):
     database: int | None  # the only one to rewrite
     request: EraseDeletedData
     done: Callable[[int, list[_Holder]], None]
@@ -69,7 +69,7 @@ class Erasure:
         snapshots: SnapshotStore,
         space: Space,
         rebuilder: Rebuilder,
-        runner: Runner,
+        runner: JobRunner,
     ) -> None:
         self._thread = thread
         self._replica = thread.machine.replica
@@ -80,7 +80,7 @@ class Erasure:
         self._runner = runner
         self._clock = thread.machine.executor.runtime.clock
         self._server = str(thread.machine.host.server_id)
-        self.waiting: list[_Wanted] = []
+        self.waiting: list[_ErasureRequest] = []
         _clear_scratch(self._disk)
 
     def request(
@@ -92,7 +92,7 @@ class Erasure:
         """Queue an erasure. ``done`` gets the index of a clean checkpoint, and the holders."""
         if len(self.waiting) >= WAITING_MAX:
             raise no_room("Other erasures are under way. Wait for them to end.")
-        self.waiting.append(_Wanted(database, request, done))
+        self.waiting.append(_ErasureRequest(database, request, done))
 
     def run(self) -> Job[None]:
         """Execute the oldest request. It stays in the queue if this job is cancelled."""
@@ -110,7 +110,7 @@ class Erasure:
         self._space.close_old_files()
         self.waiting.pop(0).done(self._thread.snapshot_index, holders)
 
-    def _erase(self, wanted: _Wanted, holders: list[_Holder]) -> Job[None]:
+    def _erase(self, wanted: _ErasureRequest, holders: list[_Holder]) -> Job[None]:
         deadline = self._clock() + PATIENCE_SECONDS
         if not self._thread.takes_snapshots:
             raise GraphError("it keeps its whole log, since log_size_snapshot_threshold is -1")
@@ -152,7 +152,7 @@ class Erasure:
             yield
         return True
 
-    def _chosen(self, wanted: _Wanted) -> list[DatabaseRecord]:
+    def _chosen(self, wanted: _ErasureRequest) -> list[DatabaseRecord]:
         held = (one.record for one in self._replica.databases)
         return [one for one in held if wanted.database in (None, one.number, one.parent)]
 
@@ -192,7 +192,7 @@ class Erasure:
                 yield from self._space.checkpoint()
 
 
-def _remaining(holders: list[Holder], database: Database) -> list[_Holder]:
+def _remaining(holders: list[Holder], database: ServerDatabase) -> list[_Holder]:
     """Return the holders in a database that still retain their values."""
     if holders:
         with suppress(CorruptionError):

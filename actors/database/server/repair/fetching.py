@@ -18,16 +18,16 @@ from rayft.actors.database.rpc.repair_messages import (
     CheckpointWanted,
     RepairNote,
 )
-from rayft.actors.database.server.repair.jobs import Job, Runner
+from rayft.actors.database.server.repair.jobs import Job, JobRunner
 from rayft.actors.database.server.repair.lending import NAMES_MAX
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import MappedBlock
 from rayft.actors.database.storage.block_table import BlockTable, Row
-from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.database.storage.checkpoint import Checkpoint, CheckpointManifest
 from rayft.actors.database.storage.checkpoint_catalog import CheckpointCatalog
 from rayft.actors.database.storage.uploaded_blocks import UPLOAD
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.base.blocks import Directory, block_name
+from rayft.graph.storage.base.blocks import DirectoryReader, block_name
 
 __all__ = ["Fetching", "NoAnswer", "PartialCopy"]
 
@@ -120,7 +120,7 @@ class PartialCopy:
         self,
         blocks: BlockDirectory,
         fetch: Callable[[Sequence[bytes], Callable[[bytes, bytes], None]], Job[None]],
-        runner: Runner,
+        runner: JobRunner,
         free_bytes: Callable[[], int],
     ) -> None:
         self._blocks = blocks
@@ -138,7 +138,7 @@ class PartialCopy:
         """Return the checkpoint with that top, in which only ``databases`` can be opened."""
         try:
             yield from self._get([top])
-            pages = Directory(self, top)
+            pages = DirectoryReader(self, top)
             yield from self._get([*pages.directories, *pages.leaves])
             owners, graphs = (
                 {*databases, UPLOAD},
@@ -157,14 +157,16 @@ class PartialCopy:
             if row.file in fetched:  # mapped, since a lost file may be larger than the memory
                 damage.mend(row.name, fetched[row.file].view(row.place))
         files = {**self._draft.base.files, **fetched}
-        return Checkpoint(Manifest.of(top, self._table, files), files, self._draft.base.shared)
+        return Checkpoint(
+            CheckpointManifest.of(top, self._table, files), files, self._draft.base.shared
+        )
 
     def _get_trees(self, waiting: list[bytes]) -> Job[None]:
         seen = set(waiting)
         while waiting:
             some, waiting, leaves = waiting[:_STEP_NAMES], waiting[_STEP_NAMES:], list[bytes]()
             yield from self._get(some)
-            for directory in (Directory(self, name) for name in some):
+            for directory in (DirectoryReader(self, name) for name in some):
                 leaves += directory.leaves
                 waiting += [name for name in directory.directories if name not in seen]
                 seen.update(directory.directories)

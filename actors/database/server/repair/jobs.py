@@ -8,13 +8,13 @@ from typing import Any, TypeAlias, TypeVar
 
 from rayft.actors.database.execution.runtime import Task
 
-__all__ = ["Job", "Runner"]
+__all__ = ["Job", "JobRunner"]
 
 T = TypeVar("T")
 Job: TypeAlias = Generator[None, None, T]
 
 
-class Runner:
+class JobRunner:
     """Runs one job at a time. ``submit`` queues a task in the thread that calls ``resume``."""
 
     def __init__(self, submit: Callable[[Task], None], spawn: Callable[[str, Task], None]) -> None:

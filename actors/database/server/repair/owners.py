@@ -8,7 +8,7 @@ from functools import cache
 from rayft.actors.database.execution.database import owner_of
 from rayft.actors.database.storage.checkpoint import Checkpoint
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import Directory
+from rayft.graph.storage.base.blocks import DirectoryReader
 from rayft.graph.storage.stored.roots import searches_of
 
 __all__ = ["owners_of"]
@@ -23,7 +23,7 @@ def owners_of(names: Set[bytes], checkpoint: Checkpoint) -> set[int]:
     @cache
     def leads_to_one(name: bytes, *, is_top: bool = False) -> bool:
         try:
-            directory = Directory(checkpoint, name)
+            directory = DirectoryReader(checkpoint, name)
             if is_top and (searches := searches_of(directory)):
                 directory.directories.remove(searches)
         except CorruptionError:

@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 
 from rayft.actors.base import limits
-from rayft.actors.database.databases.directory import Directory
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.databases.directory import DatabaseDirectory
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.server.repair.jobs import Job
 from rayft.actors.database.state_machine.log_commands import Command, UsersChanged
 from rayft.actors.database.state_machine.replica import Replica
@@ -40,7 +40,7 @@ class SideReplica(Replica):
         super().__init__()
         self.applied_index, self.format = index, format
         first, *pages = (page.contents for page in graphs.checkpoint.catalog.database_pages)
-        directory = Directory.of_pages(pages)
+        directory = DatabaseDirectory.of_pages(pages)
         others = [record.number for record in directory if record.number not in numbers]
         suspended = {*others, *graphs.checkpoint.catalog.suspended}
         self.databases.restore(directory, graphs, first["ids"], suspended)
@@ -94,7 +94,7 @@ class Rebuilder:
                 first -= 1
         return first - 1
 
-    def is_quiet(self, database: Database) -> bool:
+    def is_quiet(self, database: ServerDatabase) -> bool:
         """Whether no write to a database is executed and not yet committed."""
         writer = self._machine.writer
         return database.version == database.view_version and not writer.long_writes.of(database)

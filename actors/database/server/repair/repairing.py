@@ -21,7 +21,7 @@ from rayft.actors.database.rpc.repair_messages import (
     RepairNote,
 )
 from rayft.actors.database.server.repair.fetching import Fetching, NoAnswer, PartialCopy
-from rayft.actors.database.server.repair.jobs import Job, Runner
+from rayft.actors.database.server.repair.jobs import Job, JobRunner
 from rayft.actors.database.server.repair.lending import Lending
 from rayft.actors.database.server.repair.owners import owners_of
 from rayft.actors.database.server.repair.rebuilding import Rebuilder, SideReplica
@@ -65,7 +65,7 @@ class Repairer:
         thread: MachineThread,
         snapshots: SnapshotStore,
         rebuilder: Rebuilder,
-        runner: Runner,
+        runner: JobRunner,
         members: Callable[[], Collection[int]],
         connected: Callable[[], Collection[int]],
     ) -> None:

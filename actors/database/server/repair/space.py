@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from rayft.actors.base import formats
-from rayft.actors.database.server.repair.jobs import Job, Runner
+from rayft.actors.database.server.repair.jobs import Job, JobRunner
 from rayft.actors.database.server.threads import MachineThread
 from rayft.actors.database.storage.holes import clean_files, punch
 from rayft.actors.database.storage.snapshots import SnapshotStore
@@ -105,7 +105,7 @@ class Space:
                 thread.save_again()
             yield
 
-    def punch_files(self, runner: Runner) -> Job[set[int]]:
+    def punch_files(self, runner: JobRunner) -> Job[set[int]]:
         """Punch the dead blocks out of files where that is possible; return the clean files."""
         blocks, disk = self._blocks, self._snapshots.disk
         used = blocks.base.manifest.used

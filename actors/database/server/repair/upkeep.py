@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.server.repair.erasure import Erasure
-from rayft.actors.database.server.repair.jobs import Runner
+from rayft.actors.database.server.repair.jobs import JobRunner
 from rayft.actors.database.server.repair.rebuilding import Rebuilder
 from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.space import Space
@@ -30,8 +30,8 @@ class Upkeep:
     ) -> None:
         self._thread = thread
         # A repair must not wait for the other jobs, which may need its blocks.
-        self._repairing = Runner(thread.lane.submit, spawn)
-        self._freeing = Runner(thread.lane.submit, spawn)
+        self._repairing = JobRunner(thread.lane.submit, spawn)
+        self._freeing = JobRunner(thread.lane.submit, spawn)
         self._rebuilder = rebuilder = Rebuilder(thread.machine)
         self._space = Space(thread, snapshots)
         self.repairer = Repairer(thread, snapshots, rebuilder, self._repairing, members, connected)

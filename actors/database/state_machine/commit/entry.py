@@ -8,7 +8,7 @@ from functools import partial
 from itertools import starmap
 
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.scheduler import Replies
 from rayft.actors.database.execution.stages import Event
@@ -41,7 +41,7 @@ class DraftEntry:
     at_once: Replies = field(default_factory=list)  # that do not depend on the entry
     afterwards: list[Task] = field(default_factory=list)  # to call when the entry is proposed
     ids: list[TransactionId] = field(default_factory=list)
-    written: dict[Database, list[bytes]] = field(default_factory=dict)
+    written: dict[ServerDatabase, list[bytes]] = field(default_factory=dict)
     keys: dict[bytes, bool] = field(default_factory=dict)  # settled here: committed, or never
 
     def encode(self, staging: Staging) -> bytes:

@@ -14,7 +14,7 @@ from rayft.actors.database.execution.results import reply_without_rows
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Begin, Settle
 from rayft.actors.database.state_machine.commit.entry import done
-from rayft.actors.database.state_machine.commit.pipeline import Pipeline
+from rayft.actors.database.state_machine.commit.pipeline import CommitPipeline
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.errors import GraphError
 
@@ -25,7 +25,9 @@ __all__ = ["NEVER", "is_repeated", "settle"]
 NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
 
 
-def is_repeated(context: RequestContext, key: bytes, replica: Replica, pipeline: Pipeline) -> bool:
+def is_repeated(
+    context: RequestContext, key: bytes, replica: Replica, pipeline: CommitPipeline
+) -> bool:
     """Answer a transaction whose idempotency key is used already, and return whether it is.
 
     Raises ``GraphError`` if the key was declared "not committed".
@@ -51,7 +53,7 @@ def is_repeated(context: RequestContext, key: bytes, replica: Replica, pipeline:
     return True
 
 
-def settle(context: RequestContext, replica: Replica, pipeline: Pipeline) -> None:
+def settle(context: RequestContext, replica: Replica, pipeline: CommitPipeline) -> None:
     """Answer whether an idempotency key was committed. An unused key is ruled out for good."""
     request = context.request_as(Settle)
     key, table = context.database.scoped(request.idempotency_key), replica.outcomes.names
@@ -68,7 +70,7 @@ def settle(context: RequestContext, replica: Replica, pipeline: Pipeline) -> Non
     pipeline.entry.answers.append(done(context, Status.DONE if committed else Status.ABSENT))
 
 
-def _outcome(key: bytes, replica: Replica, pipeline: Pipeline) -> bool | None:
+def _outcome(key: bytes, replica: Replica, pipeline: CommitPipeline) -> bool | None:
     if key in pipeline.entry.keys:
         pipeline.newest()  # a write can be withdrawn until it is applied
     outcome = replica.key_outcome(key)

@@ -15,7 +15,7 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import transaction_gone
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.projections import changes_only_catalog
-from rayft.actors.database.execution.scheduler import Overran, Trial
+from rayft.actors.database.execution.scheduler import InlineTrial, Overran
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Settle
 from rayft.actors.database.state_machine.commit.cdc import check_not_following, write_sets_of
@@ -25,9 +25,13 @@ from rayft.actors.database.state_machine.commit.long_writes import (
     LongWrite,
     moves_to_head,
 )
-from rayft.actors.database.state_machine.commit.pipeline import Held, Locked, Pipeline
+from rayft.actors.database.state_machine.commit.pipeline import (
+    BlockedByLongWrite,
+    CommitPipeline,
+    Locked,
+)
 from rayft.actors.database.state_machine.commit.triggers import Supervision, TriggerFailed
-from rayft.actors.database.state_machine.commit.write import Part, Write
+from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.engine import Result
 from rayft.graph.errors import (
@@ -56,7 +60,7 @@ class Intake:
 
     def __init__(
         self,
-        pipeline: Pipeline,
+        pipeline: CommitPipeline,
         replica: Replica,
         executor: Executor,
         resubmit: Callable[[RequestContext], None],
@@ -164,7 +168,7 @@ class Intake:
                 self._succeed(context, finished.finished.write.results[0])
         except Locked as locked:
             self._locked[context] = locked.keys
-        except Held:
+        except BlockedByLongWrite:
             self.long_writes.hold(context)
         except Overran:
             self.long_writes.add(context)
@@ -176,7 +180,7 @@ class Intake:
         start, transaction = self.pipeline.newest(), context.transaction
         assert transaction is not None, "all writes of clients belong to one"
         transaction.on(Event.RUN)
-        with Trial(self.executor.runtime, transaction) as trial:
+        with InlineTrial(self.executor.runtime, transaction) as trial:
             supervision = Supervision(trial.stops, trial.before_rows)
             return self.long_writes.runner.run(context, start, supervision)
 
@@ -236,7 +240,7 @@ class Intake:
                 moved = moves_to_head(transaction) and context.database.conflicts.reaches(version)
                 if not self._take_over(finished, None if moved else version):
                     return
-        except Held:
+        except BlockedByLongWrite:
             self.long_writes.hold(context)
         except Overran:
             self.long_writes.add(context)
@@ -262,12 +266,12 @@ class Intake:
             if self.pipeline.entered or view.version != database.version:
                 recording.move_to(self.pipeline.newest().fork())
         write_set = recording.work.write_set
-        parts = () if write_set.empty else (Part(write_set, *recording.written.joined()),)
+        parts = () if write_set.empty else (WritePart(write_set, *recording.written.joined()),)
         write = Write(context, parts, snapshot=snapshot, waits_for_long_writes=True)
         if parts and self.pipeline.base.triggers.active:
             self.pipeline.check_conflicts(write)
             start = self.pipeline.newest()
-            with Trial(self.executor.runtime, transaction) as trial:
+            with InlineTrial(self.executor.runtime, transaction) as trial:
                 supervision = Supervision(trial.stops, trial.before_rows)
                 self.long_writes.runner.fire(write, start, supervision)
         return write
@@ -311,10 +315,14 @@ class Intake:
                     pipeline.commit(write)
                 else:
                     self._take_over(finished, None)
-            except (Held, Overran) as wait:
+            except (BlockedByLongWrite, Overran) as wait:
                 if has_begun:  # what it has done is committed first
                     break
-                (self.long_writes.hold if type(wait) is Held else self.long_writes.add)(context)
+                (
+                    self.long_writes.hold
+                    if type(wait) is BlockedByLongWrite
+                    else self.long_writes.add
+                )(context)
                 return
             except Exception as error:
                 failed = firer.backlog_failure(context, pipeline.base, error)
@@ -336,7 +344,7 @@ class Intake:
         if not firer.note_failure(context.database, self.pipeline.base, error):
             return False
         with suppress(GraphError):  # such as on a full disk
-            self.pipeline.commit(Write(context, [Part(error.record, set(), set())]))
+            self.pipeline.commit(Write(context, [WritePart(error.record, set(), set())]))
             return error.gives_up
         return False
 
@@ -347,7 +355,9 @@ class Intake:
         try:
             root = self.pipeline.newest()
             found = write_sets_of(context, root)
-            self.pipeline.commit(Write(None, [Part.of(each, root, data) for each, data in found]))
+            self.pipeline.commit(
+                Write(None, [WritePart.of(each, root, data) for each, data in found])
+            )
             root = self.pipeline.newest()
         except Exception as error:
             self.entry.fail(context, error)

@@ -29,14 +29,14 @@ from math import inf
 
 from rayft.actors.base import formats, limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import timed_out
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.stages import Event
-from rayft.actors.database.state_machine.commit.runs import Runner, applied
+from rayft.actors.database.state_machine.commit.runs import WriteRunner, applied
 from rayft.actors.database.state_machine.commit.triggers import Supervision
-from rayft.actors.database.state_machine.commit.write import Part, Write
+from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.gds.writing import is_blind, without_deleted_nodes
 from rayft.graph.read_set import ReadSet, read_set_of
@@ -46,7 +46,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.compaction import compact
 
-__all__ = ["Attempt", "LongWrite", "LongWrites", "moves_to_head"]
+__all__ = ["LongWrite", "LongWrites", "WriteAttempt", "moves_to_head"]
 
 # The number of plans that are remembered as long-running.
 REMEMBERED_MAX = 64
@@ -57,7 +57,7 @@ ROWS_PER_STEP = 8
 
 
 @dataclass(slots=True, eq=False)
-class Attempt:
+class WriteAttempt:
     """One run of a long write. Its query thread fills it in, and then hands it to the writer."""
 
     start: Root
@@ -73,11 +73,11 @@ class Attempt:
     seconds: float = 0.0  # processor time, set if the attempt succeeded
     work: float = 0.0  # of applying the write set
     fork: WriteFork | None = None
-    disturbs: dict[Attempt, bool] = field(default_factory=dict)  # cached for older attempts
+    disturbs: dict[WriteAttempt, bool] = field(default_factory=dict)  # cached for older attempts
 
     @property
-    def part(self) -> Part:
-        return self.write.parts[0] if self.write.parts else Part(WriteSet(), set(), set())
+    def part(self) -> WritePart:
+        return self.write.parts[0] if self.write.parts else WritePart(WriteSet(), set(), set())
 
     def catch_up(self) -> None:
         """Apply the missed writes to the fork, unless the write set itself is less work."""
@@ -107,12 +107,12 @@ class LongWrite:
     context: RequestContext
     transaction: OpenTransaction
     read_set: ReadSet
-    attempt: Attempt | None = None  # None while it is queued
+    attempt: WriteAttempt | None = None  # None while it is queued
     attempts: int = 0
     has_yielded: bool = False  # to the writes that waited when it had finished
 
     @property
-    def finished(self) -> Attempt:
+    def finished(self) -> WriteAttempt:
         assert self.attempt is not None and self.attempt.finished, "it was ready"
         return self.attempt
 
@@ -133,7 +133,7 @@ class LongWrites:
         self,
         executor: Executor,
         submit: Callable[[Task], None],
-        runner: Runner,
+        runner: WriteRunner,
         log_format: Callable[[], int],
     ) -> None:
         self._executor = executor
@@ -173,7 +173,7 @@ class LongWrites:
             return _is_large(transaction.database)
         return is_blind(write_set) or write_set.rows > limits.LONG_WRITE_ROWS_MIN
 
-    def of(self, database: Database) -> list[LongWrite]:
+    def of(self, database: ServerDatabase) -> list[LongWrite]:
         """The long writes of one database. Those of different databases never meet."""
         return [write for write in self.writes if write.context.database is database]
 
@@ -204,7 +204,7 @@ class LongWrites:
 
     # ----------------------------------------------------------------- other writes
 
-    def are_disturbed_by(self, database: Database, write_set: WriteSet) -> bool:
+    def are_disturbed_by(self, database: ServerDatabase, write_set: WriteSet) -> bool:
         """Whether a write set would change the outcome of a long write, and so must wait."""
         return any(write.is_disturbed_by(write_set) for write in self.of(database))
 
@@ -214,7 +214,7 @@ class LongWrites:
             context.transaction.on(Event.WAIT)
         self.held.append(context)
 
-    def note(self, database: Database, write_set: WriteSet, size: int) -> None:
+    def note(self, database: ServerDatabase, write_set: WriteSet, size: int) -> None:
         """Record a write set that was entered, for the forks to catch up with."""
         for write in self.of(database):
             attempt = write.attempt
@@ -227,7 +227,7 @@ class LongWrites:
             elif attempt.missed is not None:
                 attempt.missed.append(write_set)
 
-    def restart(self, database: Database, disturbing: WriteSet | None = None) -> None:
+    def restart(self, database: ServerDatabase, disturbing: WriteSet | None = None) -> None:
         """Restart the long writes whose outcome ``disturbing`` may change, or all if it is None."""
         for write in self.of(database):
             if disturbing is None or write.is_disturbed_by(disturbing):
@@ -237,7 +237,7 @@ class LongWrites:
 
     def start_queued(self) -> None:
         """Begin the long writes whose turn it is, on the head as it is now."""
-        considered: dict[Database, list[LongWrite]] = {}
+        considered: dict[ServerDatabase, list[LongWrite]] = {}
         places = 2 * limits.LONG_WRITES_MAX  # so that one database cannot take them all
         for write in self.writes:
             older = considered.setdefault(write.context.database, [])
@@ -247,7 +247,7 @@ class LongWrites:
                 o.read_set.resembles(write.read_set) for o in older
             ):
                 database = write.context.database
-                attempt = write.attempt = Attempt(database.head.fork(), database.version)
+                attempt = write.attempt = WriteAttempt(database.head.fork(), database.version)
                 write.attempts += 1
                 if attempt.start.triggers.by_name:
                     write.read_set = self.runner.firer.read_set(
@@ -258,7 +258,7 @@ class LongWrites:
             older.append(write)
             places -= 1
 
-    def _run(self, write: LongWrite, attempt: Attempt, context: RequestContext) -> None:
+    def _run(self, write: LongWrite, attempt: WriteAttempt, context: RequestContext) -> None:
         """Run one attempt of a long write on its fork, in a query thread."""
         runtime = self._executor.runtime
         started, cpu = runtime.clock(), runtime.thread_time()
@@ -285,7 +285,7 @@ class LongWrites:
         context.run_seconds += runtime.clock() - started
         self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu))
 
-    def _execute(self, write: LongWrite, attempt: Attempt) -> None:
+    def _execute(self, write: LongWrite, attempt: WriteAttempt) -> None:
         context, transaction, start = write.context, write.transaction, attempt.start
         if not context.database.is_available:  # it was dropped or stopped while this was queued
             raise context.database.unavailable()
@@ -303,11 +303,11 @@ class LongWrites:
                     recording.move_to(start)
             write_set = without_deleted_nodes(recording.work.write_set, start)
             if not write_set.empty:
-                attempt.write = Write(context, [Part(write_set, *recording.written.joined())])
+                attempt.write = Write(context, [WritePart(write_set, *recording.written.joined())])
         if start.triggers.active:
             self.runner.fire(attempt.write, start, supervision)
 
-    def _finished(self, context: RequestContext, attempt: Attempt, seconds: float) -> None:
+    def _finished(self, context: RequestContext, attempt: WriteAttempt, seconds: float) -> None:
         attempt.finished = True
         if attempt.error is None:
             attempt.seconds = seconds
@@ -330,7 +330,7 @@ class LongWrites:
         return None
 
     @staticmethod
-    def _waits(attempt: Attempt, older: list[LongWrite]) -> Iterator[bool]:
+    def _waits(attempt: WriteAttempt, older: list[LongWrite]) -> Iterator[bool]:
         """Yield for each older write whether the finished ``attempt`` would disturb it."""
         for write in older:
             if write.attempt is not None:
@@ -379,11 +379,11 @@ def _own_read_set(context: RequestContext) -> ReadSet:
     return read_set_of(prepared, context.parameters)
 
 
-def _is_to_stop(write: LongWrite, attempt: Attempt) -> bool:
+def _is_to_stop(write: LongWrite, attempt: WriteAttempt) -> bool:
     return write.transaction.should_stop() or write.attempt is not attempt
 
 
-def _is_large(database: Database) -> bool:
+def _is_large(database: ServerDatabase) -> bool:
     head = database.head
     return head.node_count + head.relationship_count > limits.LONG_WRITE_ROWS_MIN
 

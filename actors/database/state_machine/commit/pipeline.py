@@ -20,7 +20,7 @@ from collections.abc import Callable
 from rayft.actors.base import formats, limits
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.state_machine.commit.entry import DraftEntry
@@ -42,10 +42,10 @@ from rayft.graph.storage.writes.constraints import Claims
 from rayft.graph.storage.writes.packed_changes import is_packed, pack
 from rayft.graph.storage.writes.validate import check_outcome
 
-__all__ = ["BatchLost", "Held", "Locked", "Pipeline", "check_size"]
+__all__ = ["BatchLost", "BlockedByLongWrite", "CommitPipeline", "Locked", "check_size"]
 
 
-class Held(Exception):  # no error: the write is handed in again
+class BlockedByLongWrite(Exception):  # no error: the write is handed in again
     """A write would change what a long write reads, and must wait for the end of that."""
 
 
@@ -60,12 +60,12 @@ class BatchLost(BaseException):
     """A batch's graph cannot be rebuilt. Nothing catches this error, so the server restarts."""
 
 
-class Pipeline:
+class CommitPipeline:
     """Takes the writes of one log entry to one database, in the state machine's thread."""
 
     def __init__(
         self,
-        database: Database,
+        database: ServerDatabase,
         entry: DraftEntry,
         format: int,
         capture: Callable[[Root, WriteSet, RequestContext], None],
@@ -126,7 +126,10 @@ class Pipeline:
         self.database.head = self.newest()
 
     def commit(self, write: Write) -> None:
-        """Enter a write, or change nothing and raise ``GraphError``, ``Held`` or ``Locked``."""
+        """Enter a write.
+
+        Raises ``GraphError``, ``BlockedByLongWrite`` or ``Locked``, and then changes nothing.
+        """
         if not write.parts:
             return
         database, long_writes = self.database, self.long_writes
@@ -172,7 +175,7 @@ class Pipeline:
     def _check_long_writes(self, write: Write) -> None:
         for part in write.parts:
             if self.long_writes.are_disturbed_by(self.database, part.write_set):
-                raise Held
+                raise BlockedByLongWrite
 
     def _surely_fits(self, write: Write) -> bool:
         write_sets = [part.write_set for part in write.parts]

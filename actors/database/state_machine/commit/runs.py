@@ -17,16 +17,16 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, defers_checks
-from rayft.actors.database.state_machine.commit.write import Part, Write
+from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.graph.engine import Result, Transaction
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
-__all__ = ["Runner", "applied"]
+__all__ = ["WriteRunner", "applied"]
 
 
-class Runner:
+class WriteRunner:
     """Makes writes. Any thread may use it. Its methods raise ``GraphError``."""
 
     def __init__(self, executor: Executor, firer: Firer) -> None:
@@ -86,7 +86,7 @@ class Runner:
             part.write_set = whole = self.firer.fire(write.author, start, root, own, supervision)
             write.own_keys = part.entities
             if steps := whole.steps[len(own.steps) :]:
-                added = Part.of(WriteSet(steps, whole.merged[len(own.merged) :]), start)
+                added = WritePart.of(WriteSet(steps, whole.merged[len(own.merged) :]), start)
                 part.entities = KeySet(part.entities, added.entities).joined()
                 unique = KeySet(unique, added.unique_keys(start)).joined()
             part.unique = unique
@@ -110,5 +110,9 @@ def _write_of(
     results: list[Result],
 ) -> Write:
     # An overlay's write set has yet to be validated, which yields its unique keys.
-    part = Part(write_set, conflict_keys(write_set)) if root is None else Part.of(write_set, start)
+    part = (
+        WritePart(write_set, conflict_keys(write_set))
+        if root is None
+        else WritePart.of(write_set, start)
+    )
     return Write(context, () if write_set.empty else (part,), root, results)

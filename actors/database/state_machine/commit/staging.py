@@ -13,7 +13,7 @@ the transaction has applied all of its parts.
 from __future__ import annotations
 
 from rayft.actors.base import limits
-from rayft.actors.database.state_machine.commit.long_writes import Attempt
+from rayft.actors.database.state_machine.commit.long_writes import WriteAttempt
 from rayft.actors.database.state_machine.log_commands import StagedPart
 from rayft.graph.errors import CorruptionError
 
@@ -58,17 +58,17 @@ class Staging:
     """Tracks the write set that the leader is staging, and how much of it has been proposed."""
 
     def __init__(self) -> None:
-        self.attempt: Attempt | None = None
+        self.attempt: WriteAttempt | None = None
         self._encoded = b""
         self._offset = 0
 
-    def begin(self, attempt: Attempt) -> None:
+    def begin(self, attempt: WriteAttempt) -> None:
         self.attempt, self._encoded, self._offset = attempt, attempt.part.encoded, 0
 
     def end(self) -> None:
         self.attempt, self._encoded, self._offset = None, b"", 0
 
-    def lacks_parts_of(self, attempt: Attempt) -> bool:
+    def lacks_parts_of(self, attempt: WriteAttempt) -> bool:
         """Whether the attempt's write set is being staged, and a part is still to be proposed."""
         return attempt.part.encoded is self._encoded and self._offset < len(self._encoded)
 

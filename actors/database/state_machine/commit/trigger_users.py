@@ -10,7 +10,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from rayft.actors.database.auth.users import NOBODY
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.rpc.requests import Begin, Request, TokenUser
@@ -56,7 +56,7 @@ class TriggerUsers:
         """The token's roles that this cluster knows. No run may wait for the unknown ones."""
         return tuple(filter(self._executor.guard.users.knows_role, token_roles))
 
-    def obstacle(self, database: Database, trigger: Trigger) -> GraphError | None:
+    def obstacle(self, database: ServerDatabase, trigger: Trigger) -> GraphError | None:
         """Why the next run of a trigger after the commit must wait for a user, if it must."""
         if trigger.definition.as_invoker:
             return self._awaited_invoker(trigger) if trigger.backlog else None

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from rayft.actors.base import formats, limits
 from rayft.actors.database.databases.stalls import Cause
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext, client_metadata
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import for_client
 from rayft.actors.database.execution.needs import rights_for
@@ -34,7 +34,7 @@ from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.requests import Begin, Request
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
 from rayft.bolt import status as codes
-from rayft.graph.cypher.runtime.budget import TIMED_OUT, Budget, Caller
+from rayft.graph.cypher.runtime.budget import TIMED_OUT, Budget, StatementCaller
 from rayft.graph.errors import (
     CorruptionError,
     ErrorText,
@@ -121,7 +121,7 @@ class Firer:
         self._format_in_force = format_in_force
         self.users = TriggerUsers(executor)
         self.failures = 0  # since the server started; the state machine's thread counts them
-        self._failed_at: dict[Database, float] = {}  # where ``status`` shows a failure
+        self._failed_at: dict[ServerDatabase, float] = {}  # where ``status`` shows a failure
 
     # ----------------------------------------------------------------- a transaction's triggers
 
@@ -344,7 +344,7 @@ class Firer:
         guard, record = executor.guard, context.database.record
         seconds = min(supervision.seconds, executor.settings.seconds_max / 2)
 
-        def caller(_: object) -> Caller:
+        def caller(_: object) -> StatementCaller:
             own = caller_of(replace(transaction, request=user), guard, None)
             own = own._replace(metadata=client_metadata(metadata))
             is_invoker = trigger.definition.as_invoker
@@ -406,7 +406,7 @@ class Firer:
         )
         return TriggerFailed(message, error.code if passes else HOOK_FAILED, record, stall)
 
-    def note_failure(self, database: Database, newest: Root, failed: TriggerFailed) -> bool:
+    def note_failure(self, database: ServerDatabase, newest: Root, failed: TriggerFailed) -> bool:
         """Count a failure, in the state machine's thread. Returns whether it is to be recorded.
 
         A run that waits is tried again and again, and is recorded only when its error changes.
@@ -425,14 +425,14 @@ class Firer:
         self.failures += 1
         return True
 
-    def note_given_up(self, database: Database, write_set: WriteSet) -> None:
+    def note_given_up(self, database: ServerDatabase, write_set: WriteSet) -> None:
         """Count the runs that a transaction's full backlogs have not taken."""
         for change in write_set.triggers:
             if type(change) is Fail:
                 self._show_failure(database, Cause.GAVE_UP, change.name)
                 self.failures += 1
 
-    def _show_failure(self, database: Database, cause: Cause, name: str) -> None:
+    def _show_failure(self, database: ServerDatabase, cause: Cause, name: str) -> None:
         now = self._failed_at[database] = self._executor.runtime.clock()
         database.stalls.note(cause, name, now)
 

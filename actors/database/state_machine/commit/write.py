@@ -13,10 +13,10 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
 
-__all__ = ["Part", "Write"]
+__all__ = ["Write", "WritePart"]
 
 
-class Part(Struct):
+class WritePart(Struct):
     """A write set with its conflict keys, and with its unique keys and bytes if they are known."""
 
     write_set: WriteSet
@@ -25,8 +25,10 @@ class Part(Struct):
     encoded: bytes = b""
 
     @staticmethod
-    def of(write_set: WriteSet, before: Root, encoded: bytes = b"") -> Part:
-        return Part(write_set, conflict_keys(write_set), unique_keys(before, write_set), encoded)
+    def of(write_set: WriteSet, before: Root, encoded: bytes = b"") -> WritePart:
+        return WritePart(
+            write_set, conflict_keys(write_set), unique_keys(before, write_set), encoded
+        )
 
     def unique_keys(self, before: Root) -> ConflictKeys:
         return unique_keys(before, self.write_set) if self.unique is None else self.unique
@@ -37,7 +39,7 @@ class Write(Struct):
 
     # The author named in captured changes; None if the write sets enter the change log unchanged.
     author: RequestContext | None
-    parts: Sequence[Part] = ()
+    parts: Sequence[WritePart] = ()
     # A fork of the newest graph with the parts applied and checked, if somebody has made one.
     applied: Root | None = None
     results: Sequence[Result] = ()  # of its autocommit statements

@@ -25,7 +25,7 @@ from math import inf
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.scheduler import Replies
@@ -34,13 +34,17 @@ from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.cdc import capture
 from rayft.actors.database.state_machine.commit.entry import Answer, DraftEntry
 from rayft.actors.database.state_machine.commit.intake import Intake
-from rayft.actors.database.state_machine.commit.long_writes import Attempt, LongWrite, LongWrites
-from rayft.actors.database.state_machine.commit.pipeline import Pipeline, check_size
-from rayft.actors.database.state_machine.commit.runs import Runner
+from rayft.actors.database.state_machine.commit.long_writes import (
+    LongWrite,
+    LongWrites,
+    WriteAttempt,
+)
+from rayft.actors.database.state_machine.commit.pipeline import CommitPipeline, check_size
+from rayft.actors.database.state_machine.commit.runs import WriteRunner
 from rayft.actors.database.state_machine.commit.staging import Staging
 from rayft.actors.database.state_machine.commit.triggers import Firer
 from rayft.actors.database.state_machine.commit.write import Write
-from rayft.actors.database.state_machine.events import Proposal
+from rayft.actors.database.state_machine.events import WriteProposal
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import StagedPart
 from rayft.actors.database.state_machine.replica import Replica, Speculation
@@ -72,14 +76,16 @@ class Writer:
         self.work_seconds = 0.0  # processor time since the checkpoint scheduler last reset it
         self.firer = Firer(executor, lambda: replica.format)
         self.long_writes = LongWrites(
-            executor, host.submit, Runner(executor, self.firer), lambda: replica.format
+            executor, host.submit, WriteRunner(executor, self.firer), lambda: replica.format
         )
         self._released = 0  # how many writes at the front of ``waiting`` a long write had held
-        self._busy: Collection[Database] = ()  # databases with a large share of the last batch
+        self._busy: Collection[
+            ServerDatabase
+        ] = ()  # databases with a large share of the last batch
         self._ahead = 0  # the number of writes at the front that overtook the busy databases
         self._directory_version = 0  # of the last proposal that changes the directory
         self.room = RoomWatch(replica, host, executor.memory, self._clock)
-        self._generation = 0  # see ``Proposal``
+        self._generation = 0  # see ``WriteProposal``
         self._committed_at = -inf
         self._staging = Staging()
         self._others_at = -inf  # when a batch without a long write was last proposed
@@ -181,7 +187,7 @@ class Writer:
                 self._staging.begin(attempt)
         return self._staging.lacks_parts_of(attempt)
 
-    def _gains_by_staging(self, database: Database, attempt: Attempt) -> bool:
+    def _gains_by_staging(self, database: ServerDatabase, attempt: WriteAttempt) -> bool:
         """Whether others would wait for a write set, which the log will take as it is encoded."""
         size = len(attempt.part.encoded)
         has_others = self.waiting or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
@@ -281,9 +287,9 @@ class Writer:
 
     def _by_database(
         self, contexts: list[RequestContext], batch: DraftEntry
-    ) -> dict[Database, list[RequestContext]]:
+    ) -> dict[ServerDatabase, list[RequestContext]]:
         """Sort requests by their databases, which are final from now on. Refuse the others."""
-        groups: dict[Database, list[RequestContext]] = {}
+        groups: dict[ServerDatabase, list[RequestContext]] = {}
         replica, rebind = self._replica, self._executor.rebind
         for context in contexts:
             if context.request.term != replica.leading_term:
@@ -296,12 +302,12 @@ class Writer:
                 groups.setdefault(context.database, []).append(context)
         return groups
 
-    def _pipeline(self, database: Database, entry: DraftEntry) -> Pipeline:
+    def _pipeline(self, database: ServerDatabase, entry: DraftEntry) -> CommitPipeline:
         format = self._replica.format
         captures = partial(capture, self._executor, self._host.server_id, format)
-        return Pipeline(database, entry, format, captures, self.room, self.long_writes)
+        return CommitPipeline(database, entry, format, captures, self.room, self.long_writes)
 
-    def commit_alone(self, database: Database, write: Write) -> list[bytes]:
+    def commit_alone(self, database: ServerDatabase, write: Write) -> list[bytes]:
         """Enter a write that has a log entry of its own, and return the bytes of its write sets.
 
         The caller must propose them at once. Raises ``GraphError``.
@@ -336,7 +342,7 @@ class Writer:
             self.propose(log_commands.encode_transactions((), ()))
 
     def propose_directory(
-        self, payload: bytes, answers: Sequence[Answer], written: Iterable[Database] = ()
+        self, payload: bytes, answers: Sequence[Answer], written: Iterable[ServerDatabase] = ()
     ) -> None:
         """Propose a change of the directory, and hold all writes until it is committed."""
         self.propose(payload, answers, written=written)
@@ -347,7 +353,7 @@ class Writer:
         payload: bytes,
         answers: Sequence[Answer] = (),
         batch: DraftEntry | None = None,
-        written: Iterable[Database] = (),
+        written: Iterable[ServerDatabase] = (),
     ) -> None:
         """Propose a command whose effects the heads of the ``written`` databases have.
 
@@ -360,7 +366,7 @@ class Writer:
         entries = log_commands.split(payload, time_ms)
         in_stream = batch is not None and now - self._committed_at < limits.COMMIT_DELAY_MS / 1000
         self._host.post(
-            Proposal(version, replica.leading_term, self._generation, entries, in_stream)
+            WriteProposal(version, replica.leading_term, self._generation, entries, in_stream)
         )
 
     def committed(self, speculation: Speculation, index: int) -> Replies:
@@ -393,7 +399,7 @@ class Writer:
         self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
 
 
-def _busy_databases(contexts: list[RequestContext]) -> Collection[Database]:
+def _busy_databases(contexts: list[RequestContext]) -> Collection[ServerDatabase]:
     """The databases that have a large part of a batch."""
     least = limits.WRITE_BATCH_MAX // limits.BUSY_DATABASE_PARTS
     if len(contexts) < least:

@@ -31,16 +31,16 @@ from rayft.actors.database.databases.changes import (
 from rayft.actors.database.databases.directory import DatabaseRecord, DirectoryChange
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
-from rayft.actors.database.past.states import State
+from rayft.actors.database.past.states import PastState
 from rayft.actors.database.rpc.conflict_rows import conflict_error, encode_rows
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
-from rayft.actors.database.state_machine.commit.write import Part, Write
+from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.forks.side_work import limits_check
@@ -50,7 +50,7 @@ from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.branches.conflicts import Side
-from rayft.graph.branches.merge import Merge, Winner, merge
+from rayft.graph.branches.merge import BranchMerge, Winner, merge
 from rayft.graph.branches.merged_constraints import check_constraints
 from rayft.graph.branches.prepared_merge import PreparedMerge
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
@@ -76,7 +76,7 @@ _SCHEMA_PRIVILEGES: Final = {
 }
 
 
-class _Attempt(NamedTuple):
+class _MergeAttempt(NamedTuple):
     """A merge that a query thread has worked out."""
 
     number: int  # from 1
@@ -127,7 +127,7 @@ class Branching:
             self._check_parent(parent)
         if isinstance(change, CreateBranch) and change.as_of:
             position = position_of(change.as_of)
-            if not isinstance(prepared, State):
+            if not isinstance(prepared, PastState):
                 self._states.request(context, parent, position, partial(self._resume, context))
                 return
             self._states.confirm(parent, prepared, position)
@@ -173,7 +173,7 @@ class Branching:
             guard.require(request, _P.DROP_DATABASE)
         self._replica.databases.named(branch.name).check_not_read_only()
 
-    def _check_parent(self, parent: Database) -> None:
+    def _check_parent(self, parent: ServerDatabase) -> None:
         """Raise ``GraphError`` unless a branch can begin from a database now."""
         if not parent.is_available:
             raise parent.unavailable()
@@ -191,7 +191,7 @@ class Branching:
         self,
         context: RequestContext,
         change: MergeBranch | BranchConflicts,
-        branch: Database,
+        branch: ServerDatabase,
         renewal: DirectoryChange,
         earlier: object,
     ) -> None:
@@ -211,7 +211,7 @@ class Branching:
         restrictions = self._executor.guard.restrictions(context.request, parent.record)
         premises = branch, branch.version, replica.exchange_count, restrictions
         attempts = 0
-        if isinstance(earlier, _Attempt):
+        if isinstance(earlier, _MergeAttempt):
             attempts = earlier.number
             if earlier.premises == premises and earlier.merge.catch_up(parent.head):
                 with suppress(ConstraintError):  # of a later write; the next attempt describes it
@@ -233,7 +233,7 @@ class Branching:
         if is_beside:
             parent.used_at = branch.used_at = context.deadline  # so that neither is closed
             premises = branch, branch.view_version, *premises[2:]
-            self._beside(context, work, partial(_Attempt, attempts + 1, premises))
+            self._beside(context, work, partial(_MergeAttempt, attempts + 1, premises))
         elif (prepared := work()) is not None:
             self._propose_merge(context, parent, prepared, restrictions, renewal)
 
@@ -241,7 +241,7 @@ class Branching:
         self,
         context: RequestContext,
         work: Callable[[], PreparedMerge | None],
-        attempt_of: Callable[[PreparedMerge], _Attempt],
+        attempt_of: Callable[[PreparedMerge], _MergeAttempt],
     ) -> None:
         def run() -> None:
             try:
@@ -256,8 +256,8 @@ class Branching:
         self,
         context: RequestContext,
         change: MergeBranch | BranchConflicts,
-        branch: Database,
-        planned: Merge,
+        branch: ServerDatabase,
+        planned: BranchMerge,
         restrictions: Restrictions | None,
     ) -> PreparedMerge | None:
         """Prepare a merge, or answer with its conflicts, in any thread."""
@@ -279,7 +279,7 @@ class Branching:
         self,
         request: Request,
         parent: DatabaseRecord,
-        planned: Merge,
+        planned: BranchMerge,
         restrictions: Restrictions | None,
     ) -> PreparedMerge:
         """Apply a merge to a fork of the parent, with its user's rights. Raises ``GraphError``."""
@@ -319,7 +319,7 @@ class Branching:
     def _propose_merge(
         self,
         context: RequestContext,
-        parent: Database,
+        parent: ServerDatabase,
         prepared: PreparedMerge,
         restrictions: Restrictions | None,
         renewal: DirectoryChange,
@@ -335,13 +335,13 @@ def _write_of(
     context: RequestContext, merge: PreparedMerge, restrictions: Restrictions | None
 ) -> Write:
     parts = [
-        Part(write_set, keys, set(), encoded or b"")
+        WritePart(write_set, keys, set(), encoded or b"")
         for write_set, keys, encoded in zip_longest(merge.write_sets, merge.keys, merge.encoded)
     ]
     return Write(context, parts, merge.merged, restrictions=restrictions)
 
 
-def _is_large(*databases: Database) -> bool:
+def _is_large(*databases: ServerDatabase) -> bool:
     sizes = (one.head.node_count + one.head.relationship_count for one in databases)
     return max(sizes) > limits.LONG_WRITE_ROWS_MIN
 

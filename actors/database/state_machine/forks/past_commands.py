@@ -20,7 +20,7 @@ from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.query_threads import checkpoint
 from rayft.actors.database.past.past import Past, reset_root
 from rayft.actors.database.past.space import measure, oldest_to_keep
-from rayft.actors.database.past.states import State
+from rayft.actors.database.past.states import PastState
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.cdc import check_not_following
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
@@ -76,7 +76,7 @@ class PastCommands:
         check_not_following(database.head)
         if self._writer.room.disk_refusal:
             raise no_room(self._writer.room.disk_refusal)
-        if not isinstance(state, State):
+        if not isinstance(state, PastState):
             self._states.request(context, database, position, partial(self._resume, context))
             return
         self._states.confirm(database, state, position)

@@ -11,12 +11,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple
 
-from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.databases.positions import PastPosition
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
-from rayft.actors.database.past.states import Recipe, State, Window, not_kept
+from rayft.actors.database.past.states import PastState, Recipe, RetentionWindow, not_kept
 from rayft.actors.database.state_machine.forks.side_work import limits_check
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import RestoreEnded, class_of
@@ -29,11 +29,11 @@ __all__ = ["PastStates"]
 WAITING_MAX: Final = 1_024
 
 
-class _Wanted(NamedTuple):
+class _PastStateRequest(NamedTuple):
     context: RequestContext
-    database: Database
-    position: Position
-    then: Callable[[State], None]
+    database: ServerDatabase
+    position: PastPosition
+    then: Callable[[PastState], None]
 
 
 class PastStates:
@@ -46,10 +46,10 @@ class PastStates:
         self._replica = replica
         self._executor = executor
         self._host = host
-        self._waiting: deque[_Wanted] = deque()
+        self._waiting: deque[_PastStateRequest] = deque()
         self._is_building = False
 
-    def is_settled(self, database: Database, position: Position) -> bool:
+    def is_settled(self, database: ServerDatabase, position: PastPosition) -> bool:
         """Whether this server has a later write, so that no entry can alter a position's state."""
         past = self._replica.pasts.get(database.record.number)
         if past is None:
@@ -57,7 +57,7 @@ class PastStates:
         own = past.translated(position, self._replica.databases.directory.group)
         return own is not None and not own.includes(*past.latest[:2])
 
-    def window(self, database: Database) -> Window:
+    def window(self, database: ServerDatabase) -> RetentionWindow:
         """The readable part of a database's past. Raises ``GraphError`` if it keeps none."""
         if database.dropped:
             raise database.unavailable()
@@ -65,7 +65,7 @@ class PastStates:
             raise not_kept(database.name)
         return window
 
-    def confirm(self, database: Database, state: State, position: Position) -> None:
+    def confirm(self, database: ServerDatabase, state: PastState, position: PastPosition) -> None:
         """Raise ``GraphError`` unless all servers will have a state at the next proposed entry."""
         self.window(database).check_state(state, position)
         pending = self._replica.pending
@@ -78,21 +78,21 @@ class PastStates:
     def request(
         self,
         context: RequestContext,
-        database: Database,
-        position: Position,
-        then: Callable[[State], None],
+        database: ServerDatabase,
+        position: PastPosition,
+        then: Callable[[PastState], None],
     ) -> None:
         """Call ``then`` with the state at a position, in this thread, or else fail the request."""
-        self._serve(_Wanted(context, database, position, then))
+        self._serve(_PastStateRequest(context, database, position, then))
 
-    def _serve(self, wanted: _Wanted) -> None:
+    def _serve(self, wanted: _PastStateRequest) -> None:
         replica, (context, database, position, then) = self._replica, wanted
         try:
             window, index = self.window(database), replica.applied_index
             position = window.translated(position)
             window.check_position(position, index)
             found = replica.pasts.find(window.past, position, database.view(), index)
-            if isinstance(found, State):
+            if isinstance(found, PastState):
                 window.check_state(found, position)
                 then(found)
             elif not self._is_building:
@@ -105,7 +105,7 @@ class PastStates:
         except Exception as error:
             self._executor.fail(context, error)
 
-    def _build(self, wanted: _Wanted, recipe: Recipe) -> None:
+    def _build(self, wanted: _PastStateRequest, recipe: Recipe) -> None:
         """Build a state within its request's limits of time and memory, in a query thread."""
         state = None
         try:
@@ -114,7 +114,7 @@ class PastStates:
             self._executor.fail(wanted.context, error)
         self._host.submit(partial(self._built, wanted, state))
 
-    def _built(self, wanted: _Wanted, state: State | None) -> None:
+    def _built(self, wanted: _PastStateRequest, state: PastState | None) -> None:
         waiting, self._waiting, self._is_building = self._waiting, deque(), False
         if state is not None:
             self._replica.pasts.remember(state)

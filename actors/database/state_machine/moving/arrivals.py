@@ -15,7 +15,7 @@ from rayft.actors.database.storage.packed_blocks import split_records
 from rayft.actors.database.storage.roots import ChangedRoots, Roots
 from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UploadedBlocks, UploadedGraph
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import Directory, Shared, blocks_of
+from rayft.graph.storage.base.blocks import DirectoryReader, Shared, blocks_of
 
 __all__ = ["Arrivals"]
 
@@ -53,7 +53,7 @@ class Arrivals:
                 raise CorruptionError(f"block {name.hex()} of the database has not arrived")
 
     def manifest(self, top: bytes) -> MoveManifest:
-        return msgpack.decode(Directory(self.blocks, top).data(), type=MoveManifest)
+        return msgpack.decode(DirectoryReader(self.blocks, top).data(), type=MoveManifest)
 
     def graphs(self, manifest: MoveManifest) -> Roots:
         """The roots that a manifest names. None of them is opened."""

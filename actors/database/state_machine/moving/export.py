@@ -14,9 +14,9 @@ from typing import Final
 
 from msgspec import msgpack, structs
 
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.moves.manifest import MoveManifest
-from rayft.actors.database.moves.protocol import Answer, Fetch, Stage
+from rayft.actors.database.moves.protocol import Fetch, MoveAnswer, MoveStage
 from rayft.actors.database.past.space import used_bytes
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.checkpoint import StoredGraph
@@ -25,7 +25,7 @@ from rayft.actors.database.storage.packed_blocks import PackedBlock, split_names
 from rayft.actors.database.storage.roots import Roots, StoredRoot, checkpoint_version, opened
 from rayft.actors.database.storage.uploaded_blocks import UploadedGraph
 from rayft.graph.branches.sharing import unfilled_index
-from rayft.graph.storage.base.blocks import Block, Listing, Steps, blocks_of
+from rayft.graph.storage.base.blocks import Block, DirectoryWriter, Steps, blocks_of
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import version_of, write_root
 from rayft.graph.storage.writes.growth import data_bytes
@@ -38,7 +38,7 @@ PIECE_BYTES = 2 * 2**20
 _PIECE_STEPS: Final = 50_000
 
 
-def estimated_bytes(replica: Replica, database: Database) -> int:
+def estimated_bytes(replica: Replica, database: ServerDatabase) -> int:
     """Estimate the bytes that a move of a database copies. Any thread may ask.
 
     A branch shares its parent's blocks, so it counts only as far as it is larger.
@@ -59,7 +59,7 @@ class Export:
     def __init__(self, first: Fetch) -> None:
         self.key = first.move.id, first.copy
         self.piece = -1  # the number of the newest piece
-        self.answer: Answer | None = None  # that piece; None while it is being made
+        self.answer: MoveAnswer | None = None  # that piece; None while it is being made
         self.round_bytes = 0  # the size of the database's graph when the newest round began
         self._version = checkpoint_version(first.target_format)
         self._known = set(split_names(first.known))
@@ -69,23 +69,23 @@ class Export:
         self._size = 0
         self._top = b""
 
-    def go_on(self, replica: Replica, database: Database, stage: Stage) -> None:
+    def go_on(self, replica: Replica, database: ServerDatabase, stage: MoveStage) -> None:
         """Begin the next piece, and a round if none is under way. In the state machine's thread."""
         if self._round is None:
             family = replica.databases.with_branches(database)
             roots = _roots(replica, family)
             self.round_bytes = data_bytes(database.recent_root())
-            manifest = _manifest(replica, family) if stage is Stage.FROZEN else None
+            manifest = _manifest(replica, family) if stage is MoveStage.FROZEN else None
             self._round = self._write(roots, manifest)
         self.piece, self.answer = self.piece + 1, None
 
-    def next_piece(self, stage: Stage) -> Answer:
+    def next_piece(self, stage: MoveStage) -> MoveAnswer:
         """Make the piece that ``go_on`` has begun, in any thread. Raises ``CorruptionError``."""
         for _ in islice(self._round or (), _PIECE_STEPS):
             if self._size >= PIECE_BYTES:
                 break
         data, self._records, self._size = b"".join(self._records), [], 0
-        self.answer = Answer(stage, data=data, ends_round=self._round is None, top=self._top)
+        self.answer = MoveAnswer(stage, data=data, ends_round=self._round is None, top=self._top)
         return self.answer
 
     def keep(self, name: bytes) -> bool:
@@ -102,7 +102,7 @@ class Export:
         for number, root in roots.items():
             tops[number] = yield from self._write_root(root)
         if manifest is not None:
-            listing = Listing()
+            listing = DirectoryWriter()
             listing.directories += tops.values()
             listing.data(msgpack.encode(structs.replace(manifest, tops=tops)))
             self._top = listing.put(self)
@@ -119,7 +119,7 @@ class Export:
         return (yield from write_root(opened(root, unfilled_index), self, self._version))
 
 
-def _roots(replica: Replica, family: list[Database]) -> Roots:
+def _roots(replica: Replica, family: list[ServerDatabase]) -> Roots:
     roots: dict[int, Root | StoredRoot] = {}
     for database in family:
         for one in filter(None, (database.base, database)):
@@ -129,7 +129,7 @@ def _roots(replica: Replica, family: list[Database]) -> Roots:
     return roots
 
 
-def _manifest(replica: Replica, family: list[Database]) -> MoveManifest:
+def _manifest(replica: Replica, family: list[ServerDatabase]) -> MoveManifest:
     return MoveManifest(
         replica.applied_index,
         tuple(one.record for one in family),

@@ -18,15 +18,15 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import Move
 from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.moves.protocol import (
     Advance,
-    Answer,
     Fetch,
     Look,
-    Stage,
+    MoveAnswer,
+    MoveStage,
     Step,
     Store,
     Transit,
@@ -95,14 +95,14 @@ class Mover:
         stage = stage_of(transit, step.move)
         if isinstance(step, Advance) and (after := advanced(transit, step)) is not None:
             self._advance(context, stage, after, is_checked=prepared is not None)
-        elif isinstance(step, Fetch) and stage in (Stage.COPYING, Stage.FROZEN):
+        elif isinstance(step, Fetch) and stage in (MoveStage.COPYING, MoveStage.FROZEN):
             self._fetch(context, step, stage)
-        elif isinstance(step, Store) and stage is Stage.COPYING:
+        elif isinstance(step, Store) and stage is MoveStage.COPYING:
             self._store(context, step)
         else:
             names = self._replica.arrivals.blocks.names if isinstance(step, Look) else ()
             data = b"".join(islice(names, _NAMES_MAX))
-            self._answer(context, Answer(stage, data=data, format=self._replica.format))
+            self._answer(context, MoveAnswer(stage, data=data, format=self._replica.format))
 
     def sweep(self, *, may_propose: bool) -> None:
         """Give up a move that has stopped writes for too long. That needs no other group."""
@@ -112,21 +112,21 @@ class Mover:
         if transit != self._seen[0]:
             self._seen = transit, now
         is_overdue = may_propose and now - self._seen[1] > FROZEN_SECONDS_MAX
-        if is_overdue and transit is not None and transit.stage is Stage.FROZEN:
+        if is_overdue and transit is not None and transit.stage is MoveStage.FROZEN:
             log.warning("a move has stopped writes for too long", database=transit.move.database)
             self._export = None
-            kept = MoveAdvanced(Transit(transit.move, Stage.KEPT))
+            kept = MoveAdvanced(Transit(transit.move, MoveStage.KEPT))
             self._writer.propose_directory(encode(kept), [])
 
     def _advance(
-        self, context: RequestContext, stage: Stage, after: Transit, *, is_checked: bool
+        self, context: RequestContext, stage: MoveStage, after: Transit, *, is_checked: bool
     ) -> None:
         arrivals, manifest = self._replica.arrivals, None
-        if after.stage is Stage.FROZEN:
+        if after.stage is MoveStage.FROZEN:
             if obstacle := self._drain(self._held(after.move)):
-                self._answer(context, Answer(stage, obstacle))
+                self._answer(context, MoveAnswer(stage, obstacle))
                 return
-        elif after.stage is Stage.READY and not is_checked:
+        elif after.stage is MoveStage.READY and not is_checked:
 
             def check() -> None:
                 arrivals.check(after.top)
@@ -134,22 +134,22 @@ class Mover:
 
             self._beside(context, check)
             return
-        elif after.stage is Stage.SERVING:
+        elif after.stage is MoveStage.SERVING:
             manifest = arrivals.manifest(after.top)
         else:
             self._export = None
         self._writer.turn()
-        reply = partial(context.reply, Status.DONE, body=msgpack.encode(Answer(after.stage)))
+        reply = partial(context.reply, Status.DONE, body=msgpack.encode(MoveAnswer(after.stage)))
         self._writer.propose_directory(encode(MoveAdvanced(after, manifest)), [(context, reply)])
 
     # ----------------------------------------------------------------- in the source
 
-    def _held(self, move: Move) -> Database:
+    def _held(self, move: Move) -> ServerDatabase:
         if (database := self._replica.databases.get(move.database)) is None:
             raise refused("The database has been dropped or replaced", codes.DATABASE_NOT_FOUND)
         return database
 
-    def _drain(self, database: Database) -> str:
+    def _drain(self, database: ServerDatabase) -> str:
         """Drain a database's transactions; return why it cannot be frozen yet, or "" if it can."""
         family, now = self._replica.databases.with_branches(database), self._clock()
         running = [one for one in self._executor.transactions.all() if one.database in family]
@@ -163,12 +163,14 @@ class Mover:
         is_early = now < database.drains_until - DRAIN_SECONDS
         return "Transactions are open" if is_early and any(t.may_write for t in running) else ""
 
-    def _fetch(self, context: RequestContext, step: Fetch, stage: Stage) -> None:
+    def _fetch(self, context: RequestContext, step: Fetch, stage: MoveStage) -> None:
         export, self._fetched_at = self._export, self._clock()
         if export is None or export.key != (step.move.id, step.copy):
             export = Export(step)
         if step.piece == export.piece:  # its answer was lost
-            self._answer(context, export.answer or Answer(stage, "Reading blocks takes too long"))
+            self._answer(
+                context, export.answer or MoveAnswer(stage, "Reading blocks takes too long")
+            )
         elif step.piece == export.piece + 1:
             export.go_on(self._replica, self._held(step.move), stage)
             self._export = export
@@ -189,15 +191,17 @@ class Mover:
                 raise no_room("The leader has not written the blocks to its disk yet.")
             self._writer.room.reserve(2 * len(step.blocks))  # in the log, and in the replica
         except GraphError as error:
-            self._answer(context, Answer(Stage.COPYING, error.message))
+            self._answer(context, MoveAnswer(MoveStage.COPYING, error.message))
             return
-        reply = partial(context.reply, Status.DONE, body=msgpack.encode(Answer(Stage.COPYING)))
+        reply = partial(
+            context.reply, Status.DONE, body=msgpack.encode(MoveAnswer(MoveStage.COPYING))
+        )
         self._writer.turn()
         self._writer.propose(encode(BlocksArrived(step.blocks)), [(context, reply)])
 
     # ----------------------------------------------------------------- helpers
 
-    def _answer(self, context: RequestContext, answer: Answer) -> None:
+    def _answer(self, context: RequestContext, answer: MoveAnswer) -> None:
         self._executor.reply(context, context.reply(body=msgpack.encode(answer)))
 
     def _beside(self, context: RequestContext, work: Callable[[], None]) -> None:

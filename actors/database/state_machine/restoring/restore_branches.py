@@ -14,8 +14,8 @@ from rayft.actors.database.databases.branches import decide_branch
 from rayft.actors.database.databases.changes import Circumstances, CreateBranch, refused
 from rayft.actors.database.databases.directory import (
     SEPARATOR,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
     DirectoryChange,
 )
 from rayft.graph.storage.cdc.change_log import OFF
@@ -26,7 +26,7 @@ __all__ = ["decide_branches"]
 def decide_branches(
     saved: Sequence[DatabaseRecord],
     parent: DatabaseRecord,
-    directory: Directory,
+    directory: DatabaseDirectory,
     databases_max: int,
     *,
     replace: bool,
@@ -56,7 +56,7 @@ def decide_branches(
 
 
 def _replaced(
-    parent: DatabaseRecord, directory: Directory, names: Collection[str]
+    parent: DatabaseRecord, directory: DatabaseDirectory, names: Collection[str]
 ) -> tuple[int, ...]:
     """The numbers of a database's branches, all of which must have one of these names."""
     if parent.is_branch:

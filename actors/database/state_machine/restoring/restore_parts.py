@@ -20,7 +20,7 @@ from rayft.actors.database.storage.packed_blocks import split_records
 from rayft.actors.database.storage.roots import ChangedRoots, Roots
 from rayft.actors.database.storage.uploaded_blocks import UPLOAD, UploadedBlocks
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import Source
+from rayft.graph.storage.base.blocks import BlockSource
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import Lender, open_root
@@ -120,7 +120,7 @@ class RestoreParts:
             return roots
         return ChangedRoots(roots.stored, {**roots.changes, UPLOAD: blocks and blocks.fork()})
 
-    def adopt(self, checkpoint: Source) -> None:
+    def adopt(self, checkpoint: BlockSource) -> None:
         """Free the memory of the blocks that a new checkpoint has."""
         if self._blocks is not None:
             self._blocks.adopt(checkpoint)

@@ -13,7 +13,7 @@ from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE
 from rayft.actors.database.auth.saved_access import denials_on, encode_access
 from rayft.actors.database.databases.standby_reports import StandbyReport
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.state_machine import log_commands
@@ -113,7 +113,7 @@ class StateSteps:
         last = replica.standby.get(report.only)
         if last and last.taken_over_at is not None and report.taken_over_at is None:
             database = replica.databases.find(report.only) if report.only else replica.database
-            if isinstance(database, Database):
+            if isinstance(database, ServerDatabase):
                 follows_anew = bool(database.head.changes.following)
             else:  # only its group knows; a command that began later repeats the take-over's time
                 follows_anew = report.time_ms == last.time_ms

@@ -34,7 +34,7 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
@@ -97,7 +97,7 @@ class _Upload:
     """The leader's record of a backup that a client is uploading for a restore."""
 
     name: str
-    database: Database
+    database: ServerDatabase
     size: int
     asked: BeginRestore
     used_at: float
@@ -331,7 +331,7 @@ class Restorer:
         log.info("restore proposed", name=upload.name, size=upload.proposed)
 
     def _branches(
-        self, database: Database, asked: BeginRestore, uuid: str
+        self, database: ServerDatabase, asked: BeginRestore, uuid: str
     ) -> DirectoryChange | None:
         """The change that creates a restore's branches, if it has any. Raises ``GraphError``."""
         if not asked.branches:
@@ -380,7 +380,7 @@ def _check_order(upload: _Upload, part: PartOfRestore) -> None:
         )
 
 
-def _check_target(database: Database, asked: BeginRestore) -> None:
+def _check_target(database: ServerDatabase, asked: BeginRestore) -> None:
     """Raise ``GraphError`` unless a backup may be restored into a database. It may be stopped."""
     if database.dropped:
         raise database.unavailable()
@@ -401,7 +401,7 @@ def _check_target(database: Database, asked: BeginRestore) -> None:
     )
 
 
-def _is_lost(database: Database) -> bool:
+def _is_lost(database: ServerDatabase) -> bool:
     """Whether a database's graph cannot be opened, because it is damaged."""
     try:
         database.view()

@@ -36,7 +36,7 @@ from rayft.actors.database.storage.snapshots import SnapshotStore, mark_of
 from rayft.actors.raft.membership import Membership
 from rayft.actors.raft.messages import Entry
 
-__all__ = ["Case", "QuarantinedMachine", "is_open_case", "open_case", "resume"]
+__all__ = ["DivergenceRecord", "QuarantinedMachine", "is_open_case", "open_case", "resume"]
 
 CASES_MAX = 3
 FORMAT_VERSION = 1
@@ -46,7 +46,7 @@ _RESCUE = "rescue"
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
+class DivergenceRecord:
     """The record of one divergence of this server's state, and of its repair in quarantine."""
 
     time: str  # of day, when it was found
@@ -71,11 +71,11 @@ def open_case(disk: Disk, divergence: Divergence, time: str) -> None:
     cases = _read(disk)
     if cases and not cases[-1].closed:
         return
-    cases.append(Case(time, divergence.found, divergence.since, f"diverged-{time}"))
+    cases.append(DivergenceRecord(time, divergence.found, divergence.since, f"diverged-{time}"))
     _write(disk, cases)
 
 
-def resume(disk: Disk, snapshots: SnapshotStore) -> Case | None:
+def resume(disk: Disk, snapshots: SnapshotStore) -> DivergenceRecord | None:
     """At start-up, return the open case of quarantine, if any, and set its files aside.
 
     Raises:
@@ -109,7 +109,7 @@ def is_open_case(disk: Disk) -> bool:
     return bool(cases) and not cases[-1].closed
 
 
-def _with_base(case: Case, snapshots: SnapshotStore) -> Case:
+def _with_base(case: DivergenceRecord, snapshots: SnapshotStore) -> DivergenceRecord:
     name = snapshots.newest()
     if name is None:
         return replace(case, base_index=0)
@@ -119,7 +119,7 @@ def _with_base(case: Case, snapshots: SnapshotStore) -> Case:
     )
 
 
-def _read(disk: Disk) -> list[Case]:
+def _read(disk: Disk) -> list[DivergenceRecord]:
     try:
         text = disk.read(_FILE)
     except FileNotFoundError:
@@ -128,17 +128,17 @@ def _read(disk: Disk) -> list[Case]:
         fields = json.loads(text)
         if fields["format"] != FORMAT_VERSION:
             raise ValueError(f"its format is {fields['format']}, not {FORMAT_VERSION}")
-        return [Case(**case) for case in fields["cases"]]
+        return [DivergenceRecord(**case) for case in fields["cases"]]
     except (ValueError, TypeError, KeyError) as error:
         raise DirectoryRefused(f"{_FILE} cannot be read ({error}). " + DAMAGED) from error
 
 
-def _write(disk: Disk, cases: Sequence[Case]) -> None:
+def _write(disk: Disk, cases: Sequence[DivergenceRecord]) -> None:
     fields = {"format": FORMAT_VERSION, "cases": [asdict(case) for case in cases]}
     disk.replace(_FILE, (json.dumps(fields, indent=2) + "\n").encode())
 
 
-def _too_often(cases: Sequence[Case]) -> str:
+def _too_often(cases: Sequence[DivergenceRecord]) -> str:
     folders = ", ".join(case.folder for case in cases[:-1])
     return (
         f"This server's state has been found wrong {len(cases)} times, the last time because "
@@ -154,7 +154,7 @@ class QuarantinedMachine(LogOnlyMachine):
     ``quarantine`` must be called before anything else. Raises ``Restart`` when it has a new state.
     """
 
-    def quarantine(self, case: Case, disk: Disk, snapshots: SnapshotStore) -> None:
+    def quarantine(self, case: DivergenceRecord, disk: Disk, snapshots: SnapshotStore) -> None:
         """Start fetching the snapshot that repairs a diverged state onto the server's disk."""
         self._case = case
         # Further than the verdict if the log behind it is gone: the two must meet.

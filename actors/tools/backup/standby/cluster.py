@@ -29,8 +29,8 @@ from neo4j.exceptions import DriverError, Neo4jError
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     SYSTEM_DATABASE,
+    DatabaseDirectory,
     DatabaseRecord,
-    Directory,
 )
 from rayft.actors.database.databases.standby_reports import (
     LAGS_MAX,
@@ -50,8 +50,8 @@ from rayft.actors.tools.backup.remote_directory import (
 from rayft.actors.tools.backup.standby.database import (
     CopyOutdated,
     NotFollowing,
-    Progress,
     Standby,
+    StandbyProgress,
     cluster_id,
     is_transient,
     persistently,
@@ -109,14 +109,14 @@ class StandbyCluster:
         self._kept: set[str] = set()  # copies here of databases that the source lacks
         self._leaderless: dict[str, str] = {}  # by name: which further group has no leader
         self._cluster = ""  # the source's id
-        self._wanted = Directory(())
+        self._wanted = DatabaseDirectory(())
         self._directory_due = 0.0
         self._report: Callable[[str], None] = print
         self._replace = False
 
     def run(
         self, *, replace: bool, report: Callable[[str], None], confirmed: str = ""
-    ) -> Iterator[Progress]:
+    ) -> Iterator[StandbyProgress]:
         """Follow without end, and yield the lag of all databases together after each round.
 
         ``confirmed`` is the code with which a person has allowed what ``check_source`` refuses.
@@ -163,7 +163,7 @@ class StandbyCluster:
     def _new_report(self, cluster: str) -> StandbyReport:
         return StandbyReport(self._only, self._address, cluster)
 
-    def _rounds(self) -> Iterator[Progress]:
+    def _rounds(self) -> Iterator[StandbyProgress]:
         while True:
             if time.monotonic() >= self._directory_due:
                 began = time.monotonic()
@@ -172,7 +172,7 @@ class StandbyCluster:
                 self._directory_due = time.monotonic() + seconds
             steps = [step for record in self._wanted if (step := self._try(record)) is not None]
             self._round_ended = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC"
-            yield Progress(
+            yield StandbyProgress(
                 transactions=sum(step.transactions for step in steps),
                 seconds=max((step.seconds for step in steps), default=0.0),
                 applied=sum(standby.applied for standby in self._standbys.values()),
@@ -185,7 +185,7 @@ class StandbyCluster:
 
     # ----------------------------------------------------------------- one database
 
-    def _try(self, record: DatabaseRecord) -> Progress | None:
+    def _try(self, record: DatabaseRecord) -> StandbyProgress | None:
         """Take a step in one database; None if it is not followed at present."""
         name = record.name
         _, again_at = self._failed.get(name, ("", 0.0))
@@ -202,7 +202,7 @@ class StandbyCluster:
             self._lags[name] = Lag(name, reason=text[:REASON_CHARS_MAX])
             if self._is_changed(record):
                 self._directory_due = 0.0
-                return Progress(1, 0.0, 0)
+                return StandbyProgress(1, 0.0, 0)
             passes = isinstance(error, Neo4jError) and is_transient(error)
             is_main = bool(self._only) or name == DEFAULT_DATABASE
             if is_main and (passes or not self._standby(name).followed()):
@@ -233,7 +233,7 @@ class StandbyCluster:
             self._standbys[name] = Standby(self._source, self._address, self._target, name)
         return self._standbys[name]
 
-    def _step(self, record: DatabaseRecord) -> Progress:
+    def _step(self, record: DatabaseRecord) -> StandbyProgress:
         name, standby = record.name, self._standby(record.name)
         step = standby.step if record.online else standby.compare
         if name not in self._begun:
@@ -283,7 +283,7 @@ class StandbyCluster:
         records = self._chosen(theirs, is_first=not self._cluster)
         if cluster != self._cluster:
             self._meet(cluster, records[0].name if self._only else "")
-        self._cluster, self._wanted = cluster, Directory(records)
+        self._cluster, self._wanted = cluster, DatabaseDirectory(records)
         self._leaderless = {
             **_without_leader(self._source, theirs, "source"),
             **_without_leader(self._target, ours, "standby"),
@@ -309,7 +309,7 @@ class StandbyCluster:
         if theirs.inherited and not ours.inherited and DEFAULT_DATABASE in self._begun:
             self._command(SET_FALLBACK)
 
-    def _carry_denials(self, ours: Directory, known: Lag | None) -> None:
+    def _carry_denials(self, ours: DatabaseDirectory, known: Lag | None) -> None:
         """Give the copies their denials. ``known`` is what was missing the last time."""
         present = {(one.name, one.uuid) for one in ours}
         copies = {one.name for one in self._wanted if (one.name, one.uuid) in present}
@@ -329,7 +329,7 @@ class StandbyCluster:
         ended = {name for name, one in reports.items() if one.taken_over_at is not None}
         self._begun, self._failed, self._taken_over = {}, {}, ended - {only}
 
-    def _lag_of(self, record: DatabaseRecord, ours: Directory) -> Lag | None:
+    def _lag_of(self, record: DatabaseRecord, ours: DatabaseDirectory) -> Lag | None:
         """A database's last known lag, before its next turn."""
         if ours.named(record.name) is None:
             self._begun.pop(record.name, None)  # somebody may have dropped its copy
@@ -337,7 +337,7 @@ class StandbyCluster:
             return self._lags.get(record.name, Lag(record.name, reason="it has no copy yet"))
         return self._lags.get(record.name)
 
-    def _chosen(self, theirs: Directory, *, is_first: bool) -> list[DatabaseRecord]:
+    def _chosen(self, theirs: DatabaseDirectory, *, is_first: bool) -> list[DatabaseRecord]:
         """The databases to follow, the default one first."""
         if not self._only:
             return sorted(theirs, key=lambda record: record.name != DEFAULT_DATABASE)
@@ -348,7 +348,7 @@ class StandbyCluster:
             self._report(f"only {record.name} is followed, and not {listed(others)}")
         return [record]
 
-    def _drop_missing(self, ours: Directory) -> None:
+    def _drop_missing(self, ours: DatabaseDirectory) -> None:
         """Drop the copies of databases that the source has certainly dropped or renamed."""
         kept = set()
         online = {record.name for record in ours if record.online} - self._leaderless.keys()
@@ -380,7 +380,7 @@ class StandbyCluster:
             return cluster_id(self._source) == self._cluster
         return bool(found != name)  # the name has become an alias
 
-    def _copy_settings(self, record: DatabaseRecord, ours: Directory) -> None:
+    def _copy_settings(self, record: DatabaseRecord, ours: DatabaseDirectory) -> None:
         present = ours.named(record.name)
         if present is None:
             return
@@ -406,7 +406,9 @@ class StandbyCluster:
         run_statement(self._target, SYSTEM_DATABASE, statement, parameters)
 
 
-def _without_leader(driver: neo4j.Driver, directory: Directory, side: str) -> dict[str, str]:
+def _without_leader(
+    driver: neo4j.Driver, directory: DatabaseDirectory, side: str
+) -> dict[str, str]:
     """The names of the databases in further groups that have no leader, each with that reason."""
     if not (further := [record for record in directory if record.group]):
         return {}

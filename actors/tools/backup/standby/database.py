@@ -33,7 +33,7 @@ from neo4j.exceptions import DriverError, Neo4jError
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
 from rayft.actors.database.databases.standby_reports import Lag
 from rayft.actors.database.storage.backup_file import MAGIC, BackupHead, read_backup_head
-from rayft.actors.database.storage.backup_manifest import Wanted
+from rayft.actors.database.storage.backup_manifest import BackupRequest
 from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
 from rayft.actors.tools.backup.access import SavedAccess
 from rayft.actors.tools.backup.files import damage_refused, receive_backup, temporary_file
@@ -46,8 +46,8 @@ from rayft.graph.library.procedures.cdc_procedures import DISABLED, INVALID
 __all__ = [
     "CopyOutdated",
     "NotFollowing",
-    "Progress",
     "Standby",
+    "StandbyProgress",
     "cluster_id",
     "is_transient",
     "persistently",
@@ -83,7 +83,7 @@ class CopyOutdated(NotFollowing):
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class StandbyProgress:
     """How many transactions the standby is behind, and for how many seconds already."""
 
     transactions: int
@@ -150,7 +150,7 @@ class Standby:
                 # Any server may make the backup, but not one that captures no changes yet.
                 if not is_stopped:
                     _current(session, timeout)
-                rows = session.run("BACKUP DATABASE", Wanted().parameters())
+                rows = session.run("BACKUP DATABASE", BackupRequest().parameters())
                 return receive_backup(file, (row["part"] for row in rows))
 
             at_leader = partial(self._read_in_mode, neo4j.WRITE_ACCESS)
@@ -204,7 +204,7 @@ class Standby:
 
     # ----------------------------------------------------------------- following
 
-    def step(self) -> Progress:
+    def step(self) -> StandbyProgress:
         """Apply one batch of new transactions, and return the lag.
 
         Raises ``CopyOutdated``, and the errors of either side. Then it can be called again.
@@ -212,7 +212,7 @@ class Standby:
         if self._idle_at and self._read_changes(_current) == self._idle_at:
             self._caught_up_at = time.monotonic()
             self._goal = 0, self._caught_up_at
-            return Progress(0, 0.0, self.applied)
+            return StandbyProgress(0, 0.0, self.applied)
         try:
             since = self.position()
         except Neo4jError as error:
@@ -225,11 +225,11 @@ class Standby:
         self._idle_at = "" if records else since
         return self._progress()
 
-    def compare(self) -> Progress:
+    def compare(self) -> StandbyProgress:
         """Take the place of ``step`` for a source that is stopped, and answers only for backups."""
         if self._digest(self._source) != self._digest(self._target):
             raise CopyOutdated("it was stopped at the source before all changes had come")
-        return Progress(0, 0.0, self.applied)
+        return StandbyProgress(0, 0.0, self.applied)
 
     def _digest(self, driver: neo4j.Driver) -> str:
         with (
@@ -265,13 +265,13 @@ class Standby:
         else:
             self.applied += len(records)
 
-    def _progress(self) -> Progress:
+    def _progress(self) -> StandbyProgress:
         newest = self._read_source(_newest)
         own, now = self.newest(), time.monotonic()
         behind = max(0, newest - own)
         if not behind or own >= self._goal[0]:  # under steady writes, some are always on their way
             self._caught_up_at, self._goal = self._goal[1] if behind else now, (newest, now)
-        return Progress(behind, now - self._caught_up_at, self.applied)
+        return StandbyProgress(behind, now - self._caught_up_at, self.applied)
 
     def _read_source(self, read: Read[T]) -> T:
         """Read from one of the source's followers, or from its leader if that fails."""

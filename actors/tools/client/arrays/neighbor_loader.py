@@ -14,10 +14,10 @@ from rayft.actors.tools.data_frames.subgraphs import Subgraph
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.feature_arrays import Array
 
-__all__ = ["NeighborLoader", "Numbering", "seed_nodes"]
+__all__ = ["NeighborLoader", "RowNumbering", "seed_nodes"]
 
 
-class Numbering:
+class RowNumbering:
     """Maps the ids of nodes or relationships to their rows in the whole graph's arrays."""
 
     def __init__(self, ids: Array) -> None:
@@ -60,8 +60,8 @@ class NeighborLoader:
 
     sample: Callable[..., Subgraph]  # takes the ids of nodes, and ``seed``
     to_data: Callable[[Subgraph], Any]
-    nodes: Numbering
-    edges: Numbering | None
+    nodes: RowNumbering
+    edges: RowNumbering | None
     seed_ids: Array
     input_ids: Array
     batch_size: int

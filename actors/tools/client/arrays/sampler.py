@@ -15,7 +15,11 @@ from typing import TYPE_CHECKING, Any, Literal
 import numpy as np
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.tools.client.arrays.neighbor_loader import NeighborLoader, Numbering, seed_nodes
+from rayft.actors.tools.client.arrays.neighbor_loader import (
+    NeighborLoader,
+    RowNumbering,
+    seed_nodes,
+)
 from rayft.actors.tools.client.arrays.selection import Pages, Selection, joined_ids
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.data_frames.subgraphs import Subgraph, id_array
@@ -142,11 +146,11 @@ class Sampler:
         seed_ids, input_ids = seed_nodes(input_nodes, node_ids)
         if e_id:
             pages = self._read("subgraph", nodeFeatures=[], relationshipFeatures=[])
-            edges = Numbering(joined_ids(pages["edges"]))
+            edges = RowNumbering(joined_ids(pages["edges"]))
         return NeighborLoader(
             sample=partial(self.sample, fan_outs=num_neighbors, direction=direction),
             to_data=partial(Subgraph.to_torch_geometric, x=x, y=y, edge_attr=edge_attr),
-            nodes=Numbering(node_ids),
+            nodes=RowNumbering(node_ids),
             edges=edges,
             seed_ids=seed_ids,
             input_ids=input_ids,

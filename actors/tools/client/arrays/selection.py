@@ -13,7 +13,7 @@ import numpy as np
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.query_runner import (
     RECONNECT_SECONDS_MAX,
-    Options,
+    QueryOptions,
     QueryRunner,
     retry_pauses,
 )
@@ -60,7 +60,7 @@ class Selection:
             pattern = f"(n{labels and ':'}{labels})-[{types and ':'}{types}]->()"
             text = f"EXPLAIN MATCH {pattern} RETURN [{keys}]"
             with suppress(QueryError):  # the call itself says what is wrong
-                runner.run(text, {}, Options(True, timeout=self._timeout))._report(text, None)
+                runner.run(text, {}, QueryOptions(True, timeout=self._timeout))._report(text, None)
 
     def read(self, runner: QueryRunner, level: bool | str, procedure: str, **more: Any) -> Pages:
         """Call a procedure, and retry if its server is lost in the middle of the answer."""
@@ -69,7 +69,9 @@ class Selection:
         while True:
             pages = defaultdict[str, list[Array]](list)
             try:
-                for name, *page in runner.run(text, values, Options(level, timeout=self._timeout)):
+                for name, *page in runner.run(
+                    text, values, QueryOptions(level, timeout=self._timeout)
+                ):
                     pages[name].append(_decoded(*page))
                 return pages
             except QueryError as error:

@@ -17,7 +17,7 @@ from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.handle_result import Result
 from rayft.actors.tools.client.interruption import WORK
 from rayft.actors.tools.client.parameters import ParameterError, packed
-from rayft.actors.tools.client.query_runner import Options, QueryRunner, retry_pauses
+from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner, retry_pauses
 from rayft.actors.tools.client.transaction import Transaction
 from rayft.actors.tools.data_frames.frame import Frame
 from rayft.actors.tools.transfer.cluster import warnings_of_rows
@@ -66,13 +66,13 @@ class BatchWriter:
 
         Raises ``Refusal`` and ``NotReachable``.
         """
-        options = Options(transaction_id=name or None)
+        options = QueryOptions(transaction_id=name or None)
         self._begin(is_batch=bool(name))
         return _repeated(lambda: _finished(self._runner.run(text, parameters, options)))
 
     def write(self, text: str, parameters: dict[str, Any]) -> dict[str, Any]:
         """Run a write that takes effect once, and return its summary. Raises as ``run`` does."""
-        options = Options(transaction_id=self._runner.new_name())
+        options = QueryOptions(transaction_id=self._runner.new_name())
         self._begin(is_batch=True)
         return _repeated(lambda: self._runner.run(text, parameters, options).consume())
 
@@ -80,14 +80,14 @@ class BatchWriter:
         """Run a statement that commits as it goes, and so is never sent again."""
         self._begin(is_batch=True)
         with _as_refusal():
-            _warn(self._runner.run(text, {}, Options()).consume())
+            _warn(self._runner.run(text, {}, QueryOptions()).consume())
 
     def transact(self, name: str, work: Callable[[Any], None]) -> None:
         """Run ``work`` in a transaction that takes effect once."""
 
         def attempt() -> None:
-            with Transaction._made(self._runner, Options(transaction_id=name)) as transaction:
-                work(_ScriptTransaction(transaction))
+            with Transaction._made(self._runner, QueryOptions(transaction_id=name)) as transaction:
+                work(_HandleScriptTransaction(transaction))
 
         self._begin(is_batch=True)
         _repeated(attempt)
@@ -99,7 +99,7 @@ class BatchWriter:
                 raise RayftError("the coroutine was cancelled; earlier batches stay")
 
 
-class _ScriptTransaction:
+class _HandleScriptTransaction:
     """A transaction whose statements run to their end, and fail with ``Refusal``."""
 
     def __init__(self, transaction: Transaction) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 from rayft.actors.tools.client.bulk.progress import notebook_progress
 from rayft.actors.tools.client.handle_result import Record
-from rayft.actors.tools.client.query_runner import Options, QueryRunner
+from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner
 from rayft.actors.tools.client.transaction import Transaction
 from rayft.actors.tools.data_frames.frame import FrameError
 from rayft.actors.tools.transfer.entities import FileProblem
@@ -20,7 +20,7 @@ from rayft.actors.tools.transfer.export_files import (
     replacing,
     write_graph,
 )
-from rayft.actors.tools.transfer.exporter import GraphReader
+from rayft.actors.tools.transfer.exporter import ExportReader
 from rayft.actors.tools.transfer.row_files import write_rows
 
 __all__ = ["export"]
@@ -44,13 +44,13 @@ def export(
     try:
         with (
             replacing(target, replace, "pass replace=True") as new,
-            Transaction._made(runner, Options(read=True)) as transaction,
+            Transaction._made(runner, QueryOptions(read=True)) as transaction,
         ):
             if query is not None:
                 result = transaction.query(query, parameters)
                 rows = map(Record.values, result)
                 return {"rows": write_rows(new, form, result.keys(), rows, raw=raw)}
-            reader = GraphReader(transaction)
+            reader = ExportReader(transaction)
             with notebook_progress(reader.nodes + reader.relationships) as progress:
                 notes = write_graph(reader, form, new, raw, progress)
     except FileProblem as error:

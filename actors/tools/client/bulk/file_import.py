@@ -21,15 +21,15 @@ from rayft.actors.tools.client.bulk.import_summary import FileImportSummary
 from rayft.actors.tools.client.bulk.progress import notebook_progress
 from rayft.actors.tools.client.query_runner import QueryRunner
 from rayft.actors.tools.data_frames.frame import FrameError
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped, stores_nested
+from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, stores_nested
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.files import Location, find_files
 from rayft.actors.tools.transfer.mapping.description import describe
 from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
-from rayft.actors.tools.transfer.mapping.options import Choice, Options
+from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions
 from rayft.actors.tools.transfer.plan import (
     SKIPPED_MAX,
-    Plan,
+    ImportPlan,
     carried_out,
     propose_for,
     saved_proposal,
@@ -48,7 +48,7 @@ from rayft.actors.tools.transfer.unfinished import forget_all, undo_all
 
 __all__ = ["import_files", "refresh_files"]
 
-_OPTIONS: Final = asdict(Options())
+_OPTIONS: Final = asdict(MappingOptions())
 _DEFAULTS: Final[dict[str, Any]] = _OPTIONS | {
     "nodes": (),
     "relationships": (),
@@ -69,7 +69,7 @@ _FLAG: Final = re.compile(r"(?:rayft import )?(?<![^\s(])--([a-z][a-z-]*)")
 def import_files(
     runner: QueryRunner, paths: Sequence[str | os.PathLike[str]], given: Mapping[str, Any]
 ) -> FileImportSummary:
-    """Import files and folders, for ``Database.import_files``."""
+    """Import files and folders, for ``ImportTarget.import_files``."""
     arguments = _DEFAULTS | {name: _checked(name, value) for name, value in given.items()}
     has_files = paths or any(arguments[name] for name in _OF_FILES)
     if not (has_files or arguments["undo"] or arguments["forget"]):
@@ -108,7 +108,7 @@ def refresh_files(
     given: Mapping[str, Any],
     guards: RefreshOptions,
 ) -> RefreshSummary:
-    """Refresh from files and folders, for ``Database.refresh_files``."""
+    """Refresh from files and folders, for ``ImportTarget.refresh_files``."""
     known = sorted((*_OPTIONS, *_OF_FILES, "source_username", "source_password"))
     if unknown := [name for name in given if name not in known]:
         raise TypeError(f"refresh_files has no option {unknown[0]}; it has {', '.join(known)}")
@@ -137,9 +137,9 @@ def _sources(arguments: Mapping[str, Any]) -> Iterator[ExternalSources]:
         raise FrameError(_reworded(str(error))) from None
 
 
-def _options(arguments: Mapping[str, Any]) -> Options:
+def _options(arguments: Mapping[str, Any]) -> MappingOptions:
     try:
-        return Options(**{name: arguments[name] for name in _OPTIONS}).checked()
+        return MappingOptions(**{name: arguments[name] for name in _OPTIONS}).checked()
     except ValueError as error:
         raise FrameError(_reworded(str(error))) from None
 
@@ -185,7 +185,7 @@ def _checked(name: str, value: Any) -> Any:
     return tuple(map(str, value)) if isinstance(value, list | tuple) else (str(value),)
 
 
-def _clean(database: Database, arguments: Mapping[str, Any]) -> list[str]:
+def _clean(database: ImportTarget, arguments: Mapping[str, Any]) -> list[str]:
     """Undo or forget interrupted imports if requested, and return lines for the report."""
     if arguments["undo"]:
         undone = undo_all(database)
@@ -201,18 +201,18 @@ def _clean(database: Database, arguments: Mapping[str, Any]) -> list[str]:
 
 
 def _plan(
-    database: Database,
+    database: ImportTarget,
     paths: Sequence[Location],
-    options: Options,
+    options: MappingOptions,
     arguments: Mapping[str, Any],
     external: ExternalSources,
     *,
     refreshes: bool = False,
-) -> Plan:
+) -> ImportPlan:
     named = arguments["nodes"], arguments["relationships"]
     nested = stores_nested(database)
     if arguments["mapping"]:
-        if options != Options() or any(named):
+        if options != MappingOptions() or any(named):
             raise FileProblem("a mapping says what the tables mean; edit it instead of adding more")
         saved = MappingFile(Path(arguments["mapping"]).expanduser())
         options = saved.options
@@ -221,7 +221,7 @@ def _plan(
     else:
         files = find_files(paths, *named, options, nested, external)
         proposal = propose_for(files, options, database, refreshes=refreshes)
-    return Plan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
+    return ImportPlan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
 
 
 def _arguments(choice: Choice) -> str:

@@ -23,13 +23,13 @@ from rayft.actors.tools.data_frames.frame import Frame, FrameError
 from rayft.actors.tools.data_frames.networkx_tables import Elements, edge_tables, node_tables
 from rayft.actors.tools.data_frames.python_values import plain
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped, stores_nested
+from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, stores_nested
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import (
     GRAPH_IDS,
     KEY_SEPARATOR,
-    Identity,
     Keys,
+    NodeIdentity,
     id_text,
 )
 from rayft.actors.tools.transfer.existing import SEVERAL, Existing
@@ -39,7 +39,7 @@ from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.tools.transfer.refresh.run import RefreshOptions, check_ends, refresh_tables
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.actors.tools.transfer.table_import import import_tables, unique_keys
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.actors.tools.transfer.tables.frame_tables import FrameTable, plain_cells
 from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.actors.tools.transfer.tables.table import Table
@@ -69,7 +69,7 @@ Mapped = list[tuple[Table, TableMapping]]
 def import_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, append: bool
 ) -> ImportSummary:
-    """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
+    """Import the rows of a frame as nodes, for ``ImportTarget.import_nodes``."""
     frame, labels = _KeyedFrame(source), _labels(label)
     if frame.is_blank:
         return ImportSummary()
@@ -82,7 +82,7 @@ def import_nodes(
 def refresh_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, options: RefreshOptions
 ) -> RefreshSummary:
-    """Make a label equal to the rows of a frame, for ``Database.refresh_nodes``."""
+    """Make a label equal to the rows of a frame, for ``ImportTarget.refresh_nodes``."""
     frame = _KeyedFrame(source)
     mapping = _node_mapping(frame, _labels(label), key)
     if not mapping.key:
@@ -114,7 +114,7 @@ def import_relationships(
     missing_nodes: str,
     append: bool,
 ) -> ImportSummary:
-    """Import the rows of a frame as relationships, for ``Database.import_relationships``."""
+    """Import the rows of a frame as relationships, for ``ImportTarget.import_relationships``."""
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source)
     if frame.is_blank:
@@ -135,7 +135,7 @@ def refresh_relationships(
     missing_nodes: str,
     options: RefreshOptions,
 ) -> RefreshSummary:
-    """Make a type equal to the rows of a frame, for ``Database.refresh_relationships``."""
+    """Make a type equal to the rows of a frame, for ``ImportTarget.refresh_relationships``."""
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source)
     with _database(runner) as database, notebook_progress(frame.row_count) as progress:
@@ -152,7 +152,7 @@ def _check_relationships(kind: str, missing_nodes: str) -> None:
 
 
 def _relationship_table(
-    database: Database,
+    database: ImportTarget,
     frame: _KeyedFrame,
     kind: str,
     ends: tuple[Any, Any],
@@ -184,7 +184,7 @@ def _relationship_table(
 def import_networkx(
     runner: QueryRunner, graph: Any, label: str | None, kind: str | None, key: str | None
 ) -> ImportSummary:
-    """Import the nodes and edges of a NetworkX graph, for ``Database.import_networkx``."""
+    """Import the nodes and edges of a NetworkX graph, for ``ImportTarget.import_networkx``."""
     if not hasattr(graph, "is_multigraph"):
         raise _refused(f"a graph of NetworkX is needed, not {type(graph).__name__}")
     for what, name in (("label", label), ("type", kind), ("key", key)):
@@ -325,10 +325,10 @@ class _KeyedFrame:
                 "duplicates first, or choose another key"
             )
 
-    def columns(self, unstored: Sequence[str] = ()) -> dict[str, Column]:
+    def columns(self, unstored: Sequence[str] = ()) -> dict[str, ImportColumn]:
         """How the mapping reads the keys. The other columns are properties as they are."""
         return {
-            name: Column("" if name in unstored else name, type=kind)
+            name: ImportColumn("" if name in unstored else name, type=kind)
             for name, kind in self._types.items()
         }
 
@@ -346,7 +346,7 @@ def _whole(column: str, number: float) -> float | int | None:
     return int(number) if number.is_integer() else number if number == number else None
 
 
-def _reference(database: Database, frame: _KeyedFrame, end: Any, create: bool) -> Reference:
+def _reference(database: ImportTarget, frame: _KeyedFrame, end: Any, create: bool) -> Reference:
     """Build the reference to nodes from ``(label, column)`` or ``(label, {property: column})``."""
     if not isinstance(end, (tuple, list)) or len(end) != 2 or end[1] in (None, {}, [], ()):
         raise _refused(
@@ -371,13 +371,13 @@ def _reference(database: Database, frame: _KeyedFrame, end: Any, create: bool) -
 
 
 def _node_of_each_row(
-    database: Database, frame: _KeyedFrame, end: Reference, missing_nodes: str
+    database: ImportTarget, frame: _KeyedFrame, end: Reference, missing_nodes: str
 ) -> IntArray:
     """Look up one end of all rows. A row that lacks it and may be skipped gets ``NOWHERE``."""
     if missing_nodes != "skip":
         frame.refuse_gaps(end.columns, _SKIP)
     filled, keys = frame.ids(end.columns)
-    identity = Identity(end.label, end.key, frame.key_types(end.columns))
+    identity = NodeIdentity(end.label, end.key, frame.key_types(end.columns))
     found = Existing(database).nodes_with(Keys("", keys.values, identity))
     what = f":{end.label} with the {', '.join(end.key)} in {', '.join(end.columns)}"
     if len(rows := np.flatnonzero(found == SEVERAL)):
@@ -422,7 +422,7 @@ def _frame_of(
 
 
 @contextmanager
-def _database(runner: QueryRunner) -> Iterator[Database]:
+def _database(runner: QueryRunner) -> Iterator[ImportTarget]:
     """Open the handle as an import's database, and translate the import's errors."""
     try:
         yield BatchWriter(runner)
@@ -433,7 +433,7 @@ def _database(runner: QueryRunner) -> Iterator[Database]:
 
 
 def _import(
-    database: Database, tables: Mapped, append: bool, *, tracks_ids: bool = True
+    database: ImportTarget, tables: Mapped, append: bool, *, tracks_ids: bool = True
 ) -> ImportSummary:
     with notebook_progress(sum(table.row_count for table, _ in tables)) as progress:
         report = import_tables(

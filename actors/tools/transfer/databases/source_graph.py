@@ -32,7 +32,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.keys import NESTED_REMEDY, property_value
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 
-__all__ = ["Counts", "SourceGraph", "count_graph"]
+__all__ = ["EntityCounts", "SourceGraph", "count_graph"]
 
 _BLOCK_BYTES: Final = 2 * 2**20
 _SIZE: Final = struct.Struct("<Q")
@@ -54,7 +54,7 @@ _decode_block = msgpack.Decoder(list[bytes]).decode
 
 
 @dataclass
-class Counts:
+class EntityCounts:
     """The numbers of nodes and relationships: in all, and with each label or type."""
 
     by_name: Counter[tuple[str, str]] = field(default_factory=Counter)
@@ -68,7 +68,7 @@ class Counts:
     def total(self) -> int:
         return self.by_name["node", ""] + self.by_name["relationship", ""]
 
-    def differences(self, other: Counts) -> list[tuple[str, int, int]]:
+    def differences(self, other: EntityCounts) -> list[tuple[str, int, int]]:
         """The counts that differ from ``other``, each as (description, own count, other count)."""
         own, others = self.by_name, other.by_name
         return [
@@ -78,9 +78,9 @@ class Counts:
         ]
 
 
-def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None) -> Counts:
+def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None) -> EntityCounts:
     """Count a database's nodes and relationships: all, or those of nodes after ``after_id``."""
-    counts = Counts()
+    counts = EntityCounts()
     newer = "" if after_id is None else f" id(x) > {after_id:d}"
     for entity, query in (
         ("node", _NODE_COUNTS.format(newer and f" AND{newer}")),
@@ -104,7 +104,7 @@ class SourceGraph:
         self._driver = driver
         self._database = database
         self._files = {entity: _temporary_file() for entity in _PATTERNS}
-        self._read = Counts()
+        self._read = EntityCounts()
         # For each property that is left out: how often, and the id of the first entity.
         self._left_out: dict[str, tuple[int, int]] = {}
         self.digest = hashlib.sha256()

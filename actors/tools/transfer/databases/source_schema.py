@@ -18,7 +18,7 @@ from neo4j.exceptions import Neo4jError
 from rayft.graph.cypher.syntax.literals import CONTROLS, literal, quoted_name
 from rayft.graph.errors import GraphError
 
-__all__ = ["Schema", "missing_schema", "read_schema"]
+__all__ = ["SourceSchema", "missing_schema", "read_schema"]
 
 Row = Mapping[str, Any]
 Query = Callable[[str], Sequence[Row]]
@@ -40,7 +40,7 @@ _TYPES: Final = {
 
 
 @dataclass
-class Schema:
+class SourceSchema:
     """Statements that create constraints and indexes, and what cannot be copied."""
 
     constraints: list[str] = field(default_factory=list)
@@ -48,7 +48,7 @@ class Schema:
     problems: list[str] = field(default_factory=list)
 
 
-def read_schema(query: Query, nested: bool = False) -> Schema:
+def read_schema(query: Query, nested: bool = False) -> SourceSchema:
     """Read a database's schema with Neo4j's commands or, if they fail, with Memgraph's.
 
     With ``nested``, a dot in a property of Memgraph's range indexes leads into a map.
@@ -61,10 +61,14 @@ def read_schema(query: Query, nested: bool = False) -> Schema:
         except Neo4jError as second:
             error = second if "Memgraph" in (second.code or "") else first
             reason = _first_line(str(error.message))
-            return Schema(problems=[f"indexes and constraints, which cannot be listed: {reason}"])
+            return SourceSchema(
+                problems=[f"indexes and constraints, which cannot be listed: {reason}"]
+            )
 
 
-def missing_schema(wanted: Schema, existing: Schema, nested: bool = False) -> Schema:
+def missing_schema(
+    wanted: SourceSchema, existing: SourceSchema, nested: bool = False
+) -> SourceSchema:
     """Return the statements of ``wanted`` that are new and valid in the schema ``existing``."""
     # The engine is slow to load, and an import of files does not need it.
     from rayft.graph.engine import Engine, QueryLimits, Transaction
@@ -93,14 +97,14 @@ def missing_schema(wanted: Schema, existing: Schema, nested: bool = False) -> Sc
     list(tried([*existing.constraints, *existing.indexes], []))
     problems = list(wanted.problems)
     constraints = list(tried(wanted.constraints, problems))
-    return Schema(constraints, list(tried(wanted.indexes, problems)), problems)
+    return SourceSchema(constraints, list(tried(wanted.indexes, problems)), problems)
 
 
 def _first_line(text: str) -> str:
     return text.partition("\n")[0].translate(CONTROLS)
 
 
-def _neo4j_schema(query: Query) -> Schema:
+def _neo4j_schema(query: Query) -> SourceSchema:
     constraints = query("SHOW CONSTRAINTS YIELD *")
     # Labels and types are always indexed here. Neo4j 4 has the column ``uniqueness``.
     indexes = [
@@ -110,7 +114,7 @@ def _neo4j_schema(query: Query) -> Schema:
         and not row.get("owningConstraint")
         and row.get("uniqueness") != "UNIQUE"
     ]
-    schema = Schema()
+    schema = SourceSchema()
     for rows, statements in ((constraints, schema.constraints), (indexes, schema.indexes)):
         for row in rows:
             statement = _BTREE_OPTIONS.sub("", row["createStatement"] or "")
@@ -121,8 +125,8 @@ def _neo4j_schema(query: Query) -> Schema:
     return schema
 
 
-def _memgraph_schema(query: Query, nested: bool) -> Schema:
-    schema = Schema()
+def _memgraph_schema(query: Query, nested: bool) -> SourceSchema:
+    schema = SourceSchema()
     for row in query("SHOW CONSTRAINT INFO"):
         if statement := _memgraph_constraint(row):
             schema.constraints.append(statement)

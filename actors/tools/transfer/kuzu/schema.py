@@ -16,7 +16,7 @@ from typing import Final
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.text_files import TextFile, open_bytes
 
-__all__ = ["END_COLUMNS", "Declared", "is_export", "members", "parts", "read_export"]
+__all__ = ["END_COLUMNS", "DeclaredTable", "is_export", "members", "parts", "read_export"]
 
 SCHEMA_FILE: Final = "schema.cypher"
 END_COLUMNS: Final = ("_src", "_dst")  # which Kuzu reserves, so no property has these names
@@ -43,13 +43,13 @@ _NOT_IMPORTED: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Declared:
+class DeclaredTable:
     """The rows of one file: a node table, or a relationship table between two node tables."""
 
     name: str
     types: dict[str, str]  # of the columns, in their order
     key: str = ""
-    ends: tuple[Declared, ...] = ()
+    ends: tuple[DeclaredTable, ...] = ()
     path: Path = Path()
     options: dict[str, str] = field(default_factory=dict)  # of COPY, in lower case
 
@@ -62,12 +62,12 @@ def is_export(folder: Path) -> bool:
         return _IS_EXPORT.search(file.read(65_536)) is not None
 
 
-def read_export(folder: Path) -> tuple[list[Declared], list[str]]:
+def read_export(folder: Path) -> tuple[list[DeclaredTable], list[str]]:
     """The tables of an export, and notes on what else it has. Raises ``FileProblem``."""
     schema, copy, index = (_text(folder / f"{name}.cypher") for name in ("schema", "copy", "index"))
     copies = [found for text in parts(copy, ";") if (found := _COPY.fullmatch(text))]
-    nodes: dict[str, Declared] = {}
-    tables: list[Declared] = []
+    nodes: dict[str, DeclaredTable] = {}
+    tables: list[DeclaredTable] = []
     for text in parts(schema, ";"):
         if not text.startswith(("CREATE NODE TABLE", "CREATE REL TABLE")):
             continue
@@ -108,7 +108,7 @@ def _text(path: Path) -> str:
         return file.read()
 
 
-def _declared(text: str, nodes: dict[str, Declared]) -> Iterator[Declared]:
+def _declared(text: str, nodes: dict[str, DeclaredTable]) -> Iterator[DeclaredTable]:
     table = _TABLE.fullmatch(text)
     if table is None:
         raise ValueError("it is no table")
@@ -119,14 +119,14 @@ def _declared(text: str, nodes: dict[str, Declared]) -> Iterator[Declared]:
         (key,) = (found[1].strip("`") for found in map(_KEY.fullmatch, body) if found)
         if key not in types:
             raise ValueError("its key is no column")
-        yield Declared(name, types, key)
+        yield DeclaredTable(name, types, key)
     for pair in filter(None, map(_ENDS.fullmatch, body)):
         ends = tuple(nodes[end.strip("`")] for end in pair.groups())
         keys = {column: end.types[end.key] for column, end in zip(END_COLUMNS, ends, strict=True)}
-        yield Declared(name, keys | types, ends=ends)
+        yield DeclaredTable(name, keys | types, ends=ends)
 
 
-def _located(table: Declared, folder: Path, copies: list[re.Match[str]]) -> Declared:
+def _located(table: DeclaredTable, folder: Path, copies: list[re.Match[str]]) -> DeclaredTable:
     """The table with its file, which lies in the folder wherever the script says it was."""
     ends = [end.name for end in table.ends]
     found = replace(table, path=folder / f"{'rels' if ends else 'nodes'}_{table.name}.parquet")

@@ -10,10 +10,10 @@ from typing import Any, Final
 
 from rayft.actors.base.csv_reader import BadRecord
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.kuzu.schema import END_COLUMNS, Declared
+from rayft.actors.tools.transfer.kuzu.schema import END_COLUMNS, DeclaredTable
 from rayft.actors.tools.transfer.kuzu.values import fields_of, parser_of
 from rayft.actors.tools.transfer.tables.arrow_tables import ParquetTable
-from rayft.actors.tools.transfer.tables.csv_blocks import Block, take_records
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.tools.transfer.tables.table import ForeignKey, Table
 from rayft.actors.tools.transfer.text_files import TextFile
@@ -29,7 +29,7 @@ class KuzuTable(Table):
 
     is_declared = True
 
-    def __init__(self, declared: Declared, nested: bool) -> None:
+    def __init__(self, declared: DeclaredTable, nested: bool) -> None:
         self.allows_nested = nested
         self._declared = declared
         path, types = declared.path, declared.types
@@ -55,7 +55,7 @@ class KuzuTable(Table):
                 "text within a value. An export to Parquet is exact"
             )
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         file, types = self._file, self._declared.types
         for block in file.blocks() if isinstance(file, ParquetTable) else self._parsed(file):
             columns = zip(types.items(), block.columns, strict=True)
@@ -76,7 +76,7 @@ class KuzuTable(Table):
         else:
             yield name, cells
 
-    def _parsed(self, file: TextFile) -> Iterator[Block]:
+    def _parsed(self, file: TextFile) -> Iterator[TableBlock]:
         """Yield the blocks of a CSV file with typed cells, and without the rows that have none."""
         options, types = self._declared.options, self._declared.types
         dialect = DIALECTS["legacy" if "\\" in options.get("escape", "") else "csv"]
@@ -88,7 +88,7 @@ class KuzuTable(Table):
         except BadRecord as error:
             raise FileProblem(f"{file.path}:{error.line}: {error}") from None
 
-    def _typed(self, block: Block) -> Block:
+    def _typed(self, block: TableBlock) -> TableBlock:
         wrong: dict[int, str] = {}
         columns = []
         for (name, kind), cells in zip(self._declared.types.items(), block.columns, strict=True):
@@ -106,5 +106,5 @@ class KuzuTable(Table):
             if ValueError in set(map(type, values.values())):
                 wrong |= {row: str(v) for row, v in enumerate(columns[-1]) if type(v) is ValueError}
         broken = [*block.broken, *((block.lines.item(row), why) for row, why in wrong.items())]
-        typed = Block(block.lines, columns, sorted(broken))
+        typed = TableBlock(block.lines, columns, sorted(broken))
         return take_records(typed, [n not in wrong for n in range(len(block.lines))])

@@ -10,21 +10,21 @@ import numpy as np
 from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.tools.transfer.mapping.options import RELATIONSHIPS, NamedTable
-from rayft.actors.tools.transfer.mapping.profiles import Profile
+from rayft.actors.tools.transfer.mapping.profiles import TableProfile
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE
 
-__all__ = ["KEY_NAMES", "Draft"]
+__all__ = ["KEY_NAMES", "MappingDraft"]
 
 _KEY_TYPES: Final = ("string", "long", "uuid", NATIVE)
 KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), ("slug",))
 
 
 @dataclass(eq=False)
-class Draft:
+class MappingDraft:
     """The mapping of one table while it is being proposed. ``kind`` is empty until decided."""
 
     named: NamedTable
-    profile: Profile
+    profile: TableProfile
     subject: names.Words
     kind: str = ""
     key: tuple[str, ...] = ()
@@ -71,7 +71,7 @@ class Draft:
         samples = self.profile.samples[name]
         return self.profile.columns[name].type == "double" and all(map(str.isdigit, samples))
 
-    def own_ids(self, others: list[Draft]) -> list[str]:
+    def own_ids(self, others: list[MappingDraft]) -> list[str]:
         """The columns whose names suggest that they identify this table's rows, the best first."""
         ranked = []
         for place, name in enumerate(self.id_columns):
@@ -91,7 +91,7 @@ class Draft:
                 ranked.append((rank, place, name))
         return [name for _, _, name in sorted(ranked)]
 
-    def natural_key(self, others: list[Draft]) -> str:
+    def natural_key(self, others: list[MappingDraft]) -> str:
         """The first column of a table without a key, if other tables may refer to it."""
         first = "".join(self.plain_columns[:1])
         if self.key or self.key_is_given or first not in self.id_columns:
@@ -120,7 +120,7 @@ class Draft:
         wanted = names.words(column)
         return next((name for name in self.plain_columns if names.words(name) == wanted), "")
 
-    def composite_key_in(self, other: Draft) -> tuple[str, ...]:
+    def composite_key_in(self, other: MappingDraft) -> tuple[str, ...]:
         """The columns of this table's composite key, if another table refers to it by their names.
 
         Such a key is a foreign key and a number within it, as the lines of an order have.

@@ -12,7 +12,7 @@ from typing import Final
 
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.mapping import names
-from rayft.actors.tools.transfer.mapping.drafts import KEY_NAMES, Draft
+from rayft.actors.tools.transfer.mapping.drafts import KEY_NAMES, MappingDraft
 from rayft.actors.tools.transfer.mapping.model import Reference
 from rayft.actors.tools.transfer.mapping.options import Choice
 
@@ -23,7 +23,9 @@ _REPEATS_MIN: Final = 20  # with fewer repeats, a column's name must link it to 
 _IDS_MAX: Final = 12  # the most id columns to try; each is compared with all columns
 
 
-def extract_nodes(draft: Draft, chosen: dict[str, str], taken: Collection[str]) -> list[Choice]:
+def extract_nodes(
+    draft: MappingDraft, chosen: dict[str, str], taken: Collection[str]
+) -> list[Choice]:
     """Give a table of nodes a reference for each chosen column, and return offers for others.
 
     ``chosen`` has the columns of ``--extract``, each with its label if the flag names one.
@@ -65,7 +67,7 @@ def extract_nodes(draft: Draft, chosen: dict[str, str], taken: Collection[str]) 
     return offers
 
 
-def _owner(draft: Draft, column: str, ids: list[str], certain: set[str]) -> str:
+def _owner(draft: MappingDraft, column: str, ids: list[str], certain: set[str]) -> str:
     """The id that a column depends on; empty for none.
 
     A customer's city also depends on the order, so the id with the fewest values goes first.

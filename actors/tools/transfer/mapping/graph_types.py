@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import Final
 
-from rayft.actors.tools.transfer.cluster import Database, rows_if_allowed
+from rayft.actors.tools.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.actors.tools.transfer.constraints import Constraint, read_constraints
 from rayft.actors.tools.transfer.table_import import has_range_index
 from rayft.actors.tools.transfer.tables.cell_forms import types_of_text
@@ -51,7 +51,7 @@ RETURN collect(valueType(v)),
 class GraphTypes:
     """Looks up the column type for a property of a label or relationship type, on demand."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: ImportTarget) -> None:
         self._database = database
         self._known: dict[tuple[str, str, bool], str] = {}
 

@@ -14,14 +14,14 @@ from rayft.actors.tools.transfer.entities import Origin, Skipped
 from rayft.actors.tools.transfer.entity_batches import (
     KEY_SEPARATOR,
     Batch,
-    Identity,
     Keys,
     Matching,
+    NodeIdentity,
     id_text,
 )
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping, key_space
-from rayft.actors.tools.transfer.tables.csv_blocks import Block, joined, take_records
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock, joined, take_records
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.actors.tools.transfer.tables.spreadsheets import unguarded
 from rayft.actors.tools.transfer.tables.table import BLOCK_ROWS, Table
 from rayft.actors.tools.transfer.typed_text import split_list
@@ -96,7 +96,7 @@ class MappedTable:
                 if self.mapping.key and rows.others:
                     yield self._empty_foreign_keys(rows.others, reference)
 
-    def _relationships(self, rows: _Rows) -> Batch:
+    def _relationships(self, rows: _RowConverter) -> Batch:
         mapping = self.mapping
         start, end = mapping.ends
         keys = [
@@ -114,7 +114,7 @@ class MappedTable:
         batch = rows.batch(types, kinds, keys, rows.properties(self._own_columns))
         return replace(batch, matching=self._matching, match_by=match_by)
 
-    def _foreign_keys(self, rows: _Rows, reference: Reference) -> Batch:
+    def _foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
         own = self._own_keys(rows)
         reported = {row.origin for row in rows.refused()}  # with their nodes
         batch = self._with_key_values(rows, reference, [own, rows.keys_of(reference, "")])
@@ -123,11 +123,13 @@ class MappedTable:
         ]
         return replace(batch, skipped=skipped, matching=Matching.UPDATE)
 
-    def _empty_foreign_keys(self, rows: _Rows, reference: Reference) -> Batch:
+    def _empty_foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
         batch = self._with_key_values(rows, reference, [self._own_keys(rows)] * 2)
         return replace(batch, skipped=(), matching=Matching.REMOVE)
 
-    def _with_key_values(self, rows: _Rows, reference: Reference, keys: list[Keys]) -> Batch:
+    def _with_key_values(
+        self, rows: _RowConverter, reference: Reference, keys: list[Keys]
+    ) -> Batch:
         """The batch of a foreign key. ``keys`` are those of the rows' nodes and of the others."""
         mapping, own_end = self.mapping, int(reference.reverse)
         taken = {mapping.column(name).name for name in self._own_columns}
@@ -143,7 +145,7 @@ class MappedTable:
         batch = replace(batch, properties={}, key_values=batch.properties)
         return replace(batch, match_by=(), single=single, own_end=own_end)
 
-    def _own_keys(self, rows: _Rows) -> Keys:
+    def _own_keys(self, rows: _RowConverter) -> Keys:
         mapping = self.mapping
         if not mapping.key:  # the place of a row is its id
             return Keys(f"the rows of {self.table.origin}", rows.places())
@@ -151,18 +153,20 @@ class MappedTable:
         space = key_space(mapping.space, label, properties or mapping.key)
         return rows.keys(mapping.key, space, label, properties, "the row has no id")
 
-    def _rows(self, filled: Sequence[str] = ()) -> Iterator[_Rows]:
+    def _rows(self, filled: Sequence[str] = ()) -> Iterator[_RowConverter]:
         """Yield the table's rows in blocks, only those with values in the columns ``filled``."""
         for block in self._blocks(are_cut=bool(filled and self.mapping.references)):
-            rows = _Rows(self.table, self.mapping, block)
+            rows = _RowConverter(self.table, self.mapping, block)
             columns = [rows.cells(name) for name in filled if rows.text(name) is None]
             if any(None in cells for cells in columns):
                 empty = [None in cells for cells in zip(*columns, strict=True)]
-                rows = _Rows(self.table, self.mapping, take_records(block, [not e for e in empty]))
-                rows.others = _Rows(self.table, self.mapping, take_records(block, empty))
+                rows = _RowConverter(
+                    self.table, self.mapping, take_records(block, [not e for e in empty])
+                )
+                rows.others = _RowConverter(self.table, self.mapping, take_records(block, empty))
             yield rows
 
-    def _blocks(self, *, are_cut: bool) -> Iterator[Block]:
+    def _blocks(self, *, are_cut: bool) -> Iterator[TableBlock]:
         """The table's blocks; if they ``are_cut``, those of a narrow table in the usual size.
 
         Filled and empty foreign keys take turns by blocks, and an import that an earlier release
@@ -178,7 +182,7 @@ class MappedTable:
                 yield block
 
 
-def ends_in_footer(block: Block) -> bool:
+def ends_in_footer(block: TableBlock) -> bool:
     """Whether a block's last row is a footer: totals, or a remark below a column of numbers."""
     if len(block.lines) < 2:
         return False
@@ -191,10 +195,10 @@ def ends_in_footer(block: Block) -> bool:
     return is_remark and len(block.columns) > 1 and all(map(str.isdigit, above))
 
 
-class _Rows:
+class _RowConverter:
     """Converts a block of a table to a batch, and sets aside rows that cannot be imported."""
 
-    def __init__(self, table: Table, mapping: TableMapping, block: Block) -> None:
+    def __init__(self, table: Table, mapping: TableMapping, block: TableBlock) -> None:
         self._file = table.addresses.get(block.file, block.file) or table.origin
         self._mapping = mapping
         self._is_text = table.is_text  # blanks around an id are padding in text, and else data
@@ -205,7 +209,9 @@ class _Rows:
         self._texts: dict[str, str | None] = {}
         self._vectors: dict[str, Vector] = {}
         self._wrong: dict[int, str] = {}
-        self.others: _Rows | None = None  # the rows of the same block that were not asked for
+        self.others: _RowConverter | None = (
+            None  # the rows of the same block that were not asked for
+        )
 
     def refuse(self, row: int, reason: str) -> None:
         """Leave a row out of the import. Only the first reason given for it is kept."""
@@ -271,7 +277,7 @@ class _Rows:
         Rows without one are refused with the reason ``missing``.
         """
         types = tuple(self._mapping.column(name).type for name in names)
-        identity = Identity(label, key, types) if key else None
+        identity = NodeIdentity(label, key, types) if key else None
         if len(names) == 1 and (integers := self._integers(names[0])) is not None:
             for row in np.flatnonzero(integers.null_mask()).tolist():
                 self.refuse(row, missing)
@@ -345,7 +351,7 @@ def _hashable(cell: Any) -> Any:
     return tuple(cell) if isinstance(cell, list) else cell
 
 
-def _names(column: Column, cell: Any, several: bool) -> list[str]:
+def _names(column: ImportColumn, cell: Any, several: bool) -> list[str]:
     if cell is None:
         return []
     if not isinstance(cell, tuple):

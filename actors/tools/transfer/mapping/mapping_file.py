@@ -19,15 +19,15 @@ import yaml
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.files import Files, Location
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
-from rayft.actors.tools.transfer.mapping.options import Options
+from rayft.actors.tools.transfer.mapping.options import MappingOptions
 from rayft.actors.tools.transfer.sources.address import SourceAddress, is_address
 from rayft.actors.tools.transfer.sources.external import ExternalSources
 from rayft.actors.tools.transfer.sources.sql_tables import TableRequest
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column, is_type
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn, is_type
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.tools.transfer.tables.table import RAY_PART, Table
 from rayft.actors.tools.transfer.tables.type_guess import DATABASE_NULLS
-from rayft.actors.tools.transfer.typed_text import UNKNOWN_DECIMAL, Reading
+from rayft.actors.tools.transfer.typed_text import UNKNOWN_DECIMAL, TextConventions
 
 __all__ = ["MappingFile", "save_mapping"]
 
@@ -36,7 +36,7 @@ class _Strict(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     """The base of a mapping file's entries, for which a misspelled field is an error."""
 
 
-class _Column(_Strict):
+class _ColumnEntry(_Strict):
     """A column's entry in a mapping file. By default it is a property of its own name."""
 
     type: str
@@ -51,7 +51,7 @@ class _Column(_Strict):
     keep_misfits: bool = False
 
 
-class _Reference(_Strict):
+class _ReferenceEntry(_Strict):
     columns: tuple[str, ...]
     label: str = ""
     key: tuple[str, ...] = ()
@@ -62,7 +62,7 @@ class _Reference(_Strict):
     properties: tuple[str, ...] = ()
 
 
-class _Entry(_Strict):
+class _TableEntry(_Strict):
     """A table's entry in a mapping file, with the fields of its ``TableMapping``."""
 
     table: str
@@ -78,19 +78,19 @@ class _Entry(_Strict):
     key: tuple[str, ...] = ()
     unique: bool = True
     space: str | None = None
-    start: _Reference | None = None
-    end: _Reference | None = None
-    references: tuple[_Reference, ...] = ()
+    start: _ReferenceEntry | None = None
+    end: _ReferenceEntry | None = None
+    references: tuple[_ReferenceEntry, ...] = ()
     label_columns: tuple[str, ...] = ()
     type_column: str = ""
     skip_footer: bool = False
     keep_blanks: bool = False
-    columns: dict[str, str | _Column] = {}
+    columns: dict[str, str | _ColumnEntry] = {}
 
 
-class _Document(_Strict, kw_only=True):
+class _MappingDocument(_Strict, kw_only=True):
     source: str = ""
-    tables: list[_Entry]
+    tables: list[_TableEntry]
     delimiter: str = ""
     encoding: str = ""
     dialect: str = ""
@@ -103,7 +103,7 @@ class MappingFile:
     def __init__(self, path: Path) -> None:
         self._path = path
         try:
-            document = msgspec.convert(yaml.safe_load(path.read_bytes()), _Document)
+            document = msgspec.convert(yaml.safe_load(path.read_bytes()), _MappingDocument)
         except yaml.MarkedYAMLError as error:  # its text quotes the line, which may hold a password
             line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
             raise FileProblem(f"{path} is no mapping: {error.problem}{line}") from None
@@ -114,17 +114,21 @@ class MappingFile:
             entry.files = entry.files or tuple(filter(None, [document.source]))
         if {document.dialect, *(entry.dialect for entry in self._entries)} - {"", *DIALECTS}:
             raise FileProblem(f"{path}: the dialect is one of {', '.join(DIALECTS)}")
-        self.options = Options(
+        self.options = MappingOptions(
             document.delimiter, document.encoding, document.dialect, document.ignore_extra_columns
         )
 
     def open_files(
-        self, paths: Sequence[Location], options: Options, nested: bool, external: ExternalSources
+        self,
+        paths: Sequence[Location],
+        options: MappingOptions,
+        nested: bool,
+        external: ExternalSources,
     ) -> Files:
         """Open the given files, or else those that the mapping names, as they were read before."""
         options = options.of_files(self.options)
         layouts = {
-            name: Options(entry.delimiter, dialect=entry.dialect)
+            name: MappingOptions(entry.delimiter, dialect=entry.dialect)
             for entry in self._entries
             for name in (entry.table, *(Path(file).name for file in entry.files[:1]))
         }
@@ -141,7 +145,9 @@ class MappingFile:
                 files.add([path], options)
         return files
 
-    def _inputs(self, given: Sequence[Location]) -> Iterator[tuple[list[Location], list[_Entry]]]:
+    def _inputs(
+        self, given: Sequence[Location]
+    ) -> Iterator[tuple[list[Location], list[_TableEntry]]]:
         """Yield each input with the entries whose tables it may have."""
         for location in given:
             own = [entry for entry in self._entries if entry.files == (str(location),)]
@@ -151,7 +157,7 @@ class MappingFile:
             group = [SourceAddress.parse(n) if is_address(n) else folder / n for n in names]
             yield group, [entry for entry in self._entries if entry.files == names]
 
-    def _tables_of(self, entry: _Entry, tables: Sequence[Table]) -> list[Table]:
+    def _tables_of(self, entry: _TableEntry, tables: Sequence[Table]) -> list[Table]:
         """The tables with an entry's name. Its files decide between several."""
         file_names = [Path(name).name for name in entry.files]
 
@@ -190,7 +196,7 @@ class MappingFile:
             found.append((named[0], self._mapping(entry, named[0])))
         return found
 
-    def _mapping(self, entry: _Entry, table: Table) -> TableMapping:
+    def _mapping(self, entry: _TableEntry, table: Table) -> TableMapping:
         values = {field.name: getattr(entry, field.name) for field in fields(TableMapping)}
         values["start"], values["end"] = (
             end and Reference(**msgspec.structs.asdict(end)) for end in (entry.start, entry.end)
@@ -201,14 +207,14 @@ class MappingFile:
         values["columns"] = columns = {}
         for name, given in entry.columns.items():
             if isinstance(given, str):
-                given = _Column("string", "") if given == "ignore" else _Column(given)
+                given = _ColumnEntry("string", "") if given == "ignore" else _ColumnEntry(given)
             if not is_type(given.type):
                 raise FileProblem(f"{self._path}: the type {given.type!r} of {name!r} is unknown")
             nulls = frozenset(given.nulls)
-            reading = Reading(
+            reading = TextConventions(
                 given.array_delimiter, given.dates, given.decimal, given.timezone, nulls
             )
-            columns[name] = Column(
+            columns[name] = ImportColumn(
                 name if given.property is None else given.property,
                 type=given.type,
                 reading=reading,
@@ -221,7 +227,7 @@ class MappingFile:
         if table.is_typed_in:
             columns |= _with_conventions(columns, entry, table)
         for name in table.primary_key if table.is_numbered else ():  # which the file itself lacks
-            columns.setdefault(name, Column(""))
+            columns.setdefault(name, ImportColumn(""))
         mapping = TableMapping(**values)
         mapping.validate(table.origin, table.header)
         used = [c for one in (*mapping.ends, *mapping.references) for c in one.columns]
@@ -236,7 +242,7 @@ class MappingFile:
 
 
 def save_mapping(
-    path: Path, tables: Sequence[tuple[Table, TableMapping]], options: Options
+    path: Path, tables: Sequence[tuple[Table, TableMapping]], options: MappingOptions
 ) -> None:
     """Write mappings to a YAML file from which ``MappingFile`` reads them again.
 
@@ -252,7 +258,7 @@ def save_mapping(
             for one in table.sources
         ]
         values["query"] = table.query
-        entry = msgspec.convert({"table": table.name, **values}, _Entry)
+        entry = msgspec.convert({"table": table.name, **values}, _TableEntry)
         columns = {name: mapping.column(name) for name in table.header}
         entry.delimiter = "" if options.delimiter or table.delimiter == "," else table.delimiter
         entry.dialect = "" if options.dialect else table.dialect
@@ -265,7 +271,7 @@ def save_mapping(
         entry.columns = {name: _written(name, column) for name, column in columns.items()}
         entry.keep_blanks = table.is_text and not mapping.column(table.header[0]).trimmed
         entries.append(entry)
-    whole = _Document(
+    whole = _MappingDocument(
         tables=entries,
         delimiter=options.delimiter,
         encoding=options.encoding,
@@ -294,7 +300,7 @@ def _absolute(sources: Sequence[Path | str]) -> list[str]:
     return [one if isinstance(one, str) else os.path.abspath(one) for one in sources]
 
 
-def _conventions(columns: Mapping[str, Column]) -> tuple[str, str]:
+def _conventions(columns: Mapping[str, ImportColumn]) -> tuple[str, str]:
     """The decimal separator and the order of dates on which all columns that have one agree."""
     decimals = {column.reading.decimal for column in columns.values()} - {"", UNKNOWN_DECIMAL}
     orders = {column.reading.dates for column in columns.values()} - {""}
@@ -302,8 +308,8 @@ def _conventions(columns: Mapping[str, Column]) -> tuple[str, str]:
 
 
 def _with_conventions(
-    columns: Mapping[str, Column], entry: _Entry, table: Table
-) -> dict[str, Column]:
+    columns: Mapping[str, ImportColumn], entry: _TableEntry, table: Table
+) -> dict[str, ImportColumn]:
     """Give the table's conventions to the columns whose cells needed none when it was saved."""
     decimal, dates = _conventions(columns)  # files of 0.6.0 have them only on columns
     if not decimal and table.decimal_is_unknown and not entry.keep_blanks:
@@ -322,8 +328,8 @@ def _with_conventions(
 
 
 def _with_all_nulls(
-    columns: Mapping[str, Column], table: Table, options: Options
-) -> dict[str, Column]:
+    columns: Mapping[str, ImportColumn], table: Table, options: MappingOptions
+) -> dict[str, ImportColumn]:
     """Give the table's marks of missing values also to the columns that had no gap so far."""
     seen = frozenset().union(*(column.reading.nulls for column in columns.values()))
     found = {}
@@ -342,9 +348,9 @@ def _is_mapping(path: Path) -> bool:
         return re.search(rb"""(?m)^[{ "']*tables["' ]*:""", file.read(2**16)) is not None
 
 
-def _written(name: str, column: Column) -> str | _Column:
+def _written(name: str, column: ImportColumn) -> str | _ColumnEntry:
     reading = column.reading
-    written = _Column(
+    written = _ColumnEntry(
         column.type,
         None if column.name == name else column.name,
         reading.decimal.replace(UNKNOWN_DECIMAL, ""),  # type: ignore[arg-type]
@@ -356,4 +362,4 @@ def _written(name: str, column: Column) -> str | _Column:
         column.trims_members,
         column.keeps_misfits,
     )
-    return column.type if written == _Column(column.type) else written
+    return column.type if written == _ColumnEntry(column.type) else written

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
 
 __all__ = ["Reference", "TableMapping", "key_space"]
 
@@ -51,8 +51,8 @@ class TableMapping:
     type_column: str = ""
     skip_footer: bool = False  # whether a last row with totals or a remark is left out
     # A column that is not listed is a property with its own name and values, unless it is an end
-    # or holds labels or types. A ``Column`` without a name is no property.
-    columns: Mapping[str, Column] = field(default_factory=dict)
+    # or holds labels or types. A ``ImportColumn`` without a name is no property.
+    columns: Mapping[str, ImportColumn] = field(default_factory=dict)
 
     @property
     def ends(self) -> tuple[Reference, ...]:
@@ -70,13 +70,13 @@ class TableMapping:
         moved = {name for one in (*self.ends, *self.references) for name in one.properties}
         return [name for name in header if self.column(name).name and name not in moved]
 
-    def column(self, name: str) -> Column:
-        """The ``Column`` that says how the column with the header ``name`` is imported."""
+    def column(self, name: str) -> ImportColumn:
+        """The ``ImportColumn`` that says how the column with the header ``name`` is imported."""
         if name in self.columns:
             return self.columns[name]
         ends = [column for end in self.ends for column in end.columns]
         is_property = name not in (*ends, *self.label_columns, self.type_column)
-        return Column(name if is_property else "", type=NATIVE)
+        return ImportColumn(name if is_property else "", type=NATIVE)
 
     def validate(self, table: str, header: Sequence[str]) -> None:
         """Raise ``FileProblem`` unless the mapping is complete and fits a table's header."""

@@ -10,15 +10,15 @@ from typing import Any, Final
 
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.tools.transfer.tables.table import Table
-from rayft.actors.tools.transfer.typed_text import Reading
+from rayft.actors.tools.transfer.typed_text import TextConventions
 
 __all__ = [
     "ID_TYPES",
     "NODES",
     "RELATIONSHIPS",
     "Choice",
+    "MappingOptions",
     "NamedTable",
-    "Options",
     "Question",
     "column_in",
 ]
@@ -57,7 +57,7 @@ class Question:
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class MappingOptions:
     """The flags that shape a mapping. A ``COLUMN`` may be written ``TABLE.COLUMN``."""
 
     delimiter: str = ""  # empty: it is found out
@@ -82,20 +82,22 @@ class Options:
     trim_strings: bool = False
 
     @property
-    def reading(self) -> Reading:
-        return Reading(self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null))
+    def reading(self) -> TextConventions:
+        return TextConventions(
+            self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null)
+        )
 
-    def of_files(self, saved: Options | None = None) -> Options:
+    def of_files(self, saved: MappingOptions | None = None) -> MappingOptions:
         """Only the options that cut files into cells. Where one is not set, ``saved`` has it."""
-        other = saved or Options()
-        return Options(
+        other = saved or MappingOptions()
+        return MappingOptions(
             self.delimiter or other.delimiter,
             self.encoding or other.encoding,
             self.dialect or other.dialect,
             self.ignore_extra_columns or other.ignore_extra_columns,
         )
 
-    def checked(self) -> Options:
+    def checked(self) -> MappingOptions:
         """Validate the options, and resolve delimiters such as TAB. Raises ``ValueError``."""
         for name, form in (("column", "NAME=HEADER"), ("reference", "COLUMN=LABEL")):
             for text in getattr(self, name):
@@ -121,7 +123,7 @@ class Options:
         pairs = (text.rpartition("=") for text in reversed(self.kind))
         return next((kind for name, _, kind in pairs if name.lower() == table.name.lower()), "")
 
-    def answered(self, choice: Choice) -> Options:
+    def answered(self, choice: Choice) -> MappingOptions:
         """Return a copy of these options with the flags of a choice added."""
         options = self
         for flag, value in choice.flags:

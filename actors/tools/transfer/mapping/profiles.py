@@ -19,9 +19,9 @@ from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import id_text
 from rayft.actors.tools.transfer.mapping.mapped_table import ends_in_footer
-from rayft.actors.tools.transfer.mapping.options import NODES, NamedTable, Options, column_in
-from rayft.actors.tools.transfer.tables.csv_blocks import Block, joined, take_records
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column, parse_header
+from rayft.actors.tools.transfer.mapping.options import NODES, MappingOptions, NamedTable, column_in
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock, joined, take_records
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn, parse_header
 from rayft.actors.tools.transfer.tables.gremlin_headers import (
     is_gremlin_header,
     parse_gremlin_header,
@@ -32,7 +32,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Profile"]
+__all__ = ["TableProfile"]
 
 # The most cells that are hashed, at eight bytes each. Only the first rows of a larger table are
 # hashed.
@@ -47,10 +47,10 @@ _CODE: Final = re.compile(r"(?!(ID|ISO|ICAO|SKU|CODE|CC|CCY|CUR|ST|SRC|DST)$)[A-
 _MISSING: Final = hash(None)
 
 
-class Profile:
+class TableProfile:
     """A table's columns by their headers, with roles from headers and flags, and with types."""
 
-    def __init__(self, named: NamedTable, options: Options) -> None:
+    def __init__(self, named: NamedTable, options: MappingOptions) -> None:
         self.table = table = named.table
         self.notes: list[str] = []
         self.open: dict[str, Guessed] = {}  # columns that can be read in two ways
@@ -63,7 +63,9 @@ class Profile:
         self._pieces: dict[str, list[IntArray]] = {name: [] for name in table.header}
         self._shares: dict[tuple[str, ...], float] = {}
         self._is_read = False
-        self._guesses: dict[str, tuple[TypeGuess, Column]] = {}  # with the column of the header
+        self._guesses: dict[
+            str, tuple[TypeGuess, ImportColumn]
+        ] = {}  # with the column of the header
         self._settled: set[str] = set()  # the conventions for numbers and dates that columns prove
         self._type_notes: dict[str, str] = {}
         self._options = options
@@ -173,7 +175,7 @@ class Profile:
             rows += len(block.lines)
             hashed += len(block.lines) * len(block.columns)
             for (name, column), raw in zip(self.columns.items(), block.columns, strict=True):
-                cells = Column("", trimmed=column.trimmed).cleaned(raw)
+                cells = ImportColumn("", trimmed=column.trimmed).cleaned(raw)
                 if isinstance(cells, TypedCells) and isinstance(cells.vector, FloatLists):
                     cells = _abridged(cells.vector)
                 if name in guesses:
@@ -239,7 +241,7 @@ class Profile:
                 f"column's type, use --column '{name}={adopted[name].name}:TYPE'"
             )
 
-    def _blocks(self) -> Iterator[Block]:
+    def _blocks(self) -> Iterator[TableBlock]:
         """Yield the table's blocks without its footer row."""
         last = None
         for block in self.table.blocks():
@@ -266,7 +268,7 @@ class Profile:
         if self.table.is_typed_in and is_number and not is_numbered:
             raise self._no_header(f"it begins with {header[0]}")
 
-    def _refuse_data_as_header(self, block: Block) -> None:
+    def _refuse_data_as_header(self, block: TableBlock) -> None:
         """Refuse a table whose header looks like data: its cells recur below, or are values."""
         if not self.table.is_typed_in or self.is_neo4j or not len(block.lines):
             return
@@ -296,7 +298,7 @@ class Profile:
             "file with them first: --nodes LABEL=header.csv,data.csv"
         )
 
-    def _refuse_second_header(self, block: Block) -> None:
+    def _refuse_second_header(self, block: TableBlock) -> None:
         """Refuse a table whose first row of data looks like a second header."""
         if not self.table.is_typed_in or self.is_neo4j or len(block.lines) < 3:
             return
@@ -322,7 +324,7 @@ class Profile:
             self.samples[name] = [c for c in dict.fromkeys(cells) if c is not None][:SAMPLE_VALUES]
 
 
-def _signs_of_data(header: Sequence[str], block: Block) -> Iterator[str]:
+def _signs_of_data(header: Sequence[str], block: TableBlock) -> Iterator[str]:
     """The names that look like the cells below them. One of them may do so by chance."""
     for name, column in zip(header, block.columns, strict=True):
         cells = [str(cell).strip() for cell in column[:_SAMPLE_ROWS] if cell]
@@ -332,7 +334,7 @@ def _signs_of_data(header: Sequence[str], block: Block) -> Iterator[str]:
             yield f"{name!r} of its first row is a code like those below"
 
 
-def _looks_like_names(header: Sequence[str], block: Block, unnamed: Container[str]) -> bool:
+def _looks_like_names(header: Sequence[str], block: TableBlock, unnamed: Container[str]) -> bool:
     """Whether a first row is all words in capitals, or has a word above numbers or dates."""
     if all(name.isupper() for name in header):
         return True
@@ -360,18 +362,20 @@ def _comparable(cell: Any, nulls: frozenset[str]) -> str | None:
     return None if cell is None else id_text(cell)
 
 
-def _is_gremlin(named: NamedTable, options: Options) -> bool:
+def _is_gremlin(named: NamedTable, options: MappingOptions) -> bool:
     """Whether a table is read as Neptune would. Flags that describe it make it a plain one."""
     flags = (*options.id, *options.start, *options.end, *options.reference)
     is_described = named.names or any("~" in text for text in flags)
     return named.table.is_text and not is_described and is_gremlin_header(named.table.raw_header)
 
 
-def _header(named: NamedTable, options: Options) -> list[Column]:
+def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
     table = named.table
     if table.is_declared:
         types = table.column_types
-        return [Column(n, type=types.get(n, NATIVE), declared=n in types) for n in table.header]
+        return [
+            ImportColumn(n, type=types.get(n, NATIVE), declared=n in types) for n in table.header
+        ]
     renamed = {column_in(table, text.partition("=")[0]) for text in options.column}
     cells = zip(table.raw_header, table.header, strict=True)
     header = [None if name in renamed else cell for cell, name in cells]

@@ -15,10 +15,10 @@ from typing import Final
 
 import numpy as np
 
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.mapping import names
-from rayft.actors.tools.transfer.mapping.drafts import Draft
+from rayft.actors.tools.transfer.mapping.drafts import MappingDraft
 from rayft.actors.tools.transfer.mapping.extraction import extract_nodes
 from rayft.actors.tools.transfer.mapping.graph_types import GraphTypes
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
@@ -26,12 +26,12 @@ from rayft.actors.tools.transfer.mapping.options import (
     NODES,
     RELATIONSHIPS,
     Choice,
+    MappingOptions,
     NamedTable,
-    Options,
     Question,
     column_in,
 )
-from rayft.actors.tools.transfer.mapping.profiles import Profile
+from rayft.actors.tools.transfer.mapping.profiles import TableProfile
 from rayft.actors.tools.transfer.mapping.targets import (
     Evidence,
     GraphKeys,
@@ -67,8 +67,8 @@ class Proposal:
 
 def propose(
     tables: Sequence[NamedTable],
-    options: Options,
-    database: Database | None = None,
+    options: MappingOptions,
+    database: ImportTarget | None = None,
     *,
     has_graph_files: bool = False,
     refreshes: bool = False,
@@ -86,7 +86,7 @@ def propose(
     return _Proposer(kept, options, database, has_graph_files, refreshes).run()
 
 
-def _check_flags(tables: Sequence[Table], options: Options) -> None:
+def _check_flags(tables: Sequence[Table], options: MappingOptions) -> None:
     flags = {"id": options.id, "from": options.start, "to": options.end}
     flags |= {"column": options.column, "reference": options.reference, "extract": options.extract}
     for flag, text in ((flag, text) for flag, texts in flags.items() for text in texts):
@@ -113,7 +113,7 @@ def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]
     return choices | {"leave the table out": [("kind", f"{table.name}=skip")]}
 
 
-def _relationship_key(draft: Draft, ends: tuple[str, ...]) -> tuple[str, ...]:
+def _relationship_key(draft: MappingDraft, ends: tuple[str, ...]) -> tuple[str, ...]:
     """Choose the key of a table's relationships: both ends, perhaps with a line number.
 
     Rows that record events may repeat, and get no key.
@@ -140,8 +140,8 @@ class _Proposer:
     def __init__(
         self,
         tables: Sequence[NamedTable],
-        options: Options,
-        database: Database | None,
+        options: MappingOptions,
+        database: ImportTarget | None,
         has_graphs: bool,
         refreshes: bool,
     ) -> None:
@@ -153,7 +153,7 @@ class _Proposer:
         self._proposal = Proposal()
         subjects = _subjects([named.table for named in tables])
         self._drafts = [
-            Draft(named, Profile(named, options), subject)
+            MappingDraft(named, TableProfile(named, options), subject)
             for named, subject in zip(tables, subjects, strict=True)
         ]
 
@@ -198,7 +198,7 @@ class _Proposer:
             proposal.tables = [(draft.profile.table, draft.mapping()) for draft in drafts]
         return proposal
 
-    def _extract(self, draft: Draft) -> None:
+    def _extract(self, draft: MappingDraft) -> None:
         chosen = self._flagged(draft, self._options.extract)
         if draft.kind == NODES and (chosen or not draft.profile.is_neo4j):
             taken = {label for d in self._drafts if d.kind == NODES for label in d.labels}
@@ -207,14 +207,16 @@ class _Proposer:
             name = draft.profile.table.name
             raise FileProblem(f"--extract needs rows that are nodes: add --kind {name}={NODES}")
 
-    def _ask(self, draft: Draft, text: str, choices: dict[str, list[tuple[str, str]]]) -> None:
+    def _ask(
+        self, draft: MappingDraft, text: str, choices: dict[str, list[tuple[str, str]]]
+    ) -> None:
         answers = tuple(Choice(meaning, tuple(flags)) for meaning, flags in choices.items())
         self._proposal.questions.append(Question(f"{draft.profile.table.origin}: {text}", answers))
 
-    def _others(self, draft: Draft) -> list[Draft]:
+    def _others(self, draft: MappingDraft) -> list[MappingDraft]:
         return [other for other in self._drafts if other.subject != draft.subject]
 
-    def _flagged(self, draft: Draft, texts: Sequence[str]) -> dict[str, str]:
+    def _flagged(self, draft: MappingDraft, texts: Sequence[str]) -> dict[str, str]:
         """The columns of a table that flags name, each with what follows its equals sign."""
         pairs = (text.partition("=") for text in texts)
         found = ((column_in(draft.profile.table, name), value) for name, _, value in pairs)
@@ -222,7 +224,7 @@ class _Proposer:
 
     # ----------------------------------------------------------------- columns and keys
 
-    def _set_kind(self, draft: Draft) -> None:
+    def _set_kind(self, draft: MappingDraft) -> None:
         profile, options = draft.profile, self._options
         has_ends = profile.with_role("START_ID") or profile.with_role("END_ID")
         has_ends = has_ends or tuple(end.table for end in profile.table.ends)
@@ -238,7 +240,7 @@ class _Proposer:
         if draft.kind == NODES and draft.named.names:
             (draft.subject,) = names.subjects(draft.named.names[:1])
 
-    def _adopt_own_types(self, draft: Draft) -> None:
+    def _adopt_own_types(self, draft: MappingDraft) -> None:
         """Give columns the types that they have in the graph, under the table's label or type."""
         if self._types is None:
             return
@@ -253,7 +255,7 @@ class _Proposer:
             stored = profile.columns[name].name
             profile.adopt_type(name, self._types.type_of(owner, stored, of_nodes=of_nodes))
 
-    def _adopt_referred_types(self, draft: Draft) -> None:
+    def _adopt_referred_types(self, draft: MappingDraft) -> None:
         """Give the columns of references the types that they have on the nodes referred to."""
         if self._types is None or draft.profile.table.is_declared:
             return
@@ -267,14 +269,14 @@ class _Proposer:
                 if not self._types.type_of(own, profile.columns[name].name, of_nodes=True):
                     profile.adopt_type(name, self._types.type_of(one.label, key, of_nodes=True))
 
-    def _stands_for_label(self, draft: Draft) -> bool:
+    def _stands_for_label(self, draft: MappingDraft) -> bool:
         """Whether a refresh has a table whose rows the graph has as nodes, and in no other way."""
         if not self._refreshes or self._types is None:
             return False
         kind = names.type_of_table(draft.profile.table.name, draft.subject)
         return draft.labels[0] in self._types.labels and kind not in self._types.relationship_types
 
-    def _constrained_key(self, draft: Draft) -> tuple[str, ...]:
+    def _constrained_key(self, draft: MappingDraft) -> tuple[str, ...]:
         """For a refresh, the columns that have a uniqueness constraint on the table's label."""
         if not self._refreshes or self._types is None:
             return ()
@@ -299,7 +301,7 @@ class _Proposer:
         referred_to = [(draft.natural_key(others),)] if others else []
         return next((key for key in (*ids, *referred_to, *keys) if key in keys), ())
 
-    def _ask_about_columns(self, draft: Draft) -> None:
+    def _ask_about_columns(self, draft: MappingDraft) -> None:
         profile, table = draft.profile, draft.profile.table.name
         for name, reason in profile.unstorable.items():
             leave = {"leave it out": [("column", f"{table}.{name}=:IGNORE")]}
@@ -310,7 +312,7 @@ class _Proposer:
             choices["it is text"] = [("column", f"{table}.{name}={name}:string")]
             self._ask(draft, f"what does {guessed.example} in the column {name!r} mean?", choices)
 
-    def _set_key(self, draft: Draft) -> None:
+    def _set_key(self, draft: MappingDraft) -> None:
         profile, table = draft.profile, draft.profile.table
         draft.key = profile.with_role("ID")
         if draft.key:
@@ -342,7 +344,7 @@ class _Proposer:
             }
             self._ask(draft, f"{clear[0]!r} repeats or is missing. Is it the key?", choices)
 
-    def _numbered_within(self, draft: Draft, name: str) -> bool:
+    def _numbered_within(self, draft: MappingDraft, name: str) -> bool:
         """Whether a column only numbers the rows that belong together, as the lines of an order."""
         share = draft.profile.distinct_share
         others = [one for one in draft.id_columns if one != name and names.is_id_like(one)]
@@ -359,7 +361,7 @@ class _Proposer:
                 for draft in flagged:
                     draft.space = ""
 
-    def _complete_key(self, draft: Draft) -> None:
+    def _complete_key(self, draft: MappingDraft) -> None:
         """Choose a key for a table without an id: a referenced column, or a combination."""
         profile, label = draft.profile, "".join(draft.labels[:1])
         used = [r for d in self._drafts for r in (*d.ends, *d.references.values())]
@@ -408,7 +410,7 @@ class _Proposer:
         of_graph = self._graph.targets(self._options.id)
         return self._table_targets + [target for target in of_graph if target.label not in labels]
 
-    def _evidence(self, draft: Draft, column: str) -> Evidence:
+    def _evidence(self, draft: MappingDraft, column: str) -> Evidence:
         return Evidence(draft.profile, column, draft.subject, self._graph)
 
     def _named_target(self, column: str, text: str) -> Reference:
@@ -427,7 +429,7 @@ class _Proposer:
         create = self._options.create_nodes or not has_nodes
         return Reference((column,), label, (key or _IMPLIED_KEY,), create=create)
 
-    def _find_references(self, draft: Draft) -> None:
+    def _find_references(self, draft: MappingDraft) -> None:
         table = draft.profile.table
         flagged = self._flagged(draft, self._options.reference)
         for column, text in flagged.items():
@@ -495,13 +497,13 @@ class _Proposer:
             place = columns[0 if all(map(draft.profile.is_filled, columns)) else -1]
             draft.references[place] = Reference(columns, owner.labels[0], stored, type=kind)
 
-    def _has_id_of(self, draft: Draft, target: Target) -> bool:
+    def _has_id_of(self, draft: MappingDraft, target: Target) -> bool:
         ids = (name for name in draft.id_columns if names.is_id_like(name))
         return any(names.likeness(name, target.subject) == 3 for name in ids) and any(
             one.label == target.label for one in draft.references.values()
         )
 
-    def _declared_references(self, draft: Draft, flagged: dict[str, str]) -> set[str]:
+    def _declared_references(self, draft: MappingDraft, flagged: dict[str, str]) -> set[str]:
         """Turn a database's declared foreign keys into references, and return their columns."""
         table = draft.profile.table
         for foreign in table.foreign_keys or ():
@@ -535,7 +537,7 @@ class _Proposer:
         return None
 
     def _ask_for_target(
-        self, draft: Draft, column: str, candidates: Sequence[Target], flag: str
+        self, draft: MappingDraft, column: str, candidates: Sequence[Target], flag: str
     ) -> None:
         draft.is_open = True
         name = f"{draft.profile.table.name}.{column}"
@@ -551,7 +553,7 @@ class _Proposer:
 
     # ----------------------------------------------------------------- relationships
 
-    def _find_edge_list(self, draft: Draft) -> None:
+    def _find_edge_list(self, draft: MappingDraft) -> None:
         pair = names.edge_columns(draft.id_columns)
         if pair is None or draft.profile.table.foreign_keys:
             return
@@ -564,7 +566,7 @@ class _Proposer:
             draft.is_open = True
             self._ask(draft, "what are its rows?", _kinds(draft.profile.table, pair))
 
-    def _set_ends(self, draft: Draft) -> None:
+    def _set_ends(self, draft: MappingDraft) -> None:
         profile, options = draft.profile, self._options
         declared = profile.table.ends
         pair: Sequence[str] = [end.columns[0] for end in declared]
@@ -604,7 +606,7 @@ class _Proposer:
                 if name.lower() in ("type", "relation") and kinds and profile.is_filled(name):
                     draft.type_column = name
 
-    def _declared_end(self, draft: Draft, end: ForeignKey) -> Reference:
+    def _declared_end(self, draft: MappingDraft, end: ForeignKey) -> Reference:
         for other in self._drafts:
             there = other.profile.table
             if there.origin == end.table and other.key == there.primary_key:
@@ -618,7 +620,7 @@ class _Proposer:
             f"without --id, or leave it out: --kind {table.name}=skip"
         )
 
-    def _type_as_ids(self, draft: Draft, end: Reference) -> None:
+    def _type_as_ids(self, draft: MappingDraft, end: Reference) -> None:
         """Under ``--id-type``, read an end as integers if the ids of its space are: 007 is 7."""
         columns = draft.profile.columns
         owners = [d for d in self._drafts if d.kind == NODES and d.space == end.space]
@@ -635,7 +637,7 @@ class _Proposer:
             found.setdefault(draft.space, set()).add((*draft.labels[:1], *key))
         return found
 
-    def _end(self, draft: Draft, columns: tuple[str, ...], flag: str) -> Reference | None:
+    def _end(self, draft: MappingDraft, columns: tuple[str, ...], flag: str) -> Reference | None:
         """The reference to one end of a table's relationships; ``None`` if the
         user must be asked.
         """
@@ -672,7 +674,7 @@ class _Proposer:
             return shared
         return Reference(columns, space or _IMPLIED_LABEL, (_IMPLIED_KEY,), create=True)
 
-    def _settle_kind(self, draft: Draft) -> None:
+    def _settle_kind(self, draft: MappingDraft) -> None:
         """Decide whether an undescribed table holds nodes, or relationships between two tables."""
         profile, references = draft.profile, list(draft.references.values())
         label = draft.labels[0]
@@ -697,7 +699,7 @@ class _Proposer:
         elif not (draft.key or draft.key_is_given or is_referred_to or references):
             self._ask_for_kind(draft)
 
-    def _ask_for_kind(self, draft: Draft) -> None:
+    def _ask_for_kind(self, draft: MappingDraft) -> None:
         """Ask the user whether an unconnected table is an edge list or holds nodes."""
         profile, table = draft.profile, draft.profile.table
         ends: Sequence[str] = ()

@@ -9,18 +9,18 @@ from typing import Final
 
 import numpy as np
 
-from rayft.actors.tools.transfer.cluster import Database
-from rayft.actors.tools.transfer.entity_batches import Identity, Keys
+from rayft.actors.tools.transfer.cluster import ImportTarget
+from rayft.actors.tools.transfer.entity_batches import Keys, NodeIdentity
 from rayft.actors.tools.transfer.existing import Existing
 from rayft.actors.tools.transfer.id_table import NOWHERE
 from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.model import Reference
-from rayft.actors.tools.transfer.mapping.profiles import Profile
+from rayft.actors.tools.transfer.mapping.profiles import TableProfile
 from rayft.actors.tools.transfer.table_import import unique_keys
 from rayft.actors.tools.transfer.unfinished import first_imported_id
 from rayft.graph.cypher.syntax.literals import quoted_name
 
-__all__ = ["Evidence", "GraphKeys", "Target", "Verdict", "judge_end", "judge_foreign_key"]
+__all__ = ["Evidence", "GraphKeys", "Target", "TargetVerdict", "judge_end", "judge_foreign_key"]
 
 LABELS_MAX: Final = 200  # the most labels of the graph that are searched for keys
 _GENERIC: Final = frozenset({(), ("name",), ("title",), ("type",), ("email",), ("date",)})
@@ -36,7 +36,7 @@ class Target:
     label: str
     property: str
     subject: names.Words
-    columns: tuple[tuple[Profile, str], ...] = ()  # where tables have the values
+    columns: tuple[tuple[TableProfile, str], ...] = ()  # where tables have the values
     space: str | None = None
     is_key: bool = True  # otherwise, it is only unique
     is_row_number: bool = False  # only the ends of an edge list can mean these
@@ -57,7 +57,7 @@ class Target:
 class GraphKeys:
     """Finds the key properties of the graph's nodes, querying the database only on demand."""
 
-    def __init__(self, database: Database | None) -> None:
+    def __init__(self, database: ImportTarget | None) -> None:
         self._database = database
 
     @cached_property
@@ -97,12 +97,12 @@ class GraphKeys:
         """The fraction of some ids for which the graph has nodes of the target."""
         if self._database is None or not texts or target.label not in self.properties:
             return 0.0
-        keys = Keys("", texts, Identity(target.label, (target.property,), ("string",)))
+        keys = Keys("", texts, NodeIdentity(target.label, (target.property,), ("string",)))
         return float(np.mean(Existing(self._database).nodes_with(keys) != NOWHERE))
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class TargetVerdict:
     """The target that a column refers to, or the candidates if that is undecided."""
 
     target: Target | None = None
@@ -112,7 +112,7 @@ class Verdict:
 class Evidence:
     """The evidence from a column's name and values that it refers to a target."""
 
-    def __init__(self, profile: Profile, column: str, subject: names.Words, graph: GraphKeys):
+    def __init__(self, profile: TableProfile, column: str, subject: names.Words, graph: GraphKeys):
         self.profile = profile
         self.column = column
         self.name = profile.columns[column].name or column
@@ -176,7 +176,7 @@ class Evidence:
         return bool(samples) and not any(text.lstrip("-").isdigit() for text in samples)
 
 
-def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
+def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
     """Decide whether a column is a foreign key, and to which of ``targets`` it refers."""
     name, column = evidence.name, (evidence.profile, evidence.column)
     targets = [t for t in targets if column not in t.columns and not t.is_row_number]
@@ -185,7 +185,7 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
     targets = [t for t in targets if evidence.echo(t) < (1 if upward or role else 0.5)]
     has_ids = names.is_id_like(name) or names.is_pointer(name)
     if not len(evidence.values) or (names.is_amount(name) and not evidence.is_distinctive):
-        return Verdict()
+        return TargetVerdict()
     for level in (3, 2, 1):
         named = [target for target in targets if evidence.naming(target) == level]
         if level == 1 and not has_ids:
@@ -195,16 +195,16 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
             named = [target for target in named if not evidence.is_own(target)]
         fitting = _best([t for t in named if evidence.share(t) >= 0.5], evidence)
         if len(fitting) == 1 and (has_ids or not evidence.is_scale(fitting[0])):
-            return Verdict(fitting[0])
+            return TargetVerdict(fitting[0])
         keys = [t for t in named if t.is_key and not evidence.is_own(t)]
         if fitting or (keys and has_ids and level == 3):
             if len(keys) == 1 and not all(profile.is_whole for profile, _ in keys[0].columns):
-                return Verdict(keys[0])
-            return Verdict(candidates=tuple(fitting or keys))
+                return TargetVerdict(keys[0])
+            return TargetVerdict(candidates=tuple(fitting or keys))
     return _judge_by_values(evidence, targets)
 
 
-def _judge_by_values(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
+def _judge_by_values(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
     """Decide by its values alone what a column refers to, since its name matches no table."""
     name = evidence.name
     upward, pointer = names.points_upward(name, evidence.subject), names.is_pointer(name)
@@ -216,20 +216,20 @@ def _judge_by_values(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
     own = [target for target in keys if evidence.is_own(target) and evidence.share(target) >= 0.5]
     people = [target for target in fitting if names.fills_role(name, target.subject)]
     if upward and own:
-        return Verdict(own[0])
+        return TargetVerdict(own[0])
     if role and len(people) == 1:
-        return Verdict(people[0])
+        return TargetVerdict(people[0])
     if len(fitting) == 1 and evidence.is_distinctive:
-        return Verdict(fitting[0])
-    return Verdict(candidates=tuple(fitting))
+        return TargetVerdict(fitting[0])
+    return TargetVerdict(candidates=tuple(fitting))
 
 
-def judge_end(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
+def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
     """Decide which nodes a column refers to that is known to be a relationship's end."""
     keys = [target for target in targets if target.is_key]
     named = [target for target in keys if evidence.naming(target) >= 2]
     if len(named) == 1 and (evidence.share(named[0]) > 0 or not len(evidence.values)):
-        return Verdict(named[0])
+        return TargetVerdict(named[0])
     fitting = _best([target for target in keys if evidence.share(target) > 0], evidence)
     fitting = fitting or _best([t for t in targets if evidence.share(t) >= 0.5], evidence)
     is_role = names.is_role(evidence.name)
@@ -237,8 +237,8 @@ def judge_end(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
     people = [t for t in fitting if is_role and names.fills_role(evidence.name, t.subject)]
     for some in (fitting, people, imported):
         if len(some) == 1:
-            return Verdict(some[0])
-    return Verdict(candidates=tuple(fitting or named))
+            return TargetVerdict(some[0])
+    return TargetVerdict(candidates=tuple(fitting or named))
 
 
 def _best(targets: Sequence[Target], evidence: Evidence) -> list[Target]:

@@ -15,14 +15,14 @@ from typing import Final
 
 import numpy as np
 
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entities import Skipped
 from rayft.actors.tools.transfer.entity_batches import (
     KEY_SEPARATOR,
     Batch,
-    Identity,
     Keys,
     Matching,
+    NodeIdentity,
     id_text,
 )
 from rayft.actors.tools.transfer.existing import SEVERAL, Existing
@@ -30,7 +30,7 @@ from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.tools.transfer.importer import distinct_nodes, not_found, with_ends
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.refresh.constraint_check import check_constraints
-from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Rows
+from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, RefreshRows
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import Matcher
 from rayft.actors.tools.transfer.refresh.stored import check_readable, joined_ids, read_pages
@@ -38,13 +38,13 @@ from rayft.actors.tools.transfer.table_import import sources_of
 from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Comparison"]
+__all__ = ["TableComparison"]
 
 _ATTACHED: Final = "UNWIND $ids AS i MATCH (n)-[r]-() WHERE id(n) = i RETURN collect(id(r))"
 _NODES_A_QUERY: Final = 5_000
 
 
-class Comparison:
+class TableComparison:
     """One comparison of tables with the graph.
 
     With ``skips_missing``, a relationship that lacks a node is no bad row. With ``keeps_nodes``, a
@@ -53,7 +53,7 @@ class Comparison:
 
     def __init__(
         self,
-        database: Database,
+        database: ImportTarget,
         tables: Sequence[MappedTable],
         progress: Callable[[int], None],
         *,
@@ -70,7 +70,7 @@ class Comparison:
         self._difference = Difference(
             self._nodes.changes, self._relationships.changes, keeps_nodes=keeps_nodes
         )
-        self._new_keys: dict[Identity, tuple[dict[str, int], IntArray]] = {}
+        self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
 
     def run(self, *, tracks_ids: bool) -> Difference:
         """Read the tables once. ``Importer.run`` describes ``tracks_ids``."""
@@ -194,7 +194,7 @@ class Comparison:
                 differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))
             if len(ids := nodes[differs]):
                 cells, marks = {name: values.take(differs)}, {name: differs[differs]}
-                self._difference.foreign_keys.append(Rows((), ids, (), cells, marks))
+                self._difference.foreign_keys.append(RefreshRows((), ids, (), cells, marks))
                 self._count_changed(ids)
 
     def _count_changed(self, ids: IntArray) -> None:
@@ -224,7 +224,7 @@ class Comparison:
             ids = np.where(new == NOWHERE, ids, np.where(ids == NOWHERE, new, SEVERAL))
         return ids
 
-    def _keys_to_write(self, identity: Identity) -> tuple[dict[str, int], IntArray]:
+    def _keys_to_write(self, identity: NodeIdentity) -> tuple[dict[str, int], IntArray]:
         """The added and changed nodes by their key, and the nodes whose stored key is void."""
         written: dict[str, int] = {}
         outdated = [self._difference.deleted(of_nodes=True)]

@@ -11,11 +11,11 @@ from typing import Any
 
 import numpy as np
 
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.constraints import Constraint, checkable_constraints, unique_key
 from rayft.actors.tools.transfer.mapping.model import TableMapping
-from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Rows
-from rayft.actors.tools.transfer.refresh.stored import Stored, joined_ids, read_pages
+from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, RefreshRows
+from rayft.actors.tools.transfer.refresh.stored import StoredEntities, joined_ids, read_pages
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
 
@@ -23,7 +23,7 @@ __all__ = ["check_constraints"]
 
 
 def check_constraints(
-    database: Database, difference: Difference, mappings: Sequence[TableMapping]
+    database: ImportTarget, difference: Difference, mappings: Sequence[TableMapping]
 ) -> None:
     """Fill in the ``violations`` and the handovers of a difference."""
     for constraint in checkable_constraints(database):
@@ -47,7 +47,7 @@ def _is_only_key(
     return is_matched and created_by <= {key} and not is_changed
 
 
-def _changed(rows: Rows, properties: Sequence[str]) -> np.ndarray:
+def _changed(rows: RefreshRows, properties: Sequence[str]) -> np.ndarray:
     """Which rows overwrite one of the properties."""
     masks = [rows.differs[name] for name in properties if name in rows.differs]
     return np.asarray(np.any([np.zeros(len(rows.ids), np.bool_), *masks], axis=0))
@@ -56,7 +56,9 @@ def _changed(rows: Rows, properties: Sequence[str]) -> np.ndarray:
 class _ConstraintCheck:
     """The check of one constraint."""
 
-    def __init__(self, database: Database, difference: Difference, constraint: Constraint) -> None:
+    def __init__(
+        self, database: ImportTarget, difference: Difference, constraint: Constraint
+    ) -> None:
         self._database = database
         self._difference = difference
         self._constraint = constraint
@@ -103,7 +105,9 @@ class _ConstraintCheck:
         constraint = self._constraint
         ids = joined_ids([rows.ids[_changed(rows, constraint.properties)] for rows in self._groups])
         if len(ids):  # a node may have labels that the input does not name
-            members = Stored(self._database, constraint.owner, of_nodes=constraint.of_nodes).ids
+            members = StoredEntities(
+                self._database, constraint.owner, of_nodes=constraint.of_nodes
+            ).ids
             ids = ids[np.isin(ids, members)]
         gained = self._difference.gained_labels if constraint.of_nodes else {}
         return distinct(np.concatenate((ids, gained.get(constraint.owner, ids))))

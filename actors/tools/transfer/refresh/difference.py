@@ -9,20 +9,20 @@ from typing import Final
 
 import numpy as np
 
-from rayft.actors.tools.transfer.importer import Report
+from rayft.actors.tools.transfer.importer import ImportReport
 from rayft.actors.tools.transfer.refresh.stored import joined_ids
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["NEW", "Changes", "Difference", "Handovers", "Rows"]
+__all__ = ["NEW", "Difference", "Handovers", "RefreshChanges", "RefreshRows"]
 
 # A new entity's provisional id is this value plus its row number. No graph has such ids.
 NEW: Final = 2**62
 
 
 @dataclass(slots=True)
-class Rows:
+class RefreshRows:
     """Rows with the same labels or type and the same columns, for which the graph has no equal."""
 
     names: tuple[str, ...]
@@ -41,12 +41,12 @@ class Rows:
 
 
 @dataclass(slots=True)
-class Changes:
+class RefreshChanges:
     """The changes that a refresh makes to one label or type."""
 
     row_count: int = 0  # in the input
     stored_count: int = 0  # in the graph, of those that the input stands for
-    rows: list[Rows] = field(default_factory=list)
+    rows: list[RefreshRows] = field(default_factory=list)
     removed: IntArray = field(default_factory=lambda: np.arange(0))
     # Nodes that get other labels, or another value of a foreign key.
     also_changed: IntArray = field(default_factory=lambda: np.arange(0))
@@ -72,16 +72,16 @@ class Handovers:
 class Difference:
     """All that a refresh has to write, and the rows that it cannot use."""
 
-    labels: dict[str, Changes] = field(default_factory=dict)  # by the rows' first label
-    types: dict[str, Changes] = field(default_factory=dict)
+    labels: dict[str, RefreshChanges] = field(default_factory=dict)  # by the rows' first label
+    types: dict[str, RefreshChanges] = field(default_factory=dict)
     gained_labels: dict[str, IntArray] = field(default_factory=dict)  # with the nodes that stay
     lost_labels: dict[str, IntArray] = field(default_factory=dict)
-    foreign_keys: list[Rows] = field(default_factory=list)  # that nodes keep as properties
+    foreign_keys: list[RefreshRows] = field(default_factory=list)  # that nodes keep as properties
     keeps_nodes: bool = False  # whether a node without a row only loses its label
     # Relationships that the input does not stand for, and that are deleted with their nodes.
     detached: IntArray = field(default_factory=lambda: np.arange(0))
     skipped: int = 0
-    bad_rows: Report = field(default_factory=Report)
+    bad_rows: ImportReport = field(default_factory=ImportReport)
     lacks_nodes: bool = False  # whether some of the bad rows refer to a node that is missing
     violations: list[str] = field(default_factory=list)  # of constraints
     node_handovers: Handovers = field(default_factory=Handovers)
@@ -90,7 +90,7 @@ class Difference:
     def handovers(self, *, of_nodes: bool) -> Handovers:
         return self.node_handovers if of_nodes else self.relationship_handovers
 
-    def rows(self, *, of_nodes: bool) -> list[Rows]:
+    def rows(self, *, of_nodes: bool) -> list[RefreshRows]:
         """All rows that add or change nodes, or relationships."""
         named = self.labels if of_nodes else self.types
         return [rows for changes in named.values() for rows in changes.rows]

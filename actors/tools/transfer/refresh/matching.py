@@ -12,14 +12,14 @@ from typing import NamedTuple
 
 import numpy as np
 
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import Batch
-from rayft.actors.tools.transfer.refresh.difference import NEW, Changes, Rows
+from rayft.actors.tools.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.pairing import identities, paired
 from rayft.actors.tools.transfer.refresh.stored import (
-    Stored,
+    StoredEntities,
     check_readable,
     joined_ids,
     read_pages,
@@ -32,7 +32,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 __all__ = ["Matcher"]
 
 
-class _Shape(NamedTuple):
+class _MatchShape(NamedTuple):
     names: tuple[str, ...]
     columns: tuple[str, ...]
     key: tuple[str, ...]
@@ -44,19 +44,21 @@ class Matcher:
     With ``adopts_nodes``, a new row takes the node that has its key and one of its further labels.
     """
 
-    def __init__(self, database: Database, *, of_nodes: bool, adopts_nodes: bool = False) -> None:
+    def __init__(
+        self, database: ImportTarget, *, of_nodes: bool, adopts_nodes: bool = False
+    ) -> None:
         self._adopts_nodes = adopts_nodes
         self._database = database
         self._of_nodes = of_nodes
-        self._stored: dict[str, Stored] = {}
-        self._unequal: dict[_Shape, list[Rows]] = defaultdict(list)
+        self._stored: dict[str, StoredEntities] = {}
+        self._unequal: dict[_MatchShape, list[RefreshRows]] = defaultdict(list)
         self._ids: list[IntArray] = []
         self.row_count = 0
-        self.changes: dict[str, Changes] = defaultdict(Changes)
+        self.changes: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
 
-    def stored(self, name: str) -> Stored:
+    def stored(self, name: str) -> StoredEntities:
         if name not in self._stored:
-            self._stored[name] = Stored(self._database, name, of_nodes=self._of_nodes)
+            self._stored[name] = StoredEntities(self._database, name, of_nodes=self._of_nodes)
         return self._stored[name]
 
     def add(self, batch: Batch) -> None:
@@ -67,12 +69,12 @@ class Matcher:
                 continue
             if not names:
                 raise FileProblem(f"{batch.origin(numbers[0])}: the node has no label")
-            rows = _taken(Rows(tuple(names), ids.copy(), batch.ends, properties), numbers)
+            rows = _taken(RefreshRows(tuple(names), ids.copy(), batch.ends, properties), numbers)
             equal = self.stored(names[0]).claim_equal(rows.ends, rows.properties, len(numbers))
             ids[numbers] = np.where(equal < 0, rows.ids, equal)
             self.changes[names[0]].row_count += len(numbers)
             if len(others := np.flatnonzero(equal < 0)):
-                shape = _Shape(rows.names, tuple(properties), batch.match_by or ())
+                shape = _MatchShape(rows.names, tuple(properties), batch.match_by or ())
                 self._unequal[shape].append(_taken(rows, others))
         self._ids.append(ids)
         self.row_count += len(batch)
@@ -80,7 +82,7 @@ class Matcher:
     def add_found(self, batch: Batch, found: IntArray) -> None:
         """Take a batch of one label whose nodes were looked up; ``found`` is -1 for new ones."""
         ids = np.where(found < 0, NEW + self.row_count + np.arange(len(batch)), found)
-        rows = Rows(tuple(batch.names[0]), ids, (), _as_stored(batch))
+        rows = RefreshRows(tuple(batch.names[0]), ids, (), _as_stored(batch))
         columns = [name for name in rows.properties if name not in (batch.match_by or ())]
         old = np.flatnonzero((found >= 0) & (found < NEW))
         cells, _ = self._read(ids[old], (), columns, ())
@@ -118,7 +120,9 @@ class Matcher:
         self._ids = [ids]
         return ids
 
-    def _pair(self, rows: Rows, shape: _Shape, stored: Stored, is_taken: BoolArray) -> IntArray:
+    def _pair(
+        self, rows: RefreshRows, shape: _MatchShape, stored: StoredEntities, is_taken: BoolArray
+    ) -> IntArray:
         """Give new rows the members of ``stored`` that they change, and return their places."""
         free = np.flatnonzero(~is_taken)
         for theirs, ours in zip(stored.ends, rows.ends, strict=True):
@@ -164,29 +168,29 @@ def _as_stored(batch: Batch) -> dict[str, Vector]:
     return batch.properties | stored
 
 
-def _cells(rows: Rows, columns: Sequence[str]) -> IntArray:
+def _cells(rows: RefreshRows, columns: Sequence[str]) -> IntArray:
     hashes = [cell_hashes(rows.properties[name]) for name in columns]
     return np.array(hashes, np.int64).reshape(len(columns), len(rows.ids)).T
 
 
-def _mark(rows: Rows, numbers: IntArray, columns: Sequence[str], differs: BoolArray) -> None:
+def _mark(rows: RefreshRows, numbers: IntArray, columns: Sequence[str], differs: BoolArray) -> None:
     for name, column in zip(columns, differs.T, strict=True):
         rows.differs.setdefault(name, np.zeros(len(rows.ids), np.bool_))[numbers] = column
 
 
-def _taken(rows: Rows, numbers: IntArray) -> Rows:
+def _taken(rows: RefreshRows, numbers: IntArray) -> RefreshRows:
     if len(numbers) == len(rows.ids):
         return rows
     properties = {name: vector.take(numbers) for name, vector in rows.properties.items()}
     differs = {name: mask[numbers] for name, mask in rows.differs.items()}
     ends = [ids[numbers] for ids in rows.ends]
-    return Rows(rows.names, rows.ids[numbers], ends, properties, differs)
+    return RefreshRows(rows.names, rows.ids[numbers], ends, properties, differs)
 
 
-def _joined(parts: Sequence[Rows]) -> Rows:
+def _joined(parts: Sequence[RefreshRows]) -> RefreshRows:
     first = parts[0]
     ends = [joined_ids(ids) for ids in zip(*(part.ends for part in parts), strict=True)]
     properties = {
         n: Vector.concat([part.properties[n] for part in parts]) for n in first.properties
     }
-    return Rows(first.names, joined_ids([part.ids for part in parts]), ends, properties)
+    return RefreshRows(first.names, joined_ids([part.ids for part in parts]), ends, properties)

@@ -12,13 +12,13 @@ from typing import Final
 
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped, ScriptDatabase
+from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.importer import OF_ROWS, SHOWN_MAX
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import Reference
-from rayft.actors.tools.transfer.plan import Plan, goes_on
-from rayft.actors.tools.transfer.refresh.comparison import Comparison
+from rayft.actors.tools.transfer.plan import ImportPlan, goes_on
+from rayft.actors.tools.transfer.refresh.comparison import TableComparison
 from rayft.actors.tools.transfer.refresh.difference import Difference
 from rayft.actors.tools.transfer.refresh.stored import check_readable
 from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
@@ -51,7 +51,10 @@ class RefreshOptions:
 
 
 def refresh_plan(
-    database: ScriptDatabase, plan: Plan, options: RefreshOptions, progress: Callable[[int], None]
+    database: ScriptDatabase,
+    plan: ImportPlan,
+    options: RefreshOptions,
+    progress: Callable[[int], None],
 ) -> RefreshSummary:
     """Refresh from the files of a plan, as ``refresh_tables`` does."""
     if plan.files.scripts or plan.files.graphs or any(table.is_export for table in plan.tables):
@@ -70,7 +73,7 @@ def refresh_plan(
 
 
 def refresh_tables(
-    database: Database,
+    database: ImportTarget,
     tables: Sequence[MappedTable],
     options: RefreshOptions,
     progress: Callable[[int], None],
@@ -87,7 +90,7 @@ def refresh_tables(
 
     def compare() -> Difference:
         skips = options.skip_missing_nodes
-        comparison = Comparison(
+        comparison = TableComparison(
             database, tables, progress, skips_missing=skips, keeps_nodes=options.keep_nodes
         )
         return comparison.run(tracks_ids=tracks_ids)
@@ -118,7 +121,7 @@ def refresh_tables(
     return summary
 
 
-def check_ends(database: Database, ends: Sequence[Reference]) -> None:
+def check_ends(database: ImportTarget, ends: Sequence[Reference]) -> None:
     """Raise ``FileProblem`` for a hidden key, before a caller looks the ends of rows up itself."""
     with _before_writing():
         for end in ends:

@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.refresh.hashes import RowIndex, cell_hashes, row_hashes
 from rayft.graph.library.procedures.bulk_procedures import encode_column
@@ -20,7 +20,7 @@ from rayft.graph.library.procedures.bulk_reads import (
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Stored", "check_readable", "joined_ids", "read_pages"]
+__all__ = ["StoredEntities", "check_readable", "joined_ids", "read_pages"]
 
 _SCAN: Final = f"CALL {SCAN}($nodes, $name, $start) YIELD page, following RETURN page, following"
 _READ: Final = f"CALL {READ}($nodes, $ids, $keys) YIELD page RETURN page"
@@ -29,10 +29,10 @@ _FIRST_PAGE_ROWS: Final = 1_000
 _PAGE_BYTES: Final = 2 * 2**20
 
 
-class Stored:
+class StoredEntities:
     """The members of one label or type in the graph, and which of them rows have claimed."""
 
-    def __init__(self, database: Database, name: str, *, of_nodes: bool) -> None:
+    def __init__(self, database: ImportTarget, name: str, *, of_nodes: bool) -> None:
         self._database = database
         self._name = name
         self._of_nodes = of_nodes
@@ -65,7 +65,9 @@ class Stored:
         return np.where(places < 0, -1, self.ids[places])
 
 
-def check_readable(database: Database, name: str, keys: Sequence[str], *, of_nodes: bool) -> None:
+def check_readable(
+    database: ImportTarget, name: str, keys: Sequence[str], *, of_nodes: bool
+) -> None:
     """Raise ``FileProblem`` if a member hides one of the keys: no row would find that member."""
     if rows := database.run(_UNREADABLE, {"nodes": of_nodes, "name": name, "keys": list(keys)}):
         hidden = ", ".join(repr(key) for (key,) in rows)
@@ -77,7 +79,7 @@ def check_readable(database: Database, name: str, keys: Sequence[str], *, of_nod
 
 
 def read_pages(
-    database: Database, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
+    database: ImportTarget, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
 ) -> Iterator[tuple[slice, list[Vector]]]:
     """Yield consecutive ranges of ``ids``, each with a column of values for every key."""
     if not keys:

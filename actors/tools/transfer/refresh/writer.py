@@ -16,10 +16,10 @@ from uuid import uuid4
 
 import numpy as np
 
-from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import Batch
 from rayft.actors.tools.transfer.importer import BATCH_BYTES
-from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Handovers, Rows
+from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Handovers, RefreshRows
 from rayft.actors.tools.transfer.tables.table import BLOCK_ROWS
 from rayft.actors.tools.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 from rayft.graph.cypher.syntax.literals import quoted_name
@@ -39,7 +39,7 @@ _EACH_NODE: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i"
 class DifferenceWriter:
     """Writes one difference: first ``write_nodes``, then ``write_relationships`` and ``remove``."""
 
-    def __init__(self, database: Database, difference: Difference) -> None:
+    def __init__(self, database: ImportTarget, difference: Difference) -> None:
         self._database = database
         self._difference = difference
         row_count = sum(changes.row_count for changes in difference.labels.values())
@@ -78,7 +78,7 @@ class DifferenceWriter:
     def _remove_label(self, label: str, ids: IntArray) -> None:
         self._for_each(f"{_EACH_NODE} REMOVE n:{quoted_name(label)}", ids)
 
-    def _update_all(self, groups: list[Rows], handovers: Handovers, delete: str) -> None:
+    def _update_all(self, groups: list[RefreshRows], handovers: Handovers, delete: str) -> None:
         """Update stored entities, and so free all unique values that new ones take over."""
         self._for_each(delete, np.array(sorted(handovers.deleted), np.int64))
         for label, nodes in handovers.unlabelled.items():
@@ -97,11 +97,11 @@ class DifferenceWriter:
             changed = rows.changed
             self._update(rows, changed[~np.isin(rows.ids[changed], ids)])
 
-    def _update(self, rows: Rows, changed: IntArray) -> None:
+    def _update(self, rows: RefreshRows, changed: IntArray) -> None:
         for _, data in _batches(changed, partial(_updates, rows)):
             self._write(_MERGE, rows=data)
 
-    def _creations(self, rows: Rows, some: IntArray) -> WriteSet:
+    def _creations(self, rows: RefreshRows, some: IntArray) -> WriteSet:
         ends = [self._in_graph(ids[some]) for ids in rows.ends]
         properties = {name: vector.take(some) for name, vector in rows.properties.items()}
         return Batch("", some, [rows.names], np.zeros_like(some), properties, ends=ends).write_set()
@@ -132,7 +132,7 @@ def _components(pairs: list[tuple[int, int]]) -> tuple[IntArray, IntArray]:
     return ids, csgraph.connected_components(links, directed=False)[1]
 
 
-def _updates(rows: Rows, some: IntArray) -> WriteSet:
+def _updates(rows: RefreshRows, some: IntArray) -> WriteSet:
     changes = WriteSet(allows_nested=True)  # the server checks nested values
     update = changes.set_relationship_property if rows.ends else changes.set_node_property
     for name, differs in rows.differs.items():

@@ -18,7 +18,7 @@ import numpy as np
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.sources.cells import DECIMAL, FLAG, CellReader, SourceType
-from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE
 from rayft.actors.tools.transfer.tables.table import Table, block_rows
 from rayft.actors.tools.transfer.typed_text import JSON
@@ -122,7 +122,7 @@ class SpooledTable(Table):
         pairs = zip(self._readers, self._packed(piece.slice(0, 1)).columns, strict=True)
         return [reader.cells(column, keeps_text=True) for reader, column in pairs]
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         done = 0
         for place in self._places:
             table, columns = self._spool.read(place), []
@@ -131,7 +131,7 @@ class SpooledTable(Table):
                     columns.append(reader.cells(table[name], keeps_text=name in self.text_columns))
                 except (GraphError, ValueError, OverflowError) as error:
                     raise FileProblem(f"{self.origin}: column {name!r}: {error}") from None
-            yield Block(np.arange(done + 1, done + len(table) + 1), columns)
+            yield TableBlock(np.arange(done + 1, done + len(table) + 1), columns)
             done += len(table)
 
 

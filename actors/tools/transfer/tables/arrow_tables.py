@@ -18,7 +18,7 @@ import numpy as np
 from rayft.actors.tools.data_frames.extras import MissingPackageError, needed
 from rayft.actors.tools.data_frames.typed_cells import TypedCells, arrow_vector
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 from rayft.actors.tools.transfer.tables.parquet_files import import_arrow
 from rayft.actors.tools.transfer.tables.parquet_values import (
     INT96,
@@ -112,7 +112,7 @@ class ParquetTable(Table):
             table = table.flatten()
         return table
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         """Yield all rows in blocks, with their numbers in each file in place of line numbers."""
         for path in self.paths:
             with self._opened(path) as file:
@@ -133,7 +133,7 @@ class ParquetTable(Table):
                         except _UNREADABLE as error:
                             raise FileProblem(f"{path}: column {name!r}: {error}") from None
                     cells = [columns.get(name) or [None] * len(table) for name in self._names]
-                    yield Block(np.arange(done + 1, stop + 1), cells, file=str(path))
+                    yield TableBlock(np.arange(done + 1, stop + 1), cells, file=str(path))
                     done = stop
 
     def _tables(self, path: Path, file: Any) -> Iterator[tuple[Any, Any]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from rayft.actors.tools.transfer.typed_text import MONTH_NAMES, Reading
+from rayft.actors.tools.transfer.typed_text import MONTH_NAMES, TextConventions
 
 __all__ = ["PATTERNS", "TEXT_NAMES", "Form", "types_of_text"]
 
@@ -49,7 +49,7 @@ TEXT_NAMES: Final = {
 }
 
 
-def types_of_text(text: str, reading: Reading) -> list[str]:
+def types_of_text(text: str, reading: TextConventions) -> list[str]:
     """The types whose form a cell has, the narrowest first. ``007`` has none, and stays text."""
     ways = ("", reading.decimal or ".", reading.dates)
     return [kind for (kind, way), form in PATTERNS.items() if way in ways and form.fullmatch(text)]

@@ -17,13 +17,13 @@ from rayft.actors.base.csv_reader import Records, read_records
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.graph.values.vector import BoolArray, IntArray, Kind
 
-__all__ = ["Block", "joined", "read_blocks", "take_records"]
+__all__ = ["TableBlock", "joined", "read_blocks", "take_records"]
 
 BLOCK_CHARS: Final = 1 << 20
 
 
 @dataclass(slots=True)
-class Block:
+class TableBlock:
     """Consecutive records of a table, by columns. An empty cell is ``None``."""
 
     lines: IntArray  # on which each begins
@@ -34,7 +34,7 @@ class Block:
 
 def read_blocks(
     file: IO[str], delimiter: str, width: int, cuts: bool = False, trims: bool = False
-) -> Iterator[Block]:
+) -> Iterator[TableBlock]:
     """Read the non-empty records of a CSV file with ``width`` columns, in blocks.
 
     A record with more cells is broken, unless the reader ``cuts`` them off. ``trims`` drops the
@@ -49,10 +49,10 @@ def read_blocks(
             yield _without_empty(_irregular_block(records, width, cuts))
         else:
             columns = [records.cells[number::width] for number in range(width)]
-            yield _without_empty(Block(records.first_lines, columns))
+            yield _without_empty(TableBlock(records.first_lines, columns))
 
 
-def _irregular_block(records: Records, width: int, cuts: bool) -> Block:
+def _irregular_block(records: Records, width: int, cuts: bool) -> TableBlock:
     """Fill up the records that are too short, and set the broken ones aside."""
     lines: list[int] = []
     cells: list[Any] = []
@@ -69,7 +69,7 @@ def _irregular_block(records: Records, width: int, cuts: bool) -> Block:
             lines.append(line)
             cells += row[:width] + [None] * (width - len(row))
     columns = [cells[number::width] for number in range(width)]
-    return Block(np.array(lines, np.int64), columns, broken)
+    return TableBlock(np.array(lines, np.int64), columns, broken)
 
 
 def joined(cells: Sequence[Any]) -> str | None:
@@ -82,7 +82,7 @@ def joined(cells: Sequence[Any]) -> str | None:
         return None
 
 
-def _without_empty(block: Block) -> Block:
+def _without_empty(block: TableBlock) -> TableBlock:
     """Drop the records of a block in which all cells are empty."""
     if all(block.columns[0]):
         return block
@@ -90,7 +90,7 @@ def _without_empty(block: Block) -> Block:
     return block if all(kept) else take_records(block, kept)
 
 
-def take_records(block: Block, kept: Sequence[bool] | BoolArray) -> Block:
+def take_records(block: TableBlock, kept: Sequence[bool] | BoolArray) -> TableBlock:
     """Return a block with only the records for which ``kept`` is true."""
     mask = np.asarray(kept, np.bool_)
     columns = [
@@ -99,4 +99,4 @@ def take_records(block: Block, kept: Sequence[bool] | BoolArray) -> Block:
         else list(compress(cells, mask.tolist()))
         for cells in block.columns
     ]
-    return Block(block.lines[mask], columns, block.broken, block.file)
+    return TableBlock(block.lines[mask], columns, block.broken, block.file)

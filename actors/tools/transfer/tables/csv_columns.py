@@ -28,7 +28,7 @@ from rayft.actors.tools.transfer.typed_text import (
     DEFAULT_READING,
     JSON,
     TYPES,
-    Reading,
+    TextConventions,
     parse_list,
     parse_scalar,
     split_list,
@@ -40,7 +40,7 @@ from rayft.graph.values.temporal.vector_parse import parsed_cells
 from rayft.graph.values.temporal.wide_dates import WideDate
 from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["ESCAPED", "NATIVE", "Column", "is_type", "parse_header"]
+__all__ = ["ESCAPED", "NATIVE", "ImportColumn", "is_type", "parse_header"]
 
 NATIVE: Final = "native"  # in place of a type: each cell stays what its file says it is
 ROLES: Final = frozenset({"ID", "LABEL", "START_ID", "END_ID", "TYPE", "IGNORE"})
@@ -55,14 +55,14 @@ _HEADER: Final = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Column:
+class ImportColumn:
     """A column of an imported file: its property, its role and its type."""
 
     name: str  # the property's name; empty if the column is not stored
     role: str = ""  # of ROLES; empty: a property
     type: str = "string"
     space: str = ""  # of ids
-    reading: Reading = DEFAULT_READING
+    reading: TextConventions = DEFAULT_READING
     escaped: bool = False
     exact: bool = False  # blanks around names belong to them
     trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
@@ -245,7 +245,7 @@ def _has_wide_year(moment: DateTime | None) -> bool:
 
 
 def _plain_numbers(
-    cells: Sequence[Any], text: str | None, name: str, reading: Reading
+    cells: Sequence[Any], text: str | None, name: str, reading: TextConventions
 ) -> Vector | None:
     """Parse a column of plain numbers at once; ``None`` if each cell needs the full parser.
 
@@ -270,10 +270,10 @@ def _plain_numbers(
 def parse_header(
     cells: Sequence[str | None],
     file: str,
-    reading: Reading,
+    reading: TextConventions,
     *,
     exact: bool = False,
-) -> list[Column]:
+) -> list[ImportColumn]:
     """Parse a header in the style of ``neo4j-admin`` into its columns.
 
     Args:
@@ -297,21 +297,23 @@ def parse_header(
     return columns
 
 
-def _column(text: str, file: str, reading: Reading) -> Column:
+def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
     match = _HEADER.fullmatch(text)
     assert match is not None, "it matches everything"
     name, kind, space, options = match["name"], match["type"], match["space"], match["options"]
     if kind is None:
-        return Column(text, "" if text else "IGNORE", "string", reading=reading)
+        return ImportColumn(text, "" if text else "IGNORE", "string", reading=reading)
     if kind.upper() in ROLES:
         role = kind.upper()
         id_type = _option(options, "id-type").lower()
-        return Column(name, role, id_type or "string", space or "", reading, declared=bool(id_type))
+        return ImportColumn(
+            name, role, id_type or "string", space or "", reading, declared=bool(id_type)
+        )
     base = kind.removesuffix("[]")
     known = "boolean" if base.lower() == "bool" else base.lower()  # Neptune writes Bool
     if known not in TYPES:
         if " " in text or not name:  # "Time: start" is a name
-            return Column(text, "", "string", reading=reading)
+            return ImportColumn(text, "", "string", reading=reading)
         raise FileProblem(
             f"{file}: the type {kind!r} of column {text!r} is unknown; known are "
             f"{', '.join(sorted(TYPES))}, and these with [] for lists"
@@ -321,7 +323,7 @@ def _column(text: str, file: str, reading: Reading) -> Column:
         reading = replace(reading, timezone=zone)
     suffix = kind[len(base) :]
     kind = known + suffix + (options or "" if known == "vector" else "")
-    return Column(name, "", kind, reading=reading, declared=True)
+    return ImportColumn(name, "", kind, reading=reading, declared=True)
 
 
 def is_type(text: str) -> bool:

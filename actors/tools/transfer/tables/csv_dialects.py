@@ -20,10 +20,10 @@ from dataclasses import dataclass, replace
 from typing import IO, Any, Final, cast
 
 from rayft.actors.base.csv_reader import BadRecord
-from rayft.actors.tools.transfer.tables.csv_blocks import BLOCK_CHARS, Block, read_blocks
+from rayft.actors.tools.transfer.tables.csv_blocks import BLOCK_CHARS, TableBlock, read_blocks
 from rayft.actors.tools.transfer.text_files import TextFile
 
-__all__ = ["DIALECTS", "NULL_CELL", "Dialect", "find_dialect"]
+__all__ = ["DIALECTS", "NULL_CELL", "CsvDialect", "find_dialect"]
 
 NULL_CELL: Final = "\\N"
 
@@ -36,7 +36,7 @@ _STAND_INS: Final = "\ufdd0\ufdd1\ufdd2\ufdd3"
 
 
 @dataclass(frozen=True, slots=True)
-class Dialect:
+class CsvDialect:
     name: str
     has_quotes: bool
     has_escapes: bool
@@ -56,7 +56,7 @@ class Dialect:
 
     def blocks(
         self, file: TextFile, delimiter: str, width: int, cuts: bool = False, trims: bool = False
-    ) -> Iterator[Block]:
+    ) -> Iterator[TableBlock]:
         """Yield a file's records in blocks. Raises ``BadRecord`` if a quote is never closed."""
         with self.open(file, delimiter) as text:
             for block in read_blocks(text, delimiter, width, cuts, trims):
@@ -65,19 +65,21 @@ class Dialect:
                 yield block
 
 
-_CSV: Final = Dialect("csv", True, False, "")
-_MYSQL: Final = Dialect("mysql", True, True, f"a backslash is an escape{_OTHERWISE}")
-_TEXT: Final = Dialect("text", False, True, f"a backslash is an escape, a quote text{_OTHERWISE}")
-_PLAIN: Final = Dialect("plain", False, False, f"quotes are part of the text{_OTHERWISE}")
-_LEGACY: Final = Dialect("legacy", True, True, "", escape=re.compile(r'\\(["\\])'))
-_APOSTROPHES: Final = Dialect("apostrophes", True, False, "", swaps_quotes=True)
+_CSV: Final = CsvDialect("csv", True, False, "")
+_MYSQL: Final = CsvDialect("mysql", True, True, f"a backslash is an escape{_OTHERWISE}")
+_TEXT: Final = CsvDialect(
+    "text", False, True, f"a backslash is an escape, a quote text{_OTHERWISE}"
+)
+_PLAIN: Final = CsvDialect("plain", False, False, f"quotes are part of the text{_OTHERWISE}")
+_LEGACY: Final = CsvDialect("legacy", True, True, "", escape=re.compile(r'\\(["\\])'))
+_APOSTROPHES: Final = CsvDialect("apostrophes", True, False, "", swaps_quotes=True)
 DIALECTS: Final = {one.name: one for one in (_CSV, _MYSQL, _TEXT, _PLAIN, _LEGACY, _APOSTROPHES)}
 
 
 class _Masked(io.TextIOBase):
     """CSV text in which stand-ins replace the quotes, delimiters and line ends of cells."""
 
-    def __init__(self, text: IO[str], dialect: Dialect, delimiter: str) -> None:
+    def __init__(self, text: IO[str], dialect: CsvDialect, delimiter: str) -> None:
         self._text = text
         self._dialect = dialect
         masked = f'"\r\n{delimiter}'
@@ -122,7 +124,7 @@ def _ends_in_escape(line: str) -> bool:
     return line.endswith("\\\n") and (len(line) - 1 - len(line[:-1].rstrip("\\"))) % 2 == 1
 
 
-def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: bool) -> Dialect:
+def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: bool) -> CsvDialect:
     r"""Guess a CSV file's dialect, by its signs or by which one breaks fewer records.
 
     The sign of escapes is ``\N`` for null, in a file whose other backslashes can all be escapes.
@@ -158,7 +160,7 @@ def _backslashes(file: TextFile, delimiter: str) -> tuple[set[str], bool]:
     return escaped, has_nulls
 
 
-def _faults(dialect: Dialect, file: TextFile, delimiter: str, width: int) -> int:
+def _faults(dialect: CsvDialect, file: TextFile, delimiter: str, width: int) -> int:
     """Count the records that a dialect reads as broken, short, or swallowed by a quote."""
     count = 0
     if not dialect.has_quotes:

@@ -12,7 +12,7 @@ from typing import Final
 from rayft.actors.base.csv_reader import BadRecord, read_records
 from rayft.graph.library.procedures.csv_layout import DELIMITERS
 
-__all__ = ["Layout", "find_layout"]
+__all__ = ["CsvLayout", "find_layout"]
 
 Cells = list[str | None]
 
@@ -22,7 +22,7 @@ _GRAPH_COLUMN: Final = re.compile(r":(ID|LABEL|START_ID|END_ID|TYPE)\b|^\s*~(id|
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class CsvLayout:
     """The delimiter and the header of a CSV file."""
 
     delimiter: str
@@ -36,7 +36,7 @@ class Layout:
         return _names_graph(self.header)
 
 
-def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
+def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
     """Guess a CSV file's delimiter and header from its first lines.
 
     A line above the header, such as a title, has fewer cells than the records below.
@@ -49,7 +49,7 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
         delimiter = max(DELIMITERS, key=lambda one: _regularity(sample, one))
     found = _sampled(sample, delimiter)
     if not found:
-        return Layout(delimiter)
+        return CsvLayout(delimiter)
     usual = Counter(len(cells) for _, cells in found).most_common(1)[0][0]
     for line, cells in found:
         filled = sum(cell is not None for cell in cells)
@@ -58,8 +58,8 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
             notes = []
             if line != found[0][0]:
                 notes.append(f"the header is in line {line}; what stands above it was left out")
-            return Layout(delimiter, cells, line, notes)
-    return Layout(delimiter, found[0][1], found[0][0])
+            return CsvLayout(delimiter, cells, line, notes)
+    return CsvLayout(delimiter, found[0][1], found[0][0])
 
 
 def _names_graph(cells: Sequence[str | None]) -> bool:

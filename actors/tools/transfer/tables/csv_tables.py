@@ -14,11 +14,11 @@ from typing import Final
 
 from rayft.actors.base.csv_reader import BadRecord
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.tables.csv_blocks import Block, take_records
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.actors.tools.transfer.tables.csv_dialects import (
     DIALECTS,
     NULL_CELL,
-    Dialect,
+    CsvDialect,
     find_dialect,
 )
 from rayft.actors.tools.transfer.tables.csv_layouts import find_layout
@@ -98,14 +98,14 @@ class CsvTable(Table):
             return False  # with an odd quote, the record has begun on an earlier line
         return "".join(parts[::2]).count(self._layout.delimiter) + 1 < len(self.header)
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         for file, dialect in zip(self._files, self._dialects, strict=True):
             try:
                 yield from self._blocks(file, dialect)
             except BadRecord as error:
                 raise FileProblem(f"{file.path}:{error.line}: {error}") from None
 
-    def _blocks(self, file: TextFile, dialect: Dialect) -> Iterator[Block]:
+    def _blocks(self, file: TextFile, dialect: CsvDialect) -> Iterator[TableBlock]:
         """Yield the records of one file below its header, in blocks."""
         header_line = self._layout.header_line if file is self._files[0] else 0
         header = self.raw_header
@@ -125,7 +125,7 @@ class CsvTable(Table):
                 yield block
 
 
-def _without_frame(block: Block, header_line: int, line_count: int) -> Block:
+def _without_frame(block: TableBlock, header_line: int, line_count: int) -> TableBlock:
     """Drop the rule below the header and the row count that database shells print."""
     count = len(block.lines)
     kept = [True] * count
@@ -145,7 +145,7 @@ def _has_blank_delimiter(sample: Sequence[str]) -> bool:
     return len(rows) > 1 and len(widths) == 1 and min(widths) > 1 and are_numbers
 
 
-def _find_open_quote(file: TextFile, dialect: Dialect, delimiter: str, width: int) -> None:
+def _find_open_quote(file: TextFile, dialect: CsvDialect, delimiter: str, width: int) -> None:
     """Refuse a file with an unclosed quote, which would make all the rest one cell."""
     try:
         for _ in dialect.blocks(file, delimiter, width):

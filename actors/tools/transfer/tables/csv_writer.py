@@ -38,7 +38,7 @@ def is_export_file(path: Path) -> bool:
     return path.is_file() and (table is not None or path.name in (ARGUMENTS_FILE, SCHEMA_FILE))
 
 
-class _Table:
+class _ExportedCsvFile:
     """One CSV file of an export, with the columns seen so far."""
 
     def __init__(self, path: Path, beginning: Sequence[str]) -> None:
@@ -78,7 +78,7 @@ class CsvWriter:
     def __init__(self, folder: Path, *, raw: bool = False) -> None:
         self._folder = folder
         self._raw = raw
-        self._tables: dict[tuple[str, ...], list[_Table]] = {}
+        self._tables: dict[tuple[str, ...], list[_ExportedCsvFile]] = {}
         self._table_count = 0
         self._open: OrderedDict[Path, IO[str]] = OrderedDict()
         folder.mkdir(parents=True, exist_ok=True)
@@ -138,7 +138,7 @@ class CsvWriter:
         texts += "," * (len(table.places) - 1 - last), "\n"
         self._file(table.path).write("".join(texts))
 
-    def _cell(self, value: Any, table: _Table) -> str:
+    def _cell(self, value: Any, table: _ExportedCsvFile) -> str:
         if isinstance(value, (int, float)):
             return text_of(value)
         text, escaped = list_text(value, self._raw)
@@ -151,13 +151,15 @@ class CsvWriter:
 
     def _table(
         self, key: tuple[str, ...], beginning: Sequence[str], types: Mapping[str, str]
-    ) -> _Table:
+    ) -> _ExportedCsvFile:
         tables = self._tables.setdefault(key, [])
         for table in tables:
             if table.takes(types):
                 return table
         self._table_count += 1
-        tables.append(_Table(new_path(self._folder, key, self._table_count, "csv"), beginning))
+        tables.append(
+            _ExportedCsvFile(new_path(self._folder, key, self._table_count, "csv"), beginning)
+        )
         return tables[-1]
 
     def _file(self, path: Path) -> IO[str]:

@@ -11,7 +11,7 @@ from rayft.actors.tools.data_frames.frame import Frame
 from rayft.actors.tools.data_frames.python_values import plain
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.tables.csv_blocks import Block, take_records
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.actors.tools.transfer.tables.table import Table, block_rows
 from rayft.graph.values.vector import BoolArray
 
@@ -30,11 +30,11 @@ class FrameTable(Table):
         self._frame = frame
         self._kept = kept
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         size = block_rows(self._columns(0, min(1, self.row_count)))
         for start in range(0, self.row_count, size):
             stop = min(start + size, self.row_count)
-            block = Block(np.arange(start, stop), self._columns(start, stop))
+            block = TableBlock(np.arange(start, stop), self._columns(start, stop))
             yield block if self._kept is None else take_records(block, self._kept[start:stop])
 
     def _columns(self, start: int, stop: int) -> list[Sequence[Any]]:

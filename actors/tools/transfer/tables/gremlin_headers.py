@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from rayft.actors.tools.transfer.tables.csv_columns import Column, parse_header
-from rayft.actors.tools.transfer.typed_text import ESCAPABLE_SEMICOLON, Reading
+from rayft.actors.tools.transfer.tables.csv_columns import ImportColumn, parse_header
+from rayft.actors.tools.transfer.typed_text import ESCAPABLE_SEMICOLON, TextConventions
 
 __all__ = ["is_gremlin_header", "parse_gremlin_header"]
 
@@ -28,7 +28,9 @@ def is_gremlin_header(cells: Sequence[str | None]) -> bool:
     return "~id" in names or names >= {"~from", "~to"}
 
 
-def parse_gremlin_header(cells: Sequence[str | None], file: str, reading: Reading) -> list[Column]:
+def parse_gremlin_header(
+    cells: Sequence[str | None], file: str, reading: TextConventions
+) -> list[ImportColumn]:
     """Parse such a header as ``parse_header`` does, which says what is raised."""
     texts = [(cell or "").strip() for cell in cells]
     roles = _OF_EDGES if "~from" in texts or "~to" in texts else _OF_VERTICES

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import id_text
-from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 from rayft.actors.tools.transfer.tables.table import ForeignKey, Table, blocks_of, table_name
 from rayft.actors.tools.transfer.text_files import TextFile
 
@@ -59,7 +59,7 @@ class _JsonTable(Table):
         self._names = list(names)
         super().__init__(name, origin, self._names, count, [path])
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         return blocks_of(((line, self._cells(row)) for line, row in self._rows()), len(self._names))
 
     def _cells(self, row: Any) -> list[Any] | str:

@@ -42,7 +42,7 @@ def import_arrow() -> tuple[ModuleType, ModuleType]:
     return pyarrow, pyarrow.parquet
 
 
-class _File:
+class _ExportedParquetFile:
     """One Parquet file of an export. Its columns are fixed when its first rows are written."""
 
     def __init__(self, path: Path) -> None:
@@ -71,8 +71,8 @@ class ParquetWriter:
     def __init__(self, folder: Path) -> None:
         self._arrow, self._parquet = import_arrow()
         self._folder = folder
-        self._files: dict[tuple[str, ...], list[_File]] = {}
-        self._all: list[_File] = []
+        self._files: dict[tuple[str, ...], list[_ExportedParquetFile]] = {}
+        self._all: list[_ExportedParquetFile] = []
         self._waiting = 0
         folder.mkdir(parents=True, exist_ok=True)
 
@@ -98,7 +98,7 @@ class ParquetWriter:
         files = self._files.setdefault(key, [])
         file = next((one for one in files if one.takes(types)), None)
         if file is None:
-            file = _File(new_path(self._folder, key, len(self._all) + 1, "parquet"))
+            file = _ExportedParquetFile(new_path(self._folder, key, len(self._all) + 1, "parquet"))
             files.append(file)
             self._all.append(file)
         file.types.update(types)
@@ -111,7 +111,7 @@ class ParquetWriter:
             for one in self._all:
                 self._write(one)
 
-    def _write(self, file: _File) -> None:
+    def _write(self, file: _ExportedParquetFile) -> None:
         if file.writer is None:
             file.schema = self._schema(file)
             file.path.write_bytes(b"")
@@ -122,7 +122,7 @@ class ParquetWriter:
         self._waiting -= len(file.rows)
         file.rows = []
 
-    def _table(self, file: _File) -> Any:
+    def _table(self, file: _ExportedParquetFile) -> Any:
         """The waiting rows as a table. No row is asked for a column that it lacks."""
         cells: dict[str, tuple[list[int], list[Any]]] = {n: ([], []) for n in file.schema.names}
         for number, row in enumerate(file.rows):
@@ -138,7 +138,7 @@ class ParquetWriter:
             columns.append(arrow.array([*values, None], field.type).take(places))
         return arrow.Table.from_arrays(columns, schema=file.schema)
 
-    def _schema(self, file: _File) -> Any:
+    def _schema(self, file: _ExportedParquetFile) -> Any:
         arrow = self._arrow
         text, whole = arrow.string(), arrow.int64()
         ids = {":ID": whole, ":LABEL": arrow.list_(text), ":START_ID": whole, ":END_ID": whole}

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 from rayft.actors.tools.transfer.tables.table import ForeignKey, Table, blocks_of
 
 __all__ = ["sqlite_tables"]
@@ -77,7 +77,7 @@ class _SqliteTable(Table):
                 f"{self.origin}: {error}. Name the right one with --encoding"
             ) from None
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         with _opened(self.paths[0]) as database:
             database.text_factory = self._text
             for block in blocks_of(enumerate(database.execute(self._select), 1), len(self.header)):

@@ -13,7 +13,7 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
-from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 
 __all__ = ["BLOCK_ROWS", "RAY_PART", "ForeignKey", "Table", "block_rows", "blocks_of", "table_name"]
 
@@ -76,7 +76,7 @@ class Table:
         self.notes: list[str] = []
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""
         raise NotImplementedError
 
@@ -88,14 +88,14 @@ def block_rows(columns: Sequence[Sequence[Any]]) -> int:
     return BLOCK_ROWS * (_NARROW_BLOCKS if is_narrow else 1)
 
 
-def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[Block]:
+def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[TableBlock]:
     """Gather numbered rows into blocks. A string in place of a row is its error."""
     remaining = iter(rows)
     while some := list(islice(remaining, BLOCK_ROWS)):
         broken = [(line, row) for line, row in some if isinstance(row, str)]
         whole = [(line, row) for line, row in some if not isinstance(row, str)]
         columns = [[row[number] for _, row in whole] for number in range(width)]
-        yield Block(np.array([line for line, _ in whole], np.int64), columns, broken)
+        yield TableBlock(np.array([line for line, _ in whole], np.int64), columns, broken)
 
 
 def table_name(path: Path) -> str:

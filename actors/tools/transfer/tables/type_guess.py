@@ -19,7 +19,7 @@ from typing import Any, Final
 from neo4j.time import Date, DateTime
 
 from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.actors.tools.transfer.tables.table import Table
 from rayft.graph.values.vector import IntArray
@@ -68,7 +68,7 @@ _FAMILIES: Final = (
 class Guessed:
     """A column with its guessed type, and what the user should know or decide about it."""
 
-    column: Column
+    column: ImportColumn
     note: str = ""
     open_flag: str = ""  # "decimal" or "dates": the flag that has to decide
     example: str = ""  # a cell that can be read in two ways
@@ -158,7 +158,7 @@ class TypeGuess:
         ways = {how for _, how in self._forms}
         return set() if "" in ways or not self._seen else ways
 
-    def result(self, column: Column, settled: set[str]) -> Guessed:
+    def result(self, column: ImportColumn, settled: set[str]) -> Guessed:
         """Decide the column's type. ``settled`` has the conventions that other columns prove."""
         way = self._way(self.conventions, column, settled)
         if way is None:
@@ -169,7 +169,7 @@ class TypeGuess:
         found = self._typed(column, kind, way)
         return Guessed(found, self._note(found, bool(kind)))
 
-    def result_as(self, kind: str, column: Column, settled: set[str]) -> Guessed:
+    def result_as(self, kind: str, column: ImportColumn, settled: set[str]) -> Guessed:
         """Give the column the type ``kind``, which its property has in the graph."""
         guessed = self.result(column, settled)
         if guessed.column.type == kind and not guessed.open_flag:
@@ -190,7 +190,7 @@ class TypeGuess:
         # If a typed file has "7" beside 7, the first import has kept each as it was.
         return guessed if is_mixed and self._may_change_text(adopted) else Guessed(adopted)
 
-    def _may_change_text(self, column: Column) -> bool:
+    def _may_change_text(self, column: ImportColumn) -> bool:
         """Whether reading the cells as ``column`` may turn a text into another value or null."""
         if self._seen > _SAMPLE or (self._marks and self._given_nulls is None):
             return True
@@ -206,7 +206,7 @@ class TypeGuess:
         ways = {how for _, how in best}
         return set() if "" in ways else ways
 
-    def _way(self, ways: set[str], column: Column, settled: set[str]) -> str | None:
+    def _way(self, ways: set[str], column: ImportColumn, settled: set[str]) -> str | None:
         """Choose among the ways of writing numbers or dates; None if the user has to."""
         if len(ways) <= 1:
             return "".join(ways)
@@ -217,12 +217,12 @@ class TypeGuess:
         has_point = "." in self._separated and not self._table.decimal_is_unknown
         return "." if has_point or not self._separated else None
 
-    def _open(self, column: Column, ways: set[str]) -> Guessed:
+    def _open(self, column: ImportColumn, ways: set[str]) -> Guessed:
         flag = "decimal" if ways & _DECIMALS else "dates"
         text = replace(column, type=self._text_type)
         return Guessed(text, open_flag=flag, example=self._separated)
 
-    def _typed(self, column: Column, kind: str, way: str) -> Column:
+    def _typed(self, column: ImportColumn, kind: str, way: str) -> ImportColumn:
         """The column with a type, or as text without one, and with its marks of missing values."""
         nulls = self._marks
         if self._given_nulls is None and not (kind or (self._natives and not self._seen)):
@@ -256,7 +256,7 @@ class TypeGuess:
             return "localdatetime"  # a workbook gives midnight as a date
         return of_texts if (natives, of_texts) == ({datetime.date}, "date") else ""
 
-    def _note(self, column: Column, is_typed: bool) -> str:
+    def _note(self, column: ImportColumn, is_typed: bool) -> str:
         name, nulls = column.name, column.reading.nulls
         if not is_typed and self._seen:
             if self._natives:

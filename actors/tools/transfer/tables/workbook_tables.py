@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 from rayft.actors.tools.transfer.tables.table import Table, blocks_of, table_name
 
 __all__ = ["workbook_tables"]
@@ -45,7 +45,7 @@ class _Sheet(Table):
         if first:
             self.notes.append(f"the header is in row {line}; what stands above it was left out")
 
-    def blocks(self) -> Iterator[Block]:
+    def blocks(self) -> Iterator[TableBlock]:
         return blocks_of(self._rows, len(self.header))
 
 

@@ -16,8 +16,8 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from rayft.graph.cypher.operators.counting.factors import Floats, Pairs
-from rayft.graph.cypher.operators.counting.network import Network
-from rayft.graph.cypher.operators.counting.room import Room
+from rayft.graph.cypher.operators.counting.network import FactorNetwork
+from rayft.graph.cypher.operators.counting.room import CountMemory
 from rayft.graph.storage.base.distinct import spans
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import IntArray
@@ -45,7 +45,9 @@ class Matches(NamedTuple):
         return Matches(places, None if self.values is None else self.values.take(rows), len(rows))
 
 
-def matches(network: Network, wanted: tuple[int, ...], room: Room) -> Iterator[Matches]:
+def matches(
+    network: FactorNetwork, wanted: tuple[int, ...], room: CountMemory
+) -> Iterator[Matches]:
     """The matches of an aligned network, with the places of the ``wanted`` variables at least."""
     links = network.links
 
@@ -65,12 +67,12 @@ def matches(network: Network, wanted: tuple[int, ...], room: Room) -> Iterator[M
     return _Join(network, wanted, room).walk(rows, first, second)
 
 
-class _Lookup:
+class _PairLookup:
     """Looks up pairs in a factor. A table of flags rejects most absent pairs before the search."""
 
     __slots__ = ("_is_exact", "_keys", "_marks", "_values", "width")
 
-    def __init__(self, pairs: Pairs, room: Room) -> None:
+    def __init__(self, pairs: Pairs, room: CountMemory) -> None:
         self.width = len(pairs.targets) | 1  # odd, so that the rows spread over all marks
         cells = len(pairs.sources) * self.width
         is_small = cells <= min(_EXACT_BYTES * pairs.size, _TABLE_BYTES_MAX) and room.has(4 * cells)
@@ -102,9 +104,9 @@ class _Lookup:
 class _Join:
     __slots__ = ("_lookups", "_network", "_room", "_wanted")
 
-    def __init__(self, network: Network, wanted: tuple[int, ...], room: Room) -> None:
+    def __init__(self, network: FactorNetwork, wanted: tuple[int, ...], room: CountMemory) -> None:
         self._network, self._wanted, self._room = network, wanted, room
-        self._lookups: dict[tuple[int, int], _Lookup] = {}
+        self._lookups: dict[tuple[int, int], _PairLookup] = {}
 
     def _extended(self, rows: Matches) -> Iterator[Matches]:
         """Go on with the variable that gives the fewest rows."""
@@ -163,9 +165,11 @@ class _Join:
             longer = Matches({**places, variable: nodes.astype(np.int64)}, values, len(nodes))
             yield from (longer,) if is_last else self._extended(longer)
 
-    def _lookup(self, source: int, target: int) -> _Lookup:
+    def _lookup(self, source: int, target: int) -> _PairLookup:
         if (source, target) not in self._lookups:
-            self._lookups[source, target] = _Lookup(self._network.links[source][target], self._room)
+            self._lookups[source, target] = _PairLookup(
+                self._network.links[source][target], self._room
+            )
         return self._lookups[source, target]
 
 

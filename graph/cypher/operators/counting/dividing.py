@@ -14,7 +14,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.counting.factors import Floats, Weights
-from rayft.graph.cypher.operators.counting.room import NoRoomError, Room
+from rayft.graph.cypher.operators.counting.room import CountMemory, NoRoomError
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.plan import CountedPattern
 from rayft.graph.cypher.runtime.budget import vector_bytes
@@ -49,7 +49,7 @@ def counted_in_pieces(
     pattern: CountedPattern,
     given: Weights | None,
     execution: Execution,
-    room: Room,
+    room: CountMemory,
 ) -> Counts | None:
     """Run ``count`` in pieces over the ``given`` first nodes, or all. None means no match.
 
@@ -84,7 +84,7 @@ def counted_in_pieces(
     )
 
 
-def _fitting(counts: Iterator[Counts], room: Room) -> list[Counts]:
+def _fitting(counts: Iterator[Counts], room: CountMemory) -> list[Counts]:
     found, size_bytes = [], 0
     for some in counts:
         found.append(some)
@@ -95,7 +95,7 @@ def _fitting(counts: Iterator[Counts], room: Room) -> list[Counts]:
 
 
 def _beginnings(
-    pattern: CountedPattern, given: Weights | None, execution: Execution, room: Room
+    pattern: CountedPattern, given: Weights | None, execution: Execution, room: CountMemory
 ) -> tuple[IntArray, IntArray]:
     """The candidate start nodes of the first link, and an upper bound on the degree of each."""
     root, link = execution.context.root, pattern.links[0]

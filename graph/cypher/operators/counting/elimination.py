@@ -27,8 +27,8 @@ from rayft.graph.cypher.operators.counting.factors import (
     places_in,
     sparse_of,
 )
-from rayft.graph.cypher.operators.counting.network import Network
-from rayft.graph.cypher.operators.counting.room import Room
+from rayft.graph.cypher.operators.counting.network import FactorNetwork
+from rayft.graph.cypher.operators.counting.room import CountMemory
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import IntArray
 
@@ -48,7 +48,7 @@ def zero(axes: Axes) -> Any:
     return np.zeros(shape) if len(axes) < 2 else sparse_of(np.empty(0), none, none, shape)
 
 
-def simplify(network: Network, kept: Sequence[int], room: Room) -> None:
+def simplify(network: FactorNetwork, kept: Sequence[int], room: CountMemory) -> None:
     """Eliminate variables while the new factor is no larger than the factors that it replaces."""
     while True:
         room.check()
@@ -62,7 +62,7 @@ def simplify(network: Network, kept: Sequence[int], room: Room) -> None:
         _multiply(network, middle, room)
 
 
-def counted(network: Network, axes: Axes, room: Room) -> Any:
+def counted(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
     """Compute the count of a network. This consumes the network."""
     kept = [variable for variable, _ in axes]
     with room.scope():
@@ -90,7 +90,7 @@ def counted(network: Network, axes: Axes, room: Room) -> Any:
             _multiply(network, middle, room)
 
 
-def pair_bounds(network: Network, one: int, other: int) -> Floats:
+def pair_bounds(network: FactorNetwork, one: int, other: int) -> Floats:
     """Bound the number of ``other`` nodes paired with each ``one`` node of an aligned network."""
     most = float(len(network.weights[other].nodes))
     bounds: dict[int, Floats | None] = {other: None}
@@ -105,7 +105,7 @@ def pair_bounds(network: Network, one: int, other: int) -> Floats:
     return found
 
 
-def _cheapest_middle(network: Network, kept: Sequence[int]) -> tuple[int | None, float]:
+def _cheapest_middle(network: FactorNetwork, kept: Sequence[int]) -> tuple[int | None, float]:
     """The variable between two others through which the fewest paths lead, and their number."""
     works = {
         variable: float(np.dot(*[pairs.degrees for pairs in links.values()]))
@@ -115,12 +115,12 @@ def _cheapest_middle(network: Network, kept: Sequence[int]) -> tuple[int | None,
     return min(works.items(), key=lambda item: item[1], default=(None, 0.0))
 
 
-def _closes_triangle(network: Network, middle: int) -> bool:
+def _closes_triangle(network: FactorNetwork, middle: int) -> bool:
     one, other = network.links[middle]
     return other in network.links[one]
 
 
-def _multiply(network: Network, middle: int, room: Room) -> None:
+def _multiply(network: FactorNetwork, middle: int, room: CountMemory) -> None:
     """Replace a variable between two others by a factor between those."""
     (one, left), (other, right) = sorted(network.links[middle].items())
     most = min(int(left.degrees.dot(right.degrees)), len(left.targets) * len(right.targets))
@@ -130,19 +130,21 @@ def _multiply(network: Network, middle: int, room: Room) -> None:
     network.link(one, other, Pairs(left.targets, right.targets, rows))
 
 
-def _close(network: Network, middle: int, room: Room) -> None:
+def _close(network: FactorNetwork, middle: int, room: CountMemory) -> None:
     """Sum a corner of a triangle into the factor of the opposite side."""
     one, other = network.links[middle]
     axes = [(end, network.weights[end].nodes) for end in (one, other)]
     corners = {end: Weights(nodes) for end, nodes in axes}
-    triangle = Network({**corners, middle: network.weights[middle]})
+    triangle = FactorNetwork({**corners, middle: network.weights[middle]})
     for a, b in ((one, other), (one, middle), (other, middle)):
         triangle.set_link(a, b, network.links[a][b])
     network.remove(middle)
     network.set_link(one, other, Pairs(axes[0][1], axes[1][1], _listed(triangle, axes, room)))
 
 
-def _divided(network: Network, middle: int, end: int, work_max: int) -> Iterator[Network]:
+def _divided(
+    network: FactorNetwork, middle: int, end: int, work_max: int
+) -> Iterator[FactorNetwork]:
     """Networks with a piece of ``end`` each, so that fewer paths lead through ``middle``."""
     (onward,) = [pairs for other, pairs in network.links[middle].items() if other != end]
     works = network.links[end][middle].marks().applied(onward.degrees.astype(np.float64))
@@ -152,7 +154,7 @@ def _divided(network: Network, middle: int, end: int, work_max: int) -> Iterator
         yield part
 
 
-def _result(network: Network, axes: Axes) -> Any:
+def _result(network: FactorNetwork, axes: Axes) -> Any:
     """The count of an aligned network that has only the variables of its axes, or only one."""
     if not axes:
         (only,) = network.weights.values()
@@ -169,7 +171,7 @@ def _result(network: Network, axes: Axes) -> Any:
     return Pairs(pairs.sources, pairs.targets, rows).widened(sources, targets)
 
 
-def _listed(network: Network, axes: Axes, room: Room) -> Any:
+def _listed(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
     """The count of an aligned network, from a list of its matches."""
     wanted = tuple(variable for variable, _ in axes)
     places = [places_in(nodes, network.weights[variable].nodes) for variable, nodes in axes]

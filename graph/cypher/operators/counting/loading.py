@@ -15,8 +15,8 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, by_bytes, slices, true_rows
 from rayft.graph.cypher.operators.counting.factors import Pairs, Weights, csr, places_in
-from rayft.graph.cypher.operators.counting.network import Network
-from rayft.graph.cypher.operators.counting.room import CannotCountError, Room
+from rayft.graph.cypher.operators.counting.network import FactorNetwork
+from rayft.graph.cypher.operators.counting.room import CannotCountError, CountMemory
 from rayft.graph.cypher.operators.expand import DIRECTIONS, expand_pieces
 from rayft.graph.cypher.operators.scans import with_ends
 from rayft.graph.cypher.plan import CountedPattern, Link, NodePlan
@@ -95,7 +95,7 @@ class Factors:
         compiled: CompiledPattern,
         given: Weights | None,
         execution: Execution,
-        room: Room,
+        room: CountMemory,
         is_piece: bool = False,
     ) -> None:
         """``is_piece`` marks one of many pieces, which should avoid a pass over a whole matrix."""
@@ -122,9 +122,9 @@ class Factors:
             if number + 1 < len(links):
                 self._narrow(number, number + 1)
 
-    def network(self, term: Term, without: int | None = None) -> Network | None:
+    def network(self, term: Term, without: int | None = None) -> FactorNetwork | None:
         """The network of a term, maybe without a link; None if it is plain that its count is 0."""
-        network = Network({first: self.weights[first] for first in term.nodes})
+        network = FactorNetwork({first: self.weights[first] for first in term.nodes})
         groups = self._groups(term)
         if without is not None:
             del groups[term.links[without]]
@@ -140,7 +140,7 @@ class Factors:
                 network.link(source, target, self._pairs_of(groups[first]))
         return None if network.is_empty else network
 
-    def opened(self, term: Term, number: int, variable: int) -> tuple[Network, Chunk] | None:
+    def opened(self, term: Term, number: int, variable: int) -> tuple[FactorNetwork, Chunk] | None:
         """The network of a term in which a link is a new ``variable`` between its two ends.
 
         The chunk has the link's relationships with their ends. Its rows are the variable's "nodes".

@@ -15,8 +15,8 @@ import numpy as np
 from rayft.graph.cypher.operators.counting.elimination import counted
 from rayft.graph.cypher.operators.counting.factors import EXACT_MAX, Floats, Weights, places_in
 from rayft.graph.cypher.operators.counting.loading import CompiledPattern, Factors
-from rayft.graph.cypher.operators.counting.network import Network
-from rayft.graph.cypher.operators.counting.room import CannotCountError, Room
+from rayft.graph.cypher.operators.counting.network import FactorNetwork
+from rayft.graph.cypher.operators.counting.room import CannotCountError, CountMemory
 from rayft.graph.cypher.operators.sort_keys import permutation
 from rayft.graph.cypher.plan import Measure
 from rayft.graph.cypher.plan.terms import Term
@@ -29,11 +29,11 @@ __all__ = ["Measurer"]
 _FLOAT_UNIT = 2.0**-10
 
 
-class _Part(NamedTuple):
+class _MeasuredTerm(NamedTuple):
     """A term's network, the variable that is measured, and the ``rows`` for that one's nodes."""
 
     coefficient: int
-    network: Network
+    network: FactorNetwork
     axis: int
     variable: int
     rows: Chunk
@@ -50,10 +50,10 @@ class Measurer:
     def __init__(
         self,
         factors: Factors,
-        networks: dict[Term, Network],
+        networks: dict[Term, FactorNetwork],
         axis: int,
         counts: Weights,
-        room: Room,
+        room: CountMemory,
     ) -> None:
         self._factors, self._networks, self._axis, self._room = factors, networks, axis, room
         self._nodes, self._counts = counts.nodes, counts.dense(counts.nodes)
@@ -78,7 +78,7 @@ class Measurer:
             columns |= found
         return columns
 
-    def _parts(self, subject: str, compiled: CompiledPattern) -> list[_Part]:
+    def _parts(self, subject: str, compiled: CompiledPattern) -> list[_MeasuredTerm]:
         names, parts = compiled.pattern.nodes, []
         links = [link.relationship for link in compiled.pattern.links]
         for term, shared in self._networks.items():
@@ -95,11 +95,13 @@ class Measurer:
             else:
                 continue
             if not network.is_empty:
-                parts.append(_Part(self._factors.terms[term], network, axis, variable, rows))
+                parts.append(
+                    _MeasuredTerm(self._factors.terms[term], network, axis, variable, rows)
+                )
         return parts
 
     def _of(
-        self, measure: Measure, parts: list[_Part], values: list[Vector], budget: Budget
+        self, measure: Measure, parts: list[_MeasuredTerm], values: list[Vector], budget: Budget
     ) -> Vector:
         if measure.function == "count":
             return Vector(Kind.INT, self._count(parts, values).astype(np.int64))
@@ -109,11 +111,11 @@ class Measurer:
             raise CannotCountError
         return self._extreme(parts[0], values[0], budget, greatest=measure.function == "max")
 
-    def _count(self, parts: list[_Part], values: list[Vector]) -> Floats:
+    def _count(self, parts: list[_MeasuredTerm], values: list[Vector]) -> Floats:
         present = [~vector.null_mask() for vector in values]
         return self._counts if all(map(np.all, present)) else self._weighed(parts, present)
 
-    def _sum(self, parts: list[_Part], values: list[Vector]) -> Vector:
+    def _sum(self, parts: list[_MeasuredTerm], values: list[Vector]) -> Vector:
         """The sum for each node, or null for a node without values."""
         kinds = {vector.kind for vector in values if not vector.null_mask().all()}
         if not kinds:
@@ -134,7 +136,9 @@ class Measurer:
         valid = self._count(parts, values) > 0
         return Vector.of(kind, self._weighed(parts, numbers), None if valid.all() else valid)
 
-    def _extreme(self, part: _Part, values: Vector, budget: Budget, *, greatest: bool) -> Vector:
+    def _extreme(
+        self, part: _MeasuredTerm, values: Vector, budget: Budget, *, greatest: bool
+    ) -> Vector:
         is_null, sign = values.null_mask(), 1.0 if greatest else -1.0
         order, keys = None, np.zeros(len(values))
         if values.kind is Kind.INT:
@@ -150,7 +154,7 @@ class Measurer:
             return Vector(Kind.INT, found, None if is_found.all() else is_found)
         return values.take(np.where(is_found, order.take(found), is_null.argmax()))
 
-    def _weighed(self, parts: list[_Part], numbers: Sequence[Floats | BoolArray]) -> Floats:
+    def _weighed(self, parts: list[_MeasuredTerm], numbers: Sequence[Floats | BoolArray]) -> Floats:
         """The count with each node of the measured variable weighted by its ``numbers`` entry."""
         total = np.zeros(len(self._nodes))
         for part, own in zip(parts, numbers, strict=True):
@@ -160,7 +164,7 @@ class Measurer:
             total += part.coefficient * counted(network, [(part.axis, self._nodes)], self._room)
         return total
 
-    def _greatest(self, part: _Part, keys: Floats) -> Floats:
+    def _greatest(self, part: _MeasuredTerm, keys: Floats) -> Floats:
         network, variable = part.network.copy(), part.variable
         nodes = network.weights[variable].nodes
         network.sum_leaves((part.axis, variable))

@@ -10,10 +10,10 @@ from collections.abc import Collection
 from rayft.graph.cypher.operators.counting.factors import Pairs, Weights
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Network"]
+__all__ = ["FactorNetwork"]
 
 
-class Network:
+class FactorNetwork:
     """Weights for each variable, and at most one factor between two variables. It is connected."""
 
     __slots__ = ("links", "weights")
@@ -22,8 +22,8 @@ class Network:
         self.weights = weights
         self.links: dict[int, dict[int, Pairs]] = {variable: {} for variable in weights}
 
-    def copy(self) -> Network:
-        twin = Network(dict(self.weights))
+    def copy(self) -> FactorNetwork:
+        twin = FactorNetwork(dict(self.weights))
         twin.links = {variable: dict(links) for variable, links in self.links.items()}
         return twin
 

@@ -33,8 +33,8 @@ from rayft.graph.cypher.operators.counting.elimination import (
 from rayft.graph.cypher.operators.counting.factors import EXACT_MAX, Floats, Weights, places_in
 from rayft.graph.cypher.operators.counting.loading import CompiledPattern, Factors, Terms
 from rayft.graph.cypher.operators.counting.measures import Measurer
-from rayft.graph.cypher.operators.counting.network import Network
-from rayft.graph.cypher.operators.counting.room import CannotCountError, NoRoomError, Room
+from rayft.graph.cypher.operators.counting.network import FactorNetwork
+from rayft.graph.cypher.operators.counting.room import CannotCountError, CountMemory, NoRoomError
 from rayft.graph.cypher.plan import OUTPUTS_MAX, CountMatches
 from rayft.graph.cypher.plan.terms import Term
 from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
@@ -109,7 +109,7 @@ class CountMatchesOperator(Operator):
         if not is_possible or rows.length < plan.rows_min:
             yield from self._listed(execution, rows)
             return
-        room, used_bytes = Room(budget), budget.used_bytes
+        room, used_bytes = CountMemory(budget), budget.used_bytes
         execution.ascending.add(self)
         try:
             with room.scope():
@@ -123,7 +123,12 @@ class CountMatchesOperator(Operator):
         yield from self._listed(execution, rows)
 
     def _counted(
-        self, execution: Execution, rows: Chunk, axes: Sequence[str], is_apart: bool, room: Room
+        self,
+        execution: Execution,
+        rows: Chunk,
+        axes: Sequence[str],
+        is_apart: bool,
+        room: CountMemory,
     ) -> Iterator[Chunk]:
         plan, names = self.plan, self.plan.pattern.nodes
         given = None
@@ -187,7 +192,7 @@ class CountMatchesOperator(Operator):
             yield self._chunk(columns, axes, Counts(nodes, values, measures))
 
     def _all_sums(
-        self, given: Weights | None, variables: list[int], execution: Execution, room: Room
+        self, given: Weights | None, variables: list[int], execution: Execution, room: CountMemory
     ) -> Iterator[Counts]:
         """The counts for the given first nodes, or for any: all at once if that fits."""
 
@@ -208,7 +213,7 @@ class CountMatchesOperator(Operator):
             yield counts
 
     def _measured(
-        self, factors: Factors, axis: int, budget: Budget, room: Room
+        self, factors: Factors, axis: int, budget: Budget, room: CountMemory
     ) -> Iterator[Counts]:
         """The counts of a pattern with measures."""
         names, nodes = self.plan.pattern.nodes, factors.weights[axis].nodes
@@ -224,7 +229,7 @@ class CountMatchesOperator(Operator):
             yield Counts((found.nodes,), found.dense(found.nodes), columns)
 
     def _sums(
-        self, factors: Factors, variables: list[int], budget: Budget, room: Room
+        self, factors: Factors, variables: list[int], budget: Budget, room: CountMemory
     ) -> Iterator[Counts]:
         """The counts that are not 0, in pieces that are not empty."""
         if self.plan.measures:
@@ -238,7 +243,7 @@ class CountMatchesOperator(Operator):
             if len(found := np.flatnonzero(total > 0)):
                 yield Counts(tuple(axis.take(found) for axis in nodes), total.take(found), {})
             return
-        held: list[tuple[Term, Network]] = []
+        held: list[tuple[Term, FactorNetwork]] = []
         for term, network in networks:
             simplify(network, [term.nodes[variable] for variable in variables], room)
             room.hold(network.size_bytes)
@@ -263,10 +268,10 @@ class CountMatchesOperator(Operator):
     def _sum(
         self,
         terms: Terms,
-        networks: Iterator[tuple[Term, Network]],
+        networks: Iterator[tuple[Term, FactorNetwork]],
         variables: list[int],
         nodes: list[IntArray],
-        room: Room,
+        room: CountMemory,
     ) -> Any:
         total, largest = None, 0.0
         for term, network in networks:

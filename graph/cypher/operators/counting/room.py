@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from rayft.graph.cypher.runtime.budget import Budget
 
-__all__ = ["CannotCountError", "NoRoomError", "Room"]
+__all__ = ["CannotCountError", "CountMemory", "NoRoomError"]
 
 # The peak memory for one entry of a sparse product, while it is computed and added to others.
 _ENTRY_BYTES = 96
@@ -23,7 +23,7 @@ class NoRoomError(CannotCountError):
     """The factors of a count do not fit into memory. Those of fewer matches may."""
 
 
-class Room:
+class CountMemory:
     """Tracks the memory of a count, and leaves as much free for temporaries and other operators.
 
     Once rows have been yielded (``have_left``), the count cannot fall back to listing, and may use

@@ -44,8 +44,10 @@ class Automaton:
         found = {}
         for group in groups.values():
             source, goals = sources[group[:1]], targets[group]
-            search = _Search(self, execution, chunk, group[0], source, backwards=False)
-            back = _Search(self, execution, chunk, group[0], distinct(goals), backwards=True)
+            search = _AutomatonSearch(self, execution, chunk, group[0], source, backwards=False)
+            back = _AutomatonSearch(
+                self, execution, chunk, group[0], distinct(goals), backwards=True
+            )
             if (goals == goals[0]).all() and _meet(search, back):
                 search.bound = back, search.depth + back.depth
             while search.width and not search.has_accepted(goals):
@@ -64,21 +66,21 @@ class Automaton:
     def relationships(self, execution: Execution, chunk: Chunk, row: int, length: int) -> IntArray:
         """At least the relationships of a row's walks that are no longer than ``length``."""
         source, target = (entity_ids(chunk.columns[n], Kind.NODE)[0][[row]] for n in self.ends)
-        search = _Search(self, execution, chunk, row, source, backwards=False)
-        back = _Search(self, execution, chunk, row, target, backwards=True)
+        search = _AutomatonSearch(self, execution, chunk, row, source, backwards=False)
+        back = _AutomatonSearch(self, execution, chunk, row, target, backwards=True)
         while search.width and back.width and search.depth + back.depth < length:
             (search if search.width <= back.width else back).grow()
         search.bound = back, length
         while search.width and search.depth < length:
             search.grow()
-        again = _Search(self, execution, chunk, row, target, backwards=True)
+        again = _AutomatonSearch(self, execution, chunk, row, target, backwards=True)
         again.bound, again.walked = (search, length), [np.zeros(0, dtype=np.int64)]
         while again.width and again.depth < length:
             again.grow()
         return distinct(np.concatenate(again.walked))
 
 
-def _meet(search: _Search, back: _Search) -> bool:
+def _meet(search: _AutomatonSearch, back: _AutomatonSearch) -> bool:
     """Grow two searches until they have a pair in common, and return whether they do."""
     near, other = search, back
     while not near.touches(other):
@@ -118,7 +120,7 @@ class _StateDepths:
         return self._depths.take(self._numbers.find(nodes) + 1)
 
 
-class _Search:
+class _AutomatonSearch:
     """The pairs that can be reached from ``origins``, a level at a time. ``width``: of the last.
 
     ``bound`` may be set to the search from the other end and a length. From then on, only pairs on
@@ -146,7 +148,7 @@ class _Search:
         self._seen = [_StateDepths(network) for _ in range(highest + 1)]
         self._seen[first].add(origins, 0)
         self.depth = 0
-        self.bound: tuple[_Search, int] | None = None
+        self.bound: tuple[_AutomatonSearch, int] | None = None
         self.walked: list[IntArray] | None = None
         self._accepted: list[_Reached] = []
         self._enter([_Reached(first, origins, None, arange(len(origins)), None)])
@@ -154,7 +156,7 @@ class _Search:
     def has_accepted(self, nodes: IntArray) -> bool:
         return bool(self._seen[self._last].of(nodes).all())
 
-    def touches(self, other: _Search) -> bool:
+    def touches(self, other: _AutomatonSearch) -> bool:
         """Whether another search has reached a pair of the last level."""
         return any(other._seen[each.state].of(each.nodes).any() for each in self._level)
 

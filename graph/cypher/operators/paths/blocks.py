@@ -43,7 +43,7 @@ from rayft.graph.traversal.network import Network
 from rayft.graph.values.nested.lazy_lists import LazyLists
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["Block", "TrailsOperator"]
+__all__ = ["TrailBlock", "TrailsOperator"]
 
 # Work is counted in trails. A block costs so many besides its own.
 _BLOCK_WORK = 256
@@ -63,7 +63,7 @@ _STRETCH_TRAILS_MIN, _STRETCH_TRAILS_MAX = 32, 8_192
 
 
 @dataclass(slots=True)
-class Block:
+class TrailBlock:
     """Partial trails of equally many repetitions."""
 
     rows: IntArray  # where they come from
@@ -76,9 +76,9 @@ class Block:
         ids = 2 + self.trail.length + sum([each.length for each in self.lists])
         return 8 * ids * len(self.rows)
 
-    def take(self, rows: IntArray | slice) -> Block:
+    def take(self, rows: IntArray | slice) -> TrailBlock:
         lists = tuple(each.take(rows) for each in self.lists)
-        return Block(self.rows[rows], self.nodes[rows], self.trail.take(rows), lists)
+        return TrailBlock(self.rows[rows], self.nodes[rows], self.trail.take(rows), lists)
 
 
 @dataclass(slots=True)
@@ -140,7 +140,9 @@ class TrailsOperator(Operator):
         self.length = length
 
     @abstractmethod
-    def following(self, execution: Execution, chunk: Chunk, block: Block) -> Iterator[Block]:
+    def following(
+        self, execution: Execution, chunk: Chunk, block: TrailBlock
+    ) -> Iterator[TrailBlock]:
         """The trails of a block with one more repetition; below a LIMIT, a few at first."""
 
     def repetitions_max(self, execution: Execution) -> int | None:
@@ -168,15 +170,19 @@ class TrailsOperator(Operator):
 
     def first_visits(
         self, execution: Execution, chunk: Chunk
-    ) -> Callable[[Block], BoolArray] | None:
+    ) -> Callable[[TrailBlock], BoolArray] | None:
         """A test of which trails are the first at their node, if the others are not needed."""
         return None
 
-    def pruning(self, execution: Execution, chunk: Chunk) -> Callable[[Block], BoolArray] | None:
+    def pruning(
+        self, execution: Execution, chunk: Chunk
+    ) -> Callable[[TrailBlock], BoolArray] | None:
         """A test of which trails are worth following. A listing asks for it once they are many."""
         return None
 
-    def plain_network(self, execution: Execution, chunk: Chunk, block: Block) -> Network | None:
+    def plain_network(
+        self, execution: Execution, chunk: Chunk, block: TrailBlock
+    ) -> Network | None:
         """The network in which the trails of a block go on, if it alone decides on their steps."""
         return None
 
@@ -201,21 +207,21 @@ class TrailsOperator(Operator):
 
     def _trails(
         self, execution: Execution, chunk: Chunk, rows: IntArray, nodes: IntArray, work_max: float
-    ) -> Iterator[Block | _Stretch]:
+    ) -> Iterator[TrailBlock | _Stretch]:
         """All blocks, also those whose trails are too short."""
         allowed = self.repetitions_max(execution)
         budget, maximum, whole = execution.budget, execution.shorter(allowed), execution.limited(0)
         nothing = Histories.empty(len(rows))
-        first = Block(rows, nodes, nothing, (nothing,) * len(self.lists))
-        stack: list[Block | Iterator[Block]] = [iter((first,))]
+        first = TrailBlock(rows, nodes, nothing, (nothing,) * len(self.lists))
+        stack: list[TrailBlock | Iterator[TrailBlock]] = [iter((first,))]
         work = trails = depth = narrow = 0
         many = _MANY_TRAILS * (1 + len(rows) / _MANY_ROWS)
         if (is_useful := self.first_visits(execution, chunk)) is not None:
             many = inf
         while stack:
             budget.check()
-            block: Block | None
-            if isinstance(top := stack.pop(), Block):
+            block: TrailBlock | None
+            if isinstance(top := stack.pop(), TrailBlock):
                 budget.release(top.nbytes)
                 block = top
             elif (block := next(top, None)) is not None:
@@ -251,8 +257,8 @@ class TrailsOperator(Operator):
                     stack.insert(place, longer)
 
     def _narrowly(
-        self, execution: Execution, chunk: Chunk, block: Block, trails_max: float
-    ) -> Generator[_Stretch, None, tuple[Block, int]]:
+        self, execution: Execution, chunk: Chunk, block: TrailBlock, trails_max: float
+    ) -> Generator[_Stretch, None, tuple[TrailBlock, int]]:
         """Extend a few trails in plain Python. Returns the longest ones, and the number of all."""
         if (network := self.plain_network(execution, chunk, block)) is None:
             return block, 0
@@ -272,9 +278,9 @@ class TrailsOperator(Operator):
             return block.take(origins), trails.count
         steps = np.stack(trails.relationships_of(np.arange(first, trails.count)), axis=1)
         longest = block.trail.longer(origins, steps[block.trail.length :])
-        return Block(block.rows.take(origins), trails.frontier, longest), trails.count
+        return TrailBlock(block.rows.take(origins), trails.frontier, longest), trails.count
 
-    def _within(self, execution: Execution, chunk: Chunk, block: Block) -> Block:
+    def _within(self, execution: Execution, chunk: Chunk, block: TrailBlock) -> TrailBlock:
         """The trails whose newest relationships ``Execution.within`` allows, each once."""
         if execution.within is None or execution.partition is None or not block.trail.length:
             return block
@@ -289,11 +295,11 @@ class TrailsOperator(Operator):
         return block.take(np.flatnonzero((ids[:, 1:] != ids[:, :-1]).all(axis=1)))
 
     def _chunks(
-        self, execution: Execution, chunk: Chunk, blocks: Iterator[Block | _Stretch]
+        self, execution: Execution, chunk: Chunk, blocks: Iterator[TrailBlock | _Stretch]
     ) -> Iterator[Chunk]:
         """The rows for the trails that match, with those of small blocks together."""
         sizes = page_sizes(execution, FEW_ROWS)
-        waiting: list[Block] = []
+        waiting: list[TrailBlock] = []
         weight = work = due = 0
         for block in blocks:
             if isinstance(block, _Stretch):
@@ -312,7 +318,7 @@ class TrailsOperator(Operator):
         if waiting:
             yield from self._output(chunk, waiting, sizes)
 
-    def _arrived(self, chunk: Chunk, block: Block | _Stretch) -> IntArray:
+    def _arrived(self, chunk: Chunk, block: TrailBlock | _Stretch) -> IntArray:
         """The places of the trails that end at the target of their row."""
         targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
         mask = targets[block.rows] == block.nodes
@@ -340,7 +346,9 @@ class TrailsOperator(Operator):
                 added[self.target] = Vector(Kind.NODE, stretch.nodes[some])
             yield pick(chunk, stretch.rows[some], added)
 
-    def _output(self, chunk: Chunk, blocks: list[Block], sizes: Iterator[int]) -> Iterator[Chunk]:
+    def _output(
+        self, chunk: Chunk, blocks: list[TrailBlock], sizes: Iterator[int]
+    ) -> Iterator[Chunk]:
         counts, trails = [len(block.rows) for block in blocks], [block.trail for block in blocks]
         added: dict[str, Vector] = {}
         if self.relationships is not None:

@@ -32,7 +32,7 @@ _BLOCK_ROWS = 8192
 
 
 @dataclass(slots=True)
-class _Level:
+class _HopLevel:
     """Pairs after some hops: a pair is ``row * width + node``.
 
     ``ways`` has a line for each hop, with the relationship over which each pair was reached.
@@ -47,8 +47,8 @@ class _Level:
     def nbytes(self) -> int:
         return self.pairs.nbytes + self.ways.nbytes + self.sure.nbytes
 
-    def take(self, places: IntArray | slice) -> _Level:
-        return _Level(self.pairs[places], self.ways[:, places], self.sure[places])
+    def take(self, places: IntArray | slice) -> _HopLevel:
+        return _HopLevel(self.pairs[places], self.ways[:, places], self.sure[places])
 
 
 class EndsOperator(Operator):
@@ -71,14 +71,14 @@ class EndsOperator(Operator):
             rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
             if not len(rows):
                 continue
-            search = _Search(execution, self.hops, width, rows * width + ids[rows])
+            search = _EndNodeSearch(execution, self.hops, width, rows * width + ids[rows])
             for pairs in search.ends():
                 for start in range(0, len(pairs), execution.chunk_rows):
                     part = pairs[start : start + execution.chunk_rows]
                     yield pick(chunk, part // width, {self.target: Vector(Kind.NODE, part % width)})
 
 
-class _Search:
+class _EndNodeSearch:
     """The search for a pattern's end nodes, for the rows of one chunk."""
 
     def __init__(
@@ -93,7 +93,7 @@ class _Search:
     def ends(self) -> Iterator[IntArray]:
         """Yield the (row, end node) pairs as integers. A few may be repeated."""
         count = len(self.origins)
-        start = _Level(self.origins, np.zeros((0, count), np.int64), np.ones(count, np.bool_))
+        start = _HopLevel(self.origins, np.zeros((0, count), np.int64), np.ones(count, np.bool_))
         stack = [start]
         self.budget.charge(start.nbytes)
         while stack:
@@ -107,7 +107,7 @@ class _Search:
             self.budget.charge(sum(part.nbytes for part in following) - level.nbytes)
             stack.extend(part for part in following if len(part.pairs))
 
-    def _halves(self, level: _Level) -> list[_Level]:
+    def _halves(self, level: _HopLevel) -> list[_HopLevel]:
         """A level that is too large, in two parts that share no input row; else nothing."""
         if len(level.pairs) <= _PAIRS_MAX:
             return []
@@ -118,24 +118,24 @@ class _Search:
             return []
         return [level.take(slice(cut, None)), level.take(slice(0, cut))]
 
-    def _next(self, level: _Level) -> _Level:
+    def _next(self, level: _HopLevel) -> _HopLevel:
         hop = self.hops[len(level.ways)]
-        found: list[_Level] = []
+        found: list[_HopLevel] = []
         for places, relationships, pairs in self._expand(level.pairs, hop):
             sure = level.sure[places] & _fresh(level.ways, hop, places, relationships)
             best = _best(pairs, sure)
             ways = _longer(level.ways, places[best], relationships[best])
-            found.append(_Level(pairs[best], ways, sure[best]))
+            found.append(_HopLevel(pairs[best], ways, sure[best]))
         if len(found) == 1:
             return found[0]
-        whole = _Level(
+        whole = _HopLevel(
             np.concatenate([part.pairs for part in found]),
             np.concatenate([part.ways for part in found], axis=1),
             np.concatenate([part.sure for part in found]),
         )
         return whole.take(_best(whole.pairs, whole.sure))
 
-    def _last(self, level: _Level) -> Iterator[IntArray]:
+    def _last(self, level: _HopLevel) -> Iterator[IntArray]:
         """The pairs after the last hop that have a witness, then those of the others that count."""
         hop = self.hops[-1]
         known: list[IntArray] = []

@@ -16,7 +16,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, pick
 from rayft.graph.cypher.operators.expand import differs
-from rayft.graph.cypher.operators.paths.blocks import Block, TrailsOperator
+from rayft.graph.cypher.operators.paths.blocks import TrailBlock, TrailsOperator
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.values.references import NodeRef, boxed
@@ -75,11 +75,11 @@ class RepeatOperator(TrailsOperator):
 
     def first_visits(
         self, execution: Execution, chunk: Chunk
-    ) -> Callable[[Block], BoolArray] | None:
+    ) -> Callable[[TrailBlock], BoolArray] | None:
         seen: set[int] = set()
         held = HeldMemory(execution.budget)
 
-        def is_first(block: Block) -> BoolArray:
+        def is_first(block: TrailBlock) -> BoolArray:
             mask = np.full(len(block.rows), not block.trail.length)
             if block.trail.length:
                 pairs = (block.nodes * chunk.length + block.rows).tolist()
@@ -91,7 +91,9 @@ class RepeatOperator(TrailsOperator):
 
         return is_first if self.plan.reach else None
 
-    def following(self, execution: Execution, chunk: Chunk, block: Block) -> Iterator[Block]:
+    def following(
+        self, execution: Execution, chunk: Chunk, block: TrailBlock
+    ) -> Iterator[TrailBlock]:
         plan = self.plan
         numbers = np.arange(len(block.rows), dtype=np.int64)
         added = {
@@ -119,7 +121,7 @@ class RepeatOperator(TrailsOperator):
                     for ids, (name, _) in zip(block.lists, plan.lists, strict=True)
                 )
                 trail = block.trail.longer(positions[some], walked[:, some])
-                yield Block(rows[some], ends[1][some], trail, lists)
+                yield TrailBlock(rows[some], ends[1][some], trail, lists)
 
 
 class StepNodesOperator(Operator):

@@ -19,7 +19,7 @@ from rayft.graph.cypher.operators.base import (
     true_rows,
 )
 from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
-from rayft.graph.cypher.operators.paths.blocks import Block, TrailsOperator
+from rayft.graph.cypher.operators.paths.blocks import TrailBlock, TrailsOperator
 from rayft.graph.cypher.operators.paths.methods.corridor import Corridor, Goal
 from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.operators.paths.steps import Steps
@@ -59,7 +59,9 @@ class VariableExpandOperator(TrailsOperator):
         self.steps = steps
         self.goal = goal
 
-    def pruning(self, execution: Execution, chunk: Chunk) -> Callable[[Block], BoolArray] | None:
+    def pruning(
+        self, execution: Execution, chunk: Chunk
+    ) -> Callable[[TrailBlock], BoolArray] | None:
         # A selector runs the listing again for each length, and has its own ways to prune it.
         if self.goal is not None and execution.hops_max is None and execution.within is None:
             with Attempt(execution.budget):
@@ -67,7 +69,9 @@ class VariableExpandOperator(TrailsOperator):
                 return lambda block: corridor.allows(block.rows, block.nodes, block.trail)
         return None
 
-    def plain_network(self, execution: Execution, chunk: Chunk, block: Block) -> Network | None:
+    def plain_network(
+        self, execution: Execution, chunk: Chunk, block: TrailBlock
+    ) -> Network | None:
         steps, row = self.steps, block.rows.item(0)
         reads_path = steps.greedy or steps.pair_test is not None or self.mode is PathMode.ACYCLIC
         if reads_path or execution.within is not None:
@@ -80,7 +84,9 @@ class VariableExpandOperator(TrailsOperator):
     def repetitions_max(self, execution: Execution) -> int | None:
         return self.steps.bounded(execution).maximum
 
-    def following(self, execution: Execution, chunk: Chunk, block: Block) -> Iterator[Block]:
+    def following(
+        self, execution: Execution, chunk: Chunk, block: TrailBlock
+    ) -> Iterator[TrailBlock]:
         steps, root = self.steps, execution.context.root
         size = max(_BLOCK_ROWS, execution.chunk_rows)
         for positions, relationships, neighbours in self._steps(execution, block.nodes):
@@ -105,7 +111,7 @@ class VariableExpandOperator(TrailsOperator):
             for start in range(0, len(kept), size):
                 some = kept[start : start + size]
                 trail = block.trail.longer(positions[some], relationships[some][None])
-                yield Block(rows[some], neighbours[some], trail)
+                yield TrailBlock(rows[some], neighbours[some], trail)
 
     def _steps(self, execution: Execution, nodes: IntArray) -> Iterator[Found]:
         """The relationships of some nodes. Below a LIMIT they come in pieces that grow."""
@@ -127,7 +133,7 @@ class VariableExpandOperator(TrailsOperator):
         self,
         execution: Execution,
         chunk: Chunk,
-        block: Block,
+        block: TrailBlock,
         positions: IntArray,
         relationships: IntArray,
     ) -> Vector:

@@ -39,7 +39,7 @@ _PROBES = 16
 _INNER_ROWS = 4 * CHUNK_ROWS
 
 
-class _Block(NamedTuple):
+class _SortedBlock(NamedTuple):
     offset: int
     size_bytes: int
     checksum: int
@@ -59,7 +59,7 @@ class Sorter:
         # The bytes charged for the held rows, and the bytes needed to sort and read them.
         self._charged_bytes = self._needed_bytes = 0
         self._file: TemporaryFile | None = None
-        self._runs: list[list[_Block]] = []
+        self._runs: list[list[_SortedBlock]] = []
         self._block_bytes = _BLOCK_BYTES_MIN
 
     @property
@@ -109,7 +109,7 @@ class Sorter:
         self._runs.append(self._written(self._sorted(sizes), self._file))
         self._drop_held()
 
-    def _written(self, chunks: Iterable[Chunk], file: TemporaryFile) -> list[_Block]:
+    def _written(self, chunks: Iterable[Chunk], file: TemporaryFile) -> list[_SortedBlock]:
         blocks = []
         for chunk in chunks:
             self._budget.check()
@@ -121,11 +121,11 @@ class Sorter:
                 )
             else:
                 data = self._codec.encode(chunk)
-                blocks.append(_Block(file.size_bytes, len(data), crc32(data)))
+                blocks.append(_SortedBlock(file.size_bytes, len(data), crc32(data)))
                 self._budget.write(file, data)
         return blocks
 
-    def _read(self, block: _Block) -> Chunk:
+    def _read(self, block: _SortedBlock) -> Chunk:
         assert self._file is not None, "only a sorter that has spilled has blocks"
         self._budget.check()
         data = self._file.read(block.offset, block.size_bytes)
@@ -179,8 +179,8 @@ class Sorter:
             ]
             self._file = file
 
-    def _merged(self, runs: list[list[_Block]]) -> Iterator[Chunk]:
-        cursors = [_Cursor(run) for run in runs]
+    def _merged(self, runs: list[list[_SortedBlock]]) -> Iterator[Chunk]:
+        cursors = [_MergeCursor(run) for run in runs]
         while cursors := [each for each in cursors if each.rows.length or each.blocks]:
             for each in cursors:
                 if each.blocks and 2 * each.rows.length <= each.block_rows:
@@ -199,7 +199,7 @@ class Sorter:
                 each.rows = each.rows.slice(count, each.rows.length)
             yield found
 
-    def _candidates(self, cursors: list[_Cursor]) -> tuple[list[int], int | None]:
+    def _candidates(self, cursors: list[_MergeCursor]) -> tuple[list[int], int | None]:
         """How many rows of each run may come before an unread one, and which run ends first."""
         lengths = [each.rows.length for each in cursors]
         unread = [number for number, each in enumerate(cursors) if each.blocks]
@@ -233,10 +233,10 @@ class Sorter:
         self._file, self._runs, self.count = None, [], 0
 
 
-class _Cursor:
+class _MergeCursor:
     """The rows of a run that a merge has read and not given, and the blocks after them."""
 
-    def __init__(self, run: list[_Block]) -> None:
+    def __init__(self, run: list[_SortedBlock]) -> None:
         self.blocks = deque(run)
         self.rows, self.block_rows = Chunk({}, 0), 0
 

@@ -20,11 +20,11 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
-__all__ = ["Blueprint", "CreateOperator", "NewNode", "NewRelationship", "one_type"]
+__all__ = ["Blueprint", "CreateOperator", "NodeTemplate", "RelationshipTemplate", "one_type"]
 
 
 @dataclass(frozen=True, slots=True)
-class NewNode:
+class NodeTemplate:
     variable: str
     labels: tuple[str, ...]
     properties: PropertySource
@@ -44,7 +44,7 @@ class NewNode:
 
 
 @dataclass(frozen=True, slots=True)
-class NewRelationship:
+class RelationshipTemplate:
     variable: str
     type: str
     source: str
@@ -74,8 +74,8 @@ class NewRelationship:
 class Blueprint:
     """What is created for each row."""
 
-    nodes: tuple[NewNode, ...]
-    relationships: tuple[NewRelationship, ...]
+    nodes: tuple[NodeTemplate, ...]
+    relationships: tuple[RelationshipTemplate, ...]
 
     @property
     def kinds(self) -> dict[str, Kind]:
@@ -114,7 +114,7 @@ def one_type(names: tuple[str, ...]) -> str:
     return names[0]
 
 
-def _end(columns: dict[str, Vector], relationship: NewRelationship, name: str) -> IntArray:
+def _end(columns: dict[str, Vector], relationship: RelationshipTemplate, name: str) -> IntArray:
     ids, valid = entity_ids(columns[name], Kind.NODE)
     if valid is not None and not valid.all():
         shown = "" if name.startswith("@") else f" `{written_name(name)}`"

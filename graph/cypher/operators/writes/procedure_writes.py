@@ -1,8 +1,8 @@
 """Batches the writes of procedures.
 
-A procedure changes one node or relationship at a time. ``Changes`` combines similar changes into
-single operations of a write set, which is applied before the graph is next read. So ten thousand
-rows that each create a node leave one operation in the log.
+A procedure changes one node or relationship at a time. ``ProcedureWrites`` combines similar changes
+into single operations of a write set, which is applied before the graph is next read. So ten
+thousand rows that each create a node leave one operation in the log.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["Changes"]
+__all__ = ["ProcedureWrites"]
 
 # The maximum number of pending changes before a flush.
 _PENDING_MAX = 10_000
 _Key = tuple[Any, ...]
 
 
-class Changes:
+class ProcedureWrites:
     """The graph as one CALL of a writing procedure sees and changes it."""
 
     __slots__ = ("_context", "_execution", "_pending", "_phase", "_rows", "_writer")

@@ -27,14 +27,14 @@ from rayft.graph.cypher.syntax import (
 )
 
 if TYPE_CHECKING:
-    from rayft.graph.cypher.parser.base import Cursor
+    from rayft.graph.cypher.parser.base import TokenCursor
 
 __all__ = ["in_batches", "read_directives", "read_memory_limit"]
 
 _UNITS: Final = ("MB", "KB")
 
 
-def read_directives(parser: Cursor) -> Expression | None:
+def read_directives(parser: TokenCursor) -> Expression | None:
     """Read ``USING ...`` if it is next, and return the rows of PERIODIC COMMIT."""
     rows: Expression | None = None
     if not parser.accept_word("USING"):
@@ -57,7 +57,7 @@ def read_directives(parser: Cursor) -> Expression | None:
             return rows
 
 
-def read_memory_limit(parser: Cursor, of: str) -> None:
+def read_memory_limit(parser: TokenCursor, of: str) -> None:
     """Step over ``QUERY MEMORY LIMIT 100 MB`` or the same of a PROCEDURE, if it is next."""
     if not (_follows(parser, "MEMORY") and parser.accept_any(of)):
         return
@@ -70,7 +70,7 @@ def read_memory_limit(parser: Cursor, of: str) -> None:
         parser.fail(*_UNITS)
 
 
-def in_batches(parser: Cursor, query: Query, rows: Expression) -> Query:
+def in_batches(parser: TokenCursor, query: Query, rows: Expression) -> Query:
     """The query with a transaction for so many rows of its first clause."""
     if len(query.parts) > 1 or len(query.parts[0].clauses) < 2:
         parser.error("PERIODIC COMMIT needs a query of two clauses or more, without UNION")
@@ -87,7 +87,7 @@ def in_batches(parser: Cursor, query: Query, rows: Expression) -> Query:
     return Query((SingleQuery((first, batches)),), ())
 
 
-def _index(parser: Cursor) -> None:
+def _index(parser: TokenCursor) -> None:
     parser.expect(":")
     parser.any_name("a label")
     if parser.accept("("):
@@ -97,7 +97,7 @@ def _index(parser: Cursor) -> None:
         parser.expect(")")
 
 
-def _number(parser: Cursor) -> Expression:
+def _number(parser: TokenCursor) -> Expression:
     if parameter := parser.written_parameter():
         return parameter
     position = parser.starts[parser.at]
@@ -107,11 +107,11 @@ def _number(parser: Cursor) -> Expression:
     return Literal(number, position=position)
 
 
-def _expect(parser: Cursor, word: str) -> None:
+def _expect(parser: TokenCursor, word: str) -> None:
     if not parser.accept_any(word):
         parser.fail(word)
 
 
-def _follows(parser: Cursor, word: str) -> bool:
+def _follows(parser: TokenCursor, word: str) -> bool:
     at = parser.at + 1
     return at < len(parser.values) and parser.values[at].upper() == word

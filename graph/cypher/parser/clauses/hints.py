@@ -12,7 +12,7 @@ index that does not exist is worth a notification (``remarks.py``).
 
 from __future__ import annotations
 
-from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.parser.base import TokenCursor
 from rayft.graph.cypher.syntax import IndexHint
 
 __all__ = ["read_hints"]
@@ -20,7 +20,7 @@ __all__ = ["read_hints"]
 _KINDS = ("RANGE", "TEXT", "POINT")
 
 
-def read_hints(parser: Cursor) -> tuple[IndexHint, ...]:
+def read_hints(parser: TokenCursor) -> tuple[IndexHint, ...]:
     """Read the USING hints that follow, if there are any."""
     hints: list[IndexHint] = []
     while parser.kinds[parser.at] == "NAME":
@@ -39,13 +39,13 @@ def read_hints(parser: Cursor) -> tuple[IndexHint, ...]:
     return tuple(hints)
 
 
-def _subject(parser: Cursor) -> tuple[str, str]:
+def _subject(parser: TokenCursor) -> tuple[str, str]:
     variable = parser.name("a variable")
     parser.expect(":")
     return variable, parser.any_name("a label or relationship type")
 
 
-def _index(parser: Cursor, position: int) -> IndexHint:
+def _index(parser: TokenCursor, position: int) -> IndexHint:
     kind = next((kind for kind in _KINDS if parser.accept_any(kind)), "RANGE")
     if not parser.accept("INDEX"):
         parser.fail("INDEX", "SCAN", "JOIN")

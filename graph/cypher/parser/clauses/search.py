@@ -86,7 +86,7 @@ _CANDIDATES: Final = " candidates"
 _FLIPPED: Final = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
-class _Source(NamedTuple):
+class _SearchedIndex(NamedTuple):
     """An index, and what it is asked for. ``form`` is "vector", "lucene" or "text"."""
 
     name: Expression
@@ -247,7 +247,7 @@ def _brackets(
     return called, (name, query, MapLiteral(options))
 
 
-def _source(parser: Parser) -> _Source:
+def _source(parser: Parser) -> _SearchedIndex:
     form = "lucene" if parser.accept_word("FULLTEXT") else "vector"
     if form == "vector" and not parser.accept_word("VECTOR"):
         parser.fail("VECTOR INDEX", "FULLTEXT INDEX")
@@ -261,10 +261,10 @@ def _source(parser: Parser) -> _Source:
         parser.at = begin  # a variable may be called plain
     query = parser.expression()
     if form == "vector" or not parser.accept("WITH"):
-        return _Source(name, form, query, Literal(None))
+        return _SearchedIndex(name, form, query, Literal(None))
     if not parser.accept_word("ANALYZER"):
         parser.fail("ANALYZER")
-    return _Source(name, form, query, parser.expression())
+    return _SearchedIndex(name, form, query, parser.expression())
 
 
 def _candidates(

@@ -37,8 +37,8 @@ from rayft.graph.cypher.syntax.privileges import (
     NODE,
     RELATIONSHIP,
     PrivilegeAction,
+    PrivilegeScope,
     Qualifier,
-    Scope,
 )
 from rayft.graph.errors import CypherSyntaxError
 
@@ -80,10 +80,10 @@ _ELEMENTS: Final = {
     **dict.fromkeys(("ELEMENT", "ELEMENTS"), (NODE, RELATIONSHIP)),
 }
 _SCOPES: Final = {
-    "DBMS": Scope.DBMS,
-    "ALL DATA": Scope.DATA,
-    **dict.fromkeys(("HOME DATABASE", "DATABASE", "DATABASES"), Scope.DATABASE),
-    **dict.fromkeys(("HOME GRAPH", "GRAPH", "GRAPHS"), Scope.GRAPH),
+    "DBMS": PrivilegeScope.DBMS,
+    "ALL DATA": PrivilegeScope.DATA,
+    **dict.fromkeys(("HOME DATABASE", "DATABASE", "DATABASES"), PrivilegeScope.DATABASE),
+    **dict.fromkeys(("HOME GRAPH", "GRAPH", "GRAPHS"), PrivilegeScope.GRAPH),
 }
 _IN_PATTERNS: Final = ANY_NAMES | {".", "*"}
 
@@ -161,10 +161,10 @@ def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> Chan
     place = reader.expect(*(place for place, scope in _SCOPES.items() if scope in actions))
     scope = _SCOPES[place]
     change = replace(change, action=actions[scope], home=place.startswith("HOME"))
-    if scope in (Scope.DATABASE, Scope.GRAPH) and not change.home:
+    if scope in (PrivilegeScope.DATABASE, PrivilegeScope.GRAPH) and not change.home:
         change = replace(change, databases=_databases(reader))
     qualifier = DEFINITIONS[change.action].qualifier
-    if scope is not Scope.GRAPH or qualifier is Qualifier.LABELS:
+    if scope is not PrivilegeScope.GRAPH or qualifier is Qualifier.LABELS:
         return change
     if reader.accept("FOR"):
         return read_property_rule(reader, change)

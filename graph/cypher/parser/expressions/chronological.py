@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from rayft.graph.cypher.parser.base import Cursor
+    from rayft.graph.cypher.parser.base import TokenCursor
 
 __all__ = ["chronological_relation"]
 
@@ -20,7 +20,7 @@ _RELATIONS: Final = (("BEFORE",), ("AFTER",), ("SAME", "INSTANT"), ("SAME", "REP
 _MOMENT: Final = {"(", "CASE", "FLOAT", "INTEGER", "NAME", "NULL", "PARAMETER", "STRING"}
 
 
-def chronological_relation(parser: Cursor) -> str | None:
+def chronological_relation(parser: TokenCursor) -> str | None:
     """Step over the name of such a relation behind IS or IS NOT, if one follows."""
     at = parser.at
     for words in _RELATIONS:

@@ -101,7 +101,7 @@ def index_paths(wanted: Conditions, label: str, statistics: Statistics) -> Itera
     for index in indexes:
         if index.kind != "point" and index.keys[0] not in compared:
             continue
-        lookup = _Lookup(wanted, label, index, indexes, statistics)
+        lookup = _IndexCandidate(wanted, label, index, indexes, statistics)
         yield from lookup.by_range() if index.kind == "range" else lookup.by_search()
 
 
@@ -125,7 +125,7 @@ def list_length(members: s.Expression, statistics: Statistics) -> float:
     return max(statistics.measure(ListProbe(members)) or 0.0, IN_ROWS)
 
 
-class _Lookup(NamedTuple):
+class _IndexCandidate(NamedTuple):
     """One index, and the conditions that it might answer."""
 
     wanted: Conditions

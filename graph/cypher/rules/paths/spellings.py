@@ -37,7 +37,7 @@ class PathList:
     test: s.Expression | None = None
 
 
-class _Update(NamedTuple):
+class _AccumulatorUpdate(NamedTuple):
     """The operation that the body of a ``reduce`` applies to its accumulator."""
 
     operator: str
@@ -118,23 +118,33 @@ class PathScope:
         if listed is None or listed.test is None:
             return None
         met = s.Case(None, ((listed.test, _ONE),), _ZERO)
-        return self._fold(replace(listed, test=None), _ZERO, _Update("max", met))
+        return self._fold(replace(listed, test=None), _ZERO, _AccumulatorUpdate("max", met))
 
     def _of_call(self, name: str, listed: PathList) -> p.PathFold | None:
         if name == "size":
             subject = listed.value.subject if isinstance(listed.value, s.Property) else listed.value
-            return self._fold(listed, _ZERO, _Update("+", _ONE)) if subject == ELEMENT else None
+            return (
+                self._fold(listed, _ZERO, _AccumulatorUpdate("+", _ONE))
+                if subject == ELEMENT
+                else None
+            )
         if listed.test is not None or not (self.expansion.minimum or listed.has_first):
             return None  # the other functions give null for an empty list
         if name == "apoc.coll.sum":
             # The function itself refuses the elements that it cannot add.
             number = s.FunctionCall(name, (s.ListLiteral((listed.value,)),))
-            return self._fold(listed, s.Literal(0.0), _Update("+", number, in_order=False))
+            return self._fold(
+                listed, s.Literal(0.0), _AccumulatorUpdate("+", number, in_order=False)
+            )
         if operator := _EXTREMES.get(name):
-            return self._fold(listed, _NEUTRAL[operator], _Update(operator, listed.value))
+            return self._fold(
+                listed, _NEUTRAL[operator], _AccumulatorUpdate(operator, listed.value)
+            )
         return None
 
-    def _fold(self, listed: PathList, initial: s.Expression, update: _Update) -> p.PathFold | None:
+    def _fold(
+        self, listed: PathList, initial: s.Expression, update: _AccumulatorUpdate
+    ) -> p.PathFold | None:
         step, (operator, operand, in_order) = self.expansion, update
         if listed.test is not None:
             operand = s.Case(None, ((listed.test, operand),), _NEUTRAL[operator])
@@ -176,7 +186,7 @@ def _may_be_number(value: s.Expression) -> bool:
     return not isinstance(value, (s.ListLiteral, s.MapLiteral))
 
 
-def _update_of(body: s.Expression, total: s.Variable) -> _Update | None:
+def _update_of(body: s.Expression, total: s.Variable) -> _AccumulatorUpdate | None:
     """How the body of a ``reduce`` combines the accumulator with a value that does not read it."""
     match body:
         case s.Binary("-", left, right):
@@ -186,16 +196,20 @@ def _update_of(body: s.Expression, total: s.Variable) -> _Update | None:
             if total.name in free_variables(other):
                 return None
             if own == total:
-                return _Update(operator, other)
+                return _AccumulatorUpdate(operator, other)
             if (inner := _update_of(own, total)) and inner.operator == operator:
-                return _Update(operator, s.Binary(operator, inner.operand, other), in_order=False)
+                return _AccumulatorUpdate(
+                    operator, s.Binary(operator, inner.operand, other), in_order=False
+                )
         case s.Case(None, ((test, then),), s.Expression() as otherwise):
             if total in (then, otherwise):
                 return _conditional_update(test, then, otherwise, total)
     return None
 
 
-def _scaled_product(body: s.Expression, total: s.Variable, initial: s.Expression) -> _Update | None:
+def _scaled_product(
+    body: s.Expression, total: s.Variable, initial: s.Expression
+) -> _AccumulatorUpdate | None:
     """The update by ``share * r.percent / 100``, if that is sure to divide floats."""
     match body:
         case s.Binary("/", product, s.Literal(divisor)) if type(divisor) in (int, float):
@@ -203,13 +217,13 @@ def _scaled_product(body: s.Expression, total: s.Variable, initial: s.Expression
             inner = _update_of(product, total)
             if inner and inner.operator == "*" and (begins_as_float or type(divisor) is float):
                 factor = s.Binary("/", inner.operand, s.Literal(float(divisor)))
-                return _Update("*", factor, in_order=False)
+                return _AccumulatorUpdate("*", factor, in_order=False)
     return None
 
 
 def _conditional_update(
     test: s.Expression, then: s.Expression, otherwise: s.Expression, total: s.Variable
-) -> _Update | None:
+) -> _AccumulatorUpdate | None:
     """The update by a CASE, one of whose two results is the accumulator."""
     changed = otherwise if then == total else then
     if total.name not in free_variables(test):
@@ -222,5 +236,5 @@ def _conditional_update(
         case s.Binary("<" | "<=" | ">" | ">=" as operator, left, right):
             if {left, right} == {total, changed} and total.name not in free_variables(changed):
                 keeps_least = operator.startswith("<") == (then == left)
-                return _Update("min" if keeps_least else "max", changed)
+                return _AccumulatorUpdate("min" if keeps_least else "max", changed)
     return None

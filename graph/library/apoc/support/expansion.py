@@ -18,7 +18,7 @@ from functools import cache, partial
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher.runtime.procedure import Call
-from rayft.graph.library.apoc.support.selection import Step, nodes_of, steps_of
+from rayft.graph.library.apoc.support.selection import TypeAndDirection, nodes_of, steps_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.single import Expander
 from rayft.graph.traversal.listing import StepAllowance
@@ -36,14 +36,14 @@ _PATH_BYTES = 200
 _VERDICTS_MAX = 256
 
 
-class _Verdict(NamedTuple):
+class _FilterVerdict(NamedTuple):
     """What a filter says of a path: whether it is a result, and whether it is extended."""
 
     included: bool
     continued: bool
 
 
-_PRUNED = _Verdict(False, False)
+_PRUNED = _FilterVerdict(False, False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class _LabelFilter:
             found[sign].append(names)
         return _LabelFilter(*(tuple(found[sign]) for sign in "+->/"))
 
-    def judge(self, labels: frozenset[str], ends_only: bool, too_short: bool) -> _Verdict:
+    def judge(self, labels: frozenset[str], ends_only: bool, too_short: bool) -> _FilterVerdict:
         """The verdict on a path to a node with these labels.
 
         Args:
@@ -78,10 +78,14 @@ class _LabelFilter:
         if has(self.denied):
             return _PRUNED
         if has(self.terminators):
-            return _Verdict(True, too_short)
+            return _FilterVerdict(True, too_short)
         if has(self.ends):
-            return _Verdict(True, True)
-        return _Verdict(not ends_only, True) if not self.allowed or has(self.allowed) else _PRUNED
+            return _FilterVerdict(True, True)
+        return (
+            _FilterVerdict(not ends_only, True)
+            if not self.allowed or has(self.allowed)
+            else _PRUNED
+        )
 
 
 _ANY_LABELS = _LabelFilter()
@@ -114,7 +118,7 @@ def _optional(config: Mapping[str, Any], name: str) -> int | None:
 class Expansion:
     """The parsed configuration of a path expansion. An empty set of nodes filters nothing."""
 
-    steps: list[list[Step]]
+    steps: list[list[TypeAndDirection]]
     labels: list[_LabelFilter]
     min_level: int
     max_level: int | None
@@ -128,7 +132,9 @@ class Expansion:
     allowed: frozenset[int]
     denied: frozenset[int]
     # The results of ``by_labels`` so far.
-    _verdicts: dict[tuple[tuple[str, ...], int], _Verdict] = field(default_factory=dict, init=False)
+    _verdicts: dict[tuple[tuple[str, ...], int], _FilterVerdict] = field(
+        default_factory=dict, init=False
+    )
 
     @staticmethod
     def of(root: GraphReads, config: Mapping[str, Any]) -> Expansion:
@@ -156,7 +162,7 @@ class Expansion:
             denied=_ids(root, config.get("denylistNodes"), config.get("blacklistNodes")),
         )
 
-    def steps_at(self, depth: int) -> list[Step]:
+    def steps_at(self, depth: int) -> list[TypeAndDirection]:
         """The relationship filters for the step that follows ``depth`` earlier ones."""
         if self.from_start or len(self.steps) == 1:
             return self.steps[depth % len(self.steps)]
@@ -178,41 +184,41 @@ class Expansion:
         starts_first = self.breadth_first or start_count == 1
         return self.uniqueness == "NODE_GLOBAL" and starts_first and is_uniform
 
-    def judge(self, node: int, its_labels: tuple[str, ...], depth: int) -> _Verdict:
+    def judge(self, node: int, its_labels: tuple[str, ...], depth: int) -> _FilterVerdict:
         """What all filters together say of a path to a node."""
         labels, nodes = self.by_labels(its_labels, depth), self.by_nodes(node, depth)
         below_max = self.max_level is None or depth < self.max_level
-        return _Verdict(
+        return _FilterVerdict(
             labels.included and nodes.included and depth >= self.min_level,
             labels.continued and nodes.continued and below_max,
         )
 
-    def by_labels(self, labels: tuple[str, ...], depth: int) -> _Verdict:
+    def by_labels(self, labels: tuple[str, ...], depth: int) -> _FilterVerdict:
         if (verdict := self._verdicts.get((labels, depth))) is None:
             if len(self._verdicts) == _VERDICTS_MAX:
                 self._verdicts.clear()
             verdict = self._verdicts[labels, depth] = self._judge_labels(labels, depth)
         return verdict
 
-    def _judge_labels(self, labels: tuple[str, ...], depth: int) -> _Verdict:
+    def _judge_labels(self, labels: tuple[str, ...], depth: int) -> _FilterVerdict:
         ends_only = any(step.ends or step.terminators for step in self.labels)
         if not depth and not (self.filter_start and self.from_start):
-            return _Verdict(not ends_only, True)
+            return _FilterVerdict(not ends_only, True)
         step = self.labels[(depth if self.from_start else depth - 1) % len(self.labels)]
         return step.judge(frozenset(labels), ends_only, depth < self.min_level)
 
-    def by_nodes(self, node: int, depth: int) -> _Verdict:
+    def by_nodes(self, node: int, depth: int) -> _FilterVerdict:
         ends_only = bool(self.end_nodes or self.terminators)
         if not depth and not self.filter_start:
-            return _Verdict(not ends_only, True)
+            return _FilterVerdict(not ends_only, True)
         is_end = node in self.end_nodes or node in self.terminators
         if node in self.denied or (self.allowed and node not in self.allowed and not is_end):
             return _PRUNED
         stops = node in self.terminators and depth >= self.min_level
-        return _Verdict(is_end or not ends_only, not stops)
+        return _FilterVerdict(is_end or not ends_only, not stops)
 
 
-class _Seen:
+class _Visited:
     """The nodes or relationships that paths may not repeat. ``RECENT`` acts as ``GLOBAL``."""
 
     def __init__(self, uniqueness: str) -> None:
@@ -240,7 +246,7 @@ def expand(
 ) -> Iterator[PathRef]:
     """The paths that begin at some nodes, the shortest first unless asked for depth first."""
     root, has_label_filter = call.root, wanted.has_label_filter
-    seen = _Seen(wanted.uniqueness)
+    seen = _Visited(wanted.uniqueness)
     waiting: deque[PathRef] = deque()
 
     @cache

@@ -13,10 +13,18 @@ from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Step", "ids_of", "neighbours", "nodes_of", "relationships_of", "steps_of", "ways_of"]
+__all__ = [
+    "TypeAndDirection",
+    "ids_of",
+    "neighbours",
+    "nodes_of",
+    "relationships_of",
+    "steps_of",
+    "ways_of",
+]
 
 
-class Step(NamedTuple):
+class TypeAndDirection(NamedTuple):
     """A type of relationships (``None``: any) and the direction to follow them in."""
 
     type: str | None
@@ -27,18 +35,18 @@ class Step(NamedTuple):
         return None if self.type is None else (self.type,)
 
 
-def steps_of(text: str | None) -> list[Step]:
+def steps_of(text: str | None) -> list[TypeAndDirection]:
     """Parse a relationship filter such as ``KNOWS>|<LIKES|HATES``. An empty one allows all."""
     found = []
     for part in (text or "").split("|"):
         inward, outward = "<" in part, ">" in part  # before or behind the name
         direction = "both" if inward == outward else "in" if inward else "out"
         plain = part.strip().strip("<>: ").strip("`")
-        found.append(Step(plain or None, direction))
+        found.append(TypeAndDirection(plain or None, direction))
     return found
 
 
-def ways_of(steps: list[Step]) -> tuple[Way, ...]:
+def ways_of(steps: list[TypeAndDirection]) -> tuple[Way, ...]:
     """A relationship filter in the form that searches take."""
     return tuple([Way(step.direction, step.types) for step in steps])
 
@@ -47,7 +55,9 @@ def ids_of(entities: Any) -> IntArray:
     return np.array([entity.id for entity in entities], dtype=np.int64)
 
 
-def neighbours(root: GraphReads, node: NodeRef, step: Step) -> tuple[list[int], list[int]]:
+def neighbours(
+    root: GraphReads, node: NodeRef, step: TypeAndDirection
+) -> tuple[list[int], list[int]]:
     """Relationships of a node and the nodes at their other ends."""
     _, relationships, nodes = root.expand(ids_of([node]), step.direction, step.types)
     return relationships.tolist(), nodes.tolist()

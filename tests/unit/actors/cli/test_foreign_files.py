@@ -15,7 +15,7 @@ from rayft.actors.cli import backup_commands
 from rayft.actors.cli.backup_commands import backup
 from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.cli.transfer.import_command import import_files
-from rayft.actors.tools.transfer.exporter import GraphReader
+from rayft.actors.tools.transfer.exporter import ExportReader
 
 IDENTITY = "data/graph/server_1/identity.json"
 
@@ -106,7 +106,7 @@ def test_what_only_looks_unfinished_stays(db: Any) -> None:
 
 
 def test_what_takes_the_name_meanwhile_stays(db: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    def schema(_: GraphReader) -> list[str]:
+    def schema(_: ExportReader) -> list[str]:
         Path("data").rename("out")
         return []
 
@@ -114,7 +114,7 @@ def test_what_takes_the_name_meanwhile_stays(db: Any, monkeypatch: pytest.Monkey
         yield from rows
         Path("a.backup").write_text("mine")
 
-    monkeypatch.setattr(GraphReader, "schema", schema)
+    monkeypatch.setattr(ExportReader, "schema", schema)
     monkeypatch.setattr(backup_commands, "checked_rows", rows)
     with pytest.raises(FileExistsError):
         db.export("out")

@@ -21,7 +21,7 @@ from rayft.actors.database.state_machine import recovery
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.database.state_machine.recovery import Recovery
 from rayft.actors.database.state_machine.without_graph.quarantine import open_case
-from rayft.actors.database.storage.data_directory import DataDirectory, Identity
+from rayft.actors.database.storage.data_directory import DataDirectory, ServerIdentity
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.raft.membership import MemberRole
 from rayft.graph.storage.digest import digest
@@ -61,7 +61,7 @@ class Ground:
         found.pop("lock", None)
         return found
 
-    def identity(self) -> Identity:
+    def identity(self) -> ServerIdentity:
         identity = DataDirectory.inspect(self.path, SURVIVOR)
         assert identity is not None
         return identity

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.parser.base import TokenCursor
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.parser.types import read_type
 from rayft.graph.errors import CypherSyntaxError
@@ -35,7 +35,7 @@ from rayft.graph.errors import CypherSyntaxError
     ],
 )
 def test_types(text: str, shown: str, rest: str) -> None:
-    cursor = Cursor(tokenize(text))
+    cursor = TokenCursor(tokenize(text))
     assert str(read_type(cursor)) == shown
     assert cursor.values[cursor.at] == rest
 
@@ -43,9 +43,9 @@ def test_types(text: str, shown: str, rest: str) -> None:
 @pytest.mark.parametrize("text", ["", "5", "NUMBER", "`INTEGER`", "LIST<", "LIST<x>", "LIST<INT"])
 def test_what_is_no_type(text: str) -> None:
     with pytest.raises(CypherSyntaxError):
-        read_type(Cursor(tokenize(text)))
+        read_type(TokenCursor(tokenize(text)))
 
 
 def test_depth_is_limited() -> None:
     with pytest.raises(CypherSyntaxError, match="nested too deeply"):
-        read_type(Cursor(tokenize("LIST<" * 5_000)))
+        read_type(TokenCursor(tokenize("LIST<" * 5_000)))

@@ -85,14 +85,14 @@ def test_ends_are_those_of_all_walks(seed: int, monkeypatch: pytest.MonkeyPatch)
 def test_an_end_whose_witness_fails_is_found_another_way(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two ways to the middle; the one remembered may be the one that cannot go on."""
     decided: list[int] = []
-    decide = ends._Search._decide
+    decide = ends._EndNodeSearch._decide
 
     def counted(search: Any, undecided: Any) -> Any:
         for found in decide(search, undecided):
             decided.append(len(found))
             yield found
 
-    monkeypatch.setattr(ends._Search, "_decide", counted)
+    monkeypatch.setattr(ends._EndNodeSearch, "_decide", counted)
     for first, second in ("xy", "yx"):
         graph = _new(f"UNWIND ['s', '{first}', '{second}', 'm'] AS i CREATE (:P {{id: i}})")
         # s -> x -> m and s -> y -> m; on from m only over x -> m again.

@@ -261,8 +261,10 @@ def test_a_limit_changes_nothing_about_the_best(monkeypatch: pytest.MonkeyPatch)
     graph.run(
         "UNWIND range(0, size($t) - 1) AS i CREATE (:A {id: i, a: $t[i], b: $t[-i]})", t=texts
     )
-    runs, run = [], fulltext._Search.run
-    monkeypatch.setattr(fulltext._Search, "run", lambda *given: runs.append(1) or run(*given))
+    runs, run = [], fulltext._FulltextSearch.run
+    monkeypatch.setattr(
+        fulltext._FulltextSearch, "run", lambda *given: runs.append(1) or run(*given)
+    )
     for _ in range(2):
         for query in (
             "w1",

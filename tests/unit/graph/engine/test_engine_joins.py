@@ -21,12 +21,12 @@ def test_a_join_in_a_subquery_sees_what_earlier_rows_wrote(condition: str) -> No
 def test_a_collected_list_is_hashed_once_for_all_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
     hashed: list[int] = []
 
-    class Counted(membership_columns._Index):
+    class Counted(membership_columns._ElementIndex):
         def _enter(self, numbers: Any, *others: Any) -> bool:
             hashed.extend(self.table.sizes[numbers].tolist())
             return super()._enter(numbers, *others)
 
-    monkeypatch.setattr(membership_columns, "_Index", Counted)
+    monkeypatch.setattr(membership_columns, "_ElementIndex", Counted)
     graph = Graph("UNWIND range(1, 100) AS i CREATE (:N {x: i, y: 2 * i})", chunk_rows=10)
     text = "PROFILE MATCH (a:N) WITH collect(a.x) AS xs MATCH (b:N) WHERE b.y IN xs RETURN count(b)"
     assert graph.value(text) == 50

@@ -14,7 +14,7 @@ from msgspec import msgpack
 from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.cypher.expressions.calls import CallNode
 from rayft.graph.cypher.expressions.lambdas import ComprehensionNode, ReduceNode
-from rayft.graph.cypher.expressions.membership_columns import _Index
+from rayft.graph.cypher.expressions.membership_columns import _ElementIndex
 from rayft.graph.cypher.functions import plain_lists
 from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
 from rayft.graph.engine import Engine
@@ -309,7 +309,9 @@ def test_few_values_that_are_no_members_are_looked_up():
     text = (
         "UNWIND range(1, 5000) AS i RETURN sum(toInteger([i, 1] IN [j IN range(1, 50) | [j, 1]]))"
     )
-    with patch.object(_Index, "_groups", autospec=True, side_effect=_Index._groups) as looked_up:
+    with patch.object(
+        _ElementIndex, "_groups", autospec=True, side_effect=_ElementIndex._groups
+    ) as looked_up:
         assert Graph().value(text) == 50
     assert 0 < sum(len(call.args[1]) for call in looked_up.call_args_list) < 1000
 

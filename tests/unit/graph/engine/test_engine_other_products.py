@@ -6,7 +6,7 @@ import pytest
 from engine_support import Graph
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
-from rayft.graph.cypher.runtime.budget import Caller, QueryLimits
+from rayft.graph.cypher.runtime.budget import QueryLimits, StatementCaller
 from rayft.graph.errors import GraphError
 
 
@@ -43,7 +43,9 @@ def test_a_parameter_limits_the_length_of_a_path(graph, hops, found):
 
 def test_one_plan_serves_each_user_with_the_own_name(graph):
     for name in ("ada", "bo"):
-        graph.limits = QueryLimits(caller=lambda _, name=name: Caller(name, roles=("reader",)))
+        graph.limits = QueryLimits(
+            caller=lambda _, name=name: StatementCaller(name, roles=("reader",))
+        )
         assert graph.run("MATCH (a:A) RETURN username(), roles()") == [(name, ["reader"])]
 
 

@@ -257,7 +257,7 @@ OPTIONAL = "MATCH (a:A) OPTIONAL MATCH (a)-[:R]->(b) WHERE b.k = 1"
 )
 @pytest.mark.parametrize("fate", ["here", "sent"])
 def test_without_the_option_each_run_has_the_same_rows(graph, monkeypatch, text, is_divided, fate):
-    monkeypatch.setattr(division._Trial, "judge", lambda *_: None)
+    monkeypatch.setattr(division._SpeedupTrial, "judge", lambda *_: None)
     ended = []  # the runs in parts
     monkeypatch.setattr(division.Division, "_learn", lambda *run: ended.append(run))
     whole = graph.fork().run(text)

@@ -197,9 +197,11 @@ def test_recall_and_work_for_any_share_of_the_index(monkeypatch) -> None:
     graph = Graph()
     graph.run("UNWIND range(0, 8191) AS i CREATE (:A {id: i, e: $v[i]})", v=vectors.tolist())
     graph.run("CREATE VECTOR INDEX places FOR (n:A) ON n.e")
-    scored, score = [], nearest._Search._score
+    scored, score = [], nearest._TopHitsSearch._score
     monkeypatch.setattr(
-        nearest._Search, "_score", lambda *given: scored.append(len(given[1])) or score(*given)
+        nearest._TopHitsSearch,
+        "_score",
+        lambda *given: scored.append(len(given[1])) or score(*given),
     )
     text = (
         "MATCH (b:A) WHERE b.id IN $ids"

@@ -12,7 +12,7 @@ from engine_support import Graph
 
 from rayft.graph.branches.sharing import index_from
 from rayft.graph.cypher.codegen import ALWAYS
-from rayft.graph.storage.base.blocks import Directory, blocks_of
+from rayft.graph.storage.base.blocks import DirectoryReader, blocks_of
 from rayft.graph.storage.index import search_entries, segments
 from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.search import fulltext
@@ -102,7 +102,7 @@ def small_search(graph: Graph, query: str) -> list[Any] | None:
 
 
 def index_blocks(top: bytes, store: BlockStore) -> list[bytes]:
-    return list(blocks_of(searches_of(Directory(store, top)), store))
+    return list(blocks_of(searches_of(DirectoryReader(store, top)), store))
 
 
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.extended)])

@@ -11,7 +11,7 @@ from engine_support import Graph
 
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.library.procedures import chunk_counts
-from rayft.graph.library.procedures.graph_schema import Group, survey
+from rayft.graph.library.procedures.graph_schema import SchemaGroup, survey
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.restricted.view import restricted
 from rayft.graph.storage.store import Root
@@ -40,7 +40,7 @@ TYPE = "replace(valueType(x[key]) + '$', ' NOT NULL$', '')"
 
 def surveyed(graph: Graph) -> Counter[Any]:
     found = survey(graph.root, Budget(QueryLimits()))
-    groups: dict[Any, Group] = {(group.labels,): group for group in found.nodes}
+    groups: dict[Any, SchemaGroup] = {(group.labels,): group for group in found.nodes}
     for (name, source, target), group in found.connections.items():
         groups[found.nodes[source].labels, (name,), found.nodes[target].labels] = group
     counts = Counter({name: group.count for name, group in groups.items()})

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 from engine_support import Graph
 
-from rayft.graph.storage.base.blocks import Directory, blocks_of
+from rayft.graph.storage.base.blocks import DirectoryReader, blocks_of
 from rayft.graph.storage.index import bit_codes, search_entries, vector_segments, vectors
 from rayft.graph.storage.search import nearest
 from rayft.graph.storage.stored.purging import purge_root
@@ -63,8 +63,8 @@ def recall(graph, data, queries):
 @pytest.fixture
 def scored(monkeypatch):
     """The ids of the vectors that searches have read from the root."""
-    ids, score = [], nearest._Search._score
-    monkeypatch.setattr(nearest._Search, "_score", lambda *a: ids.extend(a[1]) or score(*a))
+    ids, score = [], nearest._TopHitsSearch._score
+    monkeypatch.setattr(nearest._TopHitsSearch, "_score", lambda *a: ids.extend(a[1]) or score(*a))
     return ids
 
 
@@ -161,7 +161,7 @@ def test_each_root_finds_exactly_its_own_vectors(seed):
 
 
 def index_blocks(top, store):
-    return list(blocks_of(searches_of(Directory(store, top)), store))
+    return list(blocks_of(searches_of(DirectoryReader(store, top)), store))
 
 
 def test_opening_builds_nothing_and_adoption_frees_the_heap(monkeypatch):

@@ -7,7 +7,7 @@ from typing import Any
 
 from neo4j.time import DateTime
 
-from rayft.graph.cypher.runtime.budget import Caller
+from rayft.graph.cypher.runtime.budget import StatementCaller
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.digest import digest
@@ -23,7 +23,7 @@ class Database:
     def __init__(self, *script: str) -> None:
         self.root, self._follower = Root.empty(), Root.empty()
         self._allocator, self._random = IdAllocator(0, 0), Random(1)
-        self.caller = Caller()
+        self.caller = StatementCaller()
         self.limits: dict[str, Any] = {}
         for text in script:
             self.run(text)

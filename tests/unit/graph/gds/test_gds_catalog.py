@@ -7,10 +7,10 @@ import math
 import pytest
 from gds_support import ENGINE, Database
 
-from rayft.graph.cypher.runtime.budget import Caller
+from rayft.graph.cypher.runtime.budget import StatementCaller
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.gds.adapters import GDS_ALGORITHMS
-from rayft.graph.gds.results import Result
+from rayft.graph.gds.results import AlgorithmResult
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.read_set import read_set_of
 
@@ -247,14 +247,14 @@ def test_paths_have_virtual_relationships(database):
 
 def test_projections_belong_to_their_users(database):
     for user, label in (("ann", "Person"), ("bob", "Book")):
-        database.caller = Caller(user, administers=False)
+        database.caller = StatementCaller(user, administers=False)
         assert database.tuples("RETURN gds.graph.exists('g')") == [(False,)]
         assert database.run("CALL gds.graph.drop('g', false)") == []
         database.run(f"CALL gds.graph.project('g', '{label}', '*')")
     assert database.one("CALL gds.graph.list()")["nodeCount"] == 2
     with pytest.raises(GraphError, match="Only administrators"):
         database.values("degree", username="ann")
-    database.caller = Caller("root", administers=True)
+    database.caller = StatementCaller("root", administers=True)
     assert len(database.run("CALL gds.graph.list()")) == 2
     with pytest.raises(GraphError, match="'ann', 'bob' each have"):
         database.values("degree")
@@ -339,7 +339,7 @@ def test_any_value_of_any_option_gives_a_result_or_an_error_for_the_client(algor
     known = [each.name for each in algorithm.options]
     usual = {key: needed.get(key, 0) for key in known if key in (*algorithm.required, "targetNode")}
     mode = f"{algorithm.name}.{'stats' if algorithm.statistics else 'stream'}"
-    assert database.call(mode, **usual) or algorithm.form is Result
+    assert database.call(mode, **usual) or algorithm.form is AlgorithmResult
     assert not algorithm.statistics or database.call(mode, "empty", **usual)
     for key in known:
         for value in (-1, 2**62, 1e308, math.nan, "v", [], [[]], [None], {"v": 1}, True):

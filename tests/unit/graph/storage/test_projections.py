@@ -5,7 +5,7 @@ import pytest
 from rayft.graph.errors import ConflictError, CorruptionError
 from rayft.graph.storage.cdc.change_log import FULL, ChangeLog
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.projections import Action, CatalogChange
+from rayft.graph.storage.projections import CatalogAction, CatalogChange
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_fork import WriteFork
@@ -25,7 +25,7 @@ def projected():
     root, nodes = Root.empty(), WriteSet()
     nodes.create_nodes([0, 1], (), {})
     root.apply(nodes)
-    root.apply(decode(encode(change(Action.CREATE, added={"a": b"x" * 5000, "b": b""}))))
+    root.apply(decode(encode(change(CatalogAction.CREATE, added={"a": b"x" * 5000, "b": b""}))))
     return root
 
 
@@ -38,7 +38,7 @@ def blind_write():
 def test_projections_are_in_snapshots_digests_and_memory_but_not_in_earlier_forks():
     root = projected()
     before = root.fork()
-    altered = change(Action.ALTER, added={"c": b"y" * 9000}, removed=("b",))
+    altered = change(CatalogAction.ALTER, added={"c": b"y" * 9000}, removed=("b",))
     assert growth_bytes(root, altered) >= 9000
     root.apply(decode(encode(altered)))
     loaded = read_snapshot(write_snapshot(root))
@@ -51,10 +51,10 @@ def test_projections_are_in_snapshots_digests_and_memory_but_not_in_earlier_fork
 @pytest.mark.parametrize(
     "refused",
     [
-        change(Action.CREATE, identity=2),
-        change(Action.DROP, identity=2),
-        change(Action.ALTER, added={"a": b""}),
-        change(Action.ALTER, removed=("c",)),
+        change(CatalogAction.CREATE, identity=2),
+        change(CatalogAction.DROP, identity=2),
+        change(CatalogAction.ALTER, added={"a": b""}),
+        change(CatalogAction.ALTER, removed=("c",)),
     ],
 )
 def test_a_change_for_another_state_is_a_conflict_and_does_nothing(refused):
@@ -67,14 +67,14 @@ def test_a_change_for_another_state_is_a_conflict_and_does_nothing(refused):
 
 
 def test_a_damaged_change_is_refused():
-    data = change(Action.CREATE, added={"a": b"xyz"}).projections[0].encode()
+    data = change(CatalogAction.CREATE, added={"a": b"xyz"}).projections[0].encode()
     for damaged in (data[:-1], data + b"!", data[:5], b"\x09" + data[1:]):
         with pytest.raises(CorruptionError):
             CatalogChange.decode(damaged)
 
 
 def test_the_change_log_has_no_projections():
-    log, alone, both = ChangeLog(mode=FULL), change(Action.DROP), blind_write()
+    log, alone, both = ChangeLog(mode=FULL), change(CatalogAction.DROP), blind_write()
     alone.capture = both.capture = b"before"
     plain = encode(both)
     both.extend(alone)
@@ -88,13 +88,13 @@ def test_the_change_log_has_no_projections():
         (lambda step: step.set_values(True, 0, {"name": "a"}), True),
         (lambda step: step.set_values(True, 0, {"rank": 9.0}), False),
         (lambda step: step.delete_node(0), False),
-        (lambda step: step.extend(change(Action.DROP)), False),
+        (lambda step: step.extend(change(CatalogAction.DROP)), False),
     ],
 )
 def test_a_fork_with_blind_writes_is_given_up_if_the_order_matters(other, commutes):
     head, own, missed = projected(), blind_write(), WriteSet()
     head.add_names([], [], ["name", "rank"])
-    own.extend(change(Action.ALTER, added={"c": b"1"}))
+    own.extend(change(CatalogAction.ALTER, added={"c": b"1"}))
     assert not conflict_keys(own)
     root = head.fork()
     root.apply(own)

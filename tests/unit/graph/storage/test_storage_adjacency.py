@@ -235,8 +235,10 @@ def test_a_load_changes_each_group_once_for_many_batches(monkeypatch) -> None:
     nodes = np.arange(0, 100 * 4_096, 512)
     write_set.create_nodes(nodes, (), {})
     root.apply(write_set)
-    appended, append = [], groups.Group.append
-    monkeypatch.setattr(groups.Group, "append", lambda *given: appended.append(append(*given)))
+    appended, append = [], groups.AdjacencyGroup.append
+    monkeypatch.setattr(
+        groups.AdjacencyGroup, "append", lambda *given: appended.append(append(*given))
+    )
     for batch in range(10):
         write_set = WriteSet()
         write_set.create_relationships(np.arange(800) + 800 * batch, "R", nodes, nodes[::-1], {})
@@ -269,7 +271,7 @@ def test_adoption_leaves_a_buffer_alone_whose_batches_are_newer(version: int, mo
     create(nodes[400:1_200])
     root.degree(nodes[400:1_200], "both", None)  # all groups of the last batch, and no others
     with monkeypatch.context() as patched:
-        patched.delattr(groups.Group, "append")
+        patched.delattr(groups.AdjacencyGroup, "append")
         patched.delattr(buffer.BufferedGroups, "__setitem__")
         adopt(root, store)
     assert root.degree(nodes[::400], "out", None).tolist() == [2, 3, 2, 1]

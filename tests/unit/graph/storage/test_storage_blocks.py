@@ -21,16 +21,16 @@ from test_storage_snapshot import sample
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.adjacency import groups
-from rayft.graph.storage.base.blocks import Directory, block_name
+from rayft.graph.storage.base.blocks import DirectoryReader, block_name
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cdc.change_log import FULL, LogSettings
 from rayft.graph.storage.cells import hashes
 from rayft.graph.storage.cells.columns import Heap
-from rayft.graph.storage.cells.stored_values import DECODED, Page
+from rayft.graph.storage.cells.stored_values import DECODED, ValuePage
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.index.sort_keys import END, equality_key
-from rayft.graph.storage.projections import Action, CatalogChange
+from rayft.graph.storage.projections import CatalogAction, CatalogChange
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import heaps, index_runs
@@ -208,7 +208,7 @@ def test_a_root_comes_back_from_the_blocks_that_it_lists() -> None:
     for number in range(150):
         root.changes = root.changes.appended(b"transaction %d" % number)
     transactions = list(root.changes.transactions(0))
-    creation = CatalogChange(Action.CREATE, "ada", "g", 1, 2, {"part": b"bytes"})
+    creation = CatalogChange(CatalogAction.CREATE, "ada", "g", 1, 2, {"part": b"bytes"})
     root.projections = root.projections.changed([creation])
     before, top = digest(root), store.write(root)
     assert sorted(blocks_of(top, store)) == sorted(store.used) == sorted(store.blocks)
@@ -555,7 +555,7 @@ def test_offsets_that_rot_after_their_verification_raise_an_error(offset: int) -
 def test_a_directory_with_any_byte_changed_opens_or_is_called_corrupt() -> None:
     store, rng = BlockStore(), Random(1)
     top = store.write(people(40))
-    for name in (top, *Directory(store, top).directories):
+    for name in (top, *DirectoryReader(store, top).directories):
         held = store.blocks[name]
         for _ in range(40):
             data = bytearray(held.data)
@@ -597,8 +597,8 @@ def test_the_parts_of_a_large_heap_that_fit_are_decoded_once(monkeypatch) -> Non
     parts = [np.arange(NODES - 150, NODES), np.arange(700, 500, -1), np.arange(3_000, 3_150)]
     for ids in parts:
         assert names.vector(ids).to_list() == [f"name {i}" for i in ids]
-    monkeypatch.delattr(Page, "value")
-    monkeypatch.delattr(Page, "values")
+    monkeypatch.delattr(ValuePage, "value")
+    monkeypatch.delattr(ValuePage, "values")
     for ids in [*parts, np.concatenate(parts)[::7]]:
         assert names.vector(ids).to_list() == [f"name {i}" for i in ids]
 

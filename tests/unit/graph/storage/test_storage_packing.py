@@ -19,7 +19,7 @@ from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes import repacking
 from rayft.graph.storage.writes.compaction import adopt_pieces
-from rayft.graph.storage.writes.repacking import Packer
+from rayft.graph.storage.writes.repacking import Repacker
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore, Held
 
@@ -50,7 +50,7 @@ def thin():
 @pytest.fixture
 def packed(thin):
     root = thin.fork()
-    assert Packer().pack(root)
+    assert Repacker().pack(root)
     return root
 
 
@@ -83,7 +83,7 @@ def test_survivors_take_as_few_chunks_as_new_entities_would(thin, packed):
     assert (part_count(thin), part_count(packed)) == (62, 3)
     assert digest(packed) == digest(thin)
     assert structure_bytes(thin) > 62 * 4_096 * 40 > 5 * structure_bytes(packed)
-    assert not Packer().pack(packed, thorough=True)
+    assert not Repacker().pack(packed, thorough=True)
     assert not list(diff(thin, packed).changes())
     assert packed.nodes_alive(packed.some_nodes("A", 100)).all()
 
@@ -105,7 +105,7 @@ def test_flat_copies_of_packs_give_the_same_answers_before_and_after_writes(
 
 def test_packing_goes_on_in_bounded_steps_between_writes(thin, monkeypatch):
     monkeypatch.setattr(repacking, "_STEP_CHUNKS_MAX", 40)
-    root, packer, steps = thin.fork(), Packer(), 0
+    root, packer, steps = thin.fork(), Repacker(), 0
     while packer.is_due(root):
         before = len(root.alive.chunks)
         packer.pack(root, goes_on=lambda: False)
@@ -120,9 +120,9 @@ def test_packing_goes_on_in_bounded_steps_between_writes(thin, monkeypatch):
 def test_packs_shrink_and_vanish_with_their_entities(packed):
     write(packed, "delete_relationships", IDS)
     write(packed, "delete_nodes", OLD[OLD % 3 > 0])
-    assert Packer().pack(packed)
+    assert Repacker().pack(packed)
     assert [pack.size for pack in packed.alive.packing.packs.values()] == [2_000]
-    assert Packer().pack(write(packed, "delete_nodes", OLD[OLD % 3 == 0]), thorough=True)
+    assert Repacker().pack(write(packed, "delete_nodes", OLD[OLD % 3 == 0]), thorough=True)
     assert not packed.has_packs
 
 
@@ -139,7 +139,7 @@ def test_a_checkpoint_shares_the_blocks_that_packing_has_not_touched(thin):
     store = BlockStore()
     root = store.reopened(thin)
     full = root.table.chunks[2**41 >> 12].stored.base.name
-    Packer().pack(root)
+    Repacker().pack(root)
     start = root.fork()
     adopt_pieces(root, start, store.reopened(start))
     adopt(root, store)
@@ -180,7 +180,7 @@ def test_a_damaged_block_stops_a_step_and_leaves_the_root_whole(thin):
     held = store.blocks[root.topology.incoming.groups[(2**40 >> 12) + 5].runs[0].block.name]
     good, held.data = held.data, bytes(len(held.data))
     with pytest.raises(CorruptionError):
-        Packer().pack(root)
+        Repacker().pack(root)
     held.data = good
     assert not root.has_packs and answers(root) == answers(thin)
 
@@ -189,7 +189,7 @@ def test_equal_chunks_of_different_packs_do_not_share_their_digests():
     store, roots = BlockStore(), []
     for step in (5_000, 6_000):
         root = write(Root.empty(), "create_nodes", np.arange(9) * step, ("A",), {})
-        assert Packer().pack(root)
+        assert Repacker().pack(root)
         roots.append(store.reopened(root))
         assert quick_digest(roots[-1], turn=15) == digest(root)
 
@@ -214,7 +214,7 @@ def test_the_packed_fork_of_a_long_write_catches_up_with_an_unpacked_head(thin):
     short.create_relationships(OLD[:1] + 1, "R", OLD[:1] + 1, OLD[-1:], {})
     root = thin.fork()
     root.apply(long)
-    assert Packer().pack(root)
+    assert Repacker().pack(root)
     fork = WriteFork(root, long)
     thin.apply(short)
     fork.catch_up([short])

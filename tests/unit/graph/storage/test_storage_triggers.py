@@ -10,10 +10,10 @@ from rayft.graph.storage.triggers import (
     NO_TRIGGERS,
     Backlog,
     Define,
-    Definition,
     Dequeue,
     Enqueue,
     Firing,
+    TriggerDefinition,
 )
 
 
@@ -32,7 +32,7 @@ def test_a_backlog_is_a_queue() -> None:
 
 def test_a_change_of_a_full_backlog_does_not_copy_it() -> None:
     enqueue = Enqueue("t", Firing(b"events"))
-    full = NO_TRIGGERS.changed([Define("t", Definition("RETURN 1")), *[enqueue] * 10_000])
+    full = NO_TRIGGERS.changed([Define("t", TriggerDefinition("RETURN 1")), *[enqueue] * 10_000])
     tracemalloc.start()
     try:
         changed = full.changed([enqueue, Dequeue("t", 0)])

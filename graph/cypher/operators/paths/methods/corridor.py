@@ -44,7 +44,7 @@ class Goal:
 
 
 @dataclass(frozen=True, slots=True)
-class _Costs:
+class _CorridorCosts:
     """The weights of the ascending ``relationships``, and each position's least cost to an end."""
 
     relationships: IntArray
@@ -112,7 +112,9 @@ def _ends(row: RowContext, subgraph: Subgraph, goal: Goal) -> tuple[list[IntArra
     return [some[some >= 0] for some in shares], numbers % count
 
 
-def _costs(row: RowContext, subgraph: Subgraph, goal: Goal, ends: IntArray) -> _Costs | None:
+def _costs(
+    row: RowContext, subgraph: Subgraph, goal: Goal, ends: IntArray
+) -> _CorridorCosts | None:
     """None unless there is a limit on a sum of numbers that are not negative."""
     if goal.cost_limit is None or not len(subgraph.targets):
         return None
@@ -126,6 +128,6 @@ def _costs(row: RowContext, subgraph: Subgraph, goal: Goal, ends: IntArray) -> _
     back = replace(subgraph, weights=weights).where(weights < np.inf).transposed()
     rest = least_costs(back, ends, np.zeros(len(ends)), row.execution.budget)
     order = subgraph.relationships.argsort()
-    return _Costs(
+    return _CorridorCosts(
         subgraph.relationships.take(order).astype(np.int64), weights.take(order), rest, limit
     )

@@ -15,7 +15,7 @@ from rayft.graph.traversal.breadth import reached_subgraph
 from rayft.graph.traversal.meetings import meeting_nodes
 from rayft.graph.traversal.path_sets import PathSet, least_hops
 from rayft.graph.traversal.subgraph import Subgraph
-from rayft.graph.traversal.summaries import Request, summarise
+from rayft.graph.traversal.summaries import SummaryRequest, summarise
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ROW", "CommonEndsOperator"]
@@ -72,7 +72,9 @@ class CommonEndsOperator(Operator):
                 return False
             starts, ends = subgraph.positions(sources), np.ones(len(subgraph.nodes), dtype=np.bool_)
             paths = PathSet(subgraph, starts, ends, 0, None, "relationships", False, budget)
-            (summary,) = summarise(paths, Request((), counts=True, trails=False, by_source=False))
+            (summary,) = summarise(
+                paths, SummaryRequest((), counts=True, trails=False, by_source=False)
+            )
             return bool(summary.counts.min() > 0 and summary.counts.sum(dtype=float) <= paths_max)
         return False
 

@@ -28,8 +28,8 @@ from rayft.graph.cypher.syntax import Direction, PathMode
 from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet, least_hops
 from rayft.graph.traversal.summaries import (
-    Request,
     Summary,
+    SummaryRequest,
     counted_steps,
     steps_on_paths,
     summarise,
@@ -147,7 +147,9 @@ class PathSummaryOperator(PathMethodOperator):
             if listed is not None:
                 return listed
         measures = [*zip(folds, map(_wanted, plan.measures, folds), strict=True)]
-        request = Request(measures, bool(plan.count), plan.continued, way is _Sharing.BACKWARDS)
+        request = SummaryRequest(
+            measures, bool(plan.count), plan.continued, way is _Sharing.BACKWARDS
+        )
         summaries = summarise(paths, request)
         if _has_large_totals(summaries, request):
             listed = self.listed_if_few(execution, group, MANY_PATHS)
@@ -160,7 +162,7 @@ class PathSummaryOperator(PathMethodOperator):
         way, sources = _Sharing.BACKWARDS, group.columns[self.parts.expansion.source].data
         paths = self.path_set(execution, group, distinct(sources), _NEAR_HOPS)
         found, is_open = list[Chunk](), np.ones(group.length, dtype=np.bool_)
-        for summary in summarise(paths, Request((), False, False, True)):
+        for summary in summarise(paths, SummaryRequest((), False, False, True)):
             found += self._rows(execution, group, way, paths, summary)
             is_open &= ~among(sources, distinct(paths.subgraph.nodes.take(summary.positions)))
         return found, pick(group, is_open.nonzero()[0], {})
@@ -280,7 +282,7 @@ def _may_round_otherwise(measure: p.PathMeasure, fold: Fold, way: _Sharing) -> b
     return (way is _Sharing.BACKWARDS or not measure.fold.in_order) and fold.has_fractions
 
 
-def _has_large_totals(summaries: list[Summary], request: Request) -> bool:
+def _has_large_totals(summaries: list[Summary], request: SummaryRequest) -> bool:
     places = [at for at, (_, wanted) in enumerate(request.measures) if wanted == "sum"]
     totals = [summary.values[at].astype(np.float64) for summary in summaries for at in places]
     return any((np.abs(each) > _LARGE_TOTAL).any() for each in totals)

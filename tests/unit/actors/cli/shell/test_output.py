@@ -7,7 +7,7 @@ from itertools import count, islice
 
 import pytest
 
-from rayft.actors.cli.shell.completion import Schema, suggestions
+from rayft.actors.cli.shell.completion import SchemaNames, suggestions
 from rayft.actors.cli.shell.output import json_lines, plain_lines
 from rayft.actors.tools.client.display.tables import table_lines
 from rayft.actors.tools.transfer.tables.spreadsheets import csv_lines
@@ -100,7 +100,7 @@ def test_rows_are_printed_as_they_arrive(form: object) -> None:
     ],
 )
 def test_completion(text: str, expected: tuple[int, list[str]]) -> None:
-    schema = Schema(
+    schema = SchemaNames(
         labels=["Person"],
         types=["KNOWS"],
         keys=["name", "name 2"],

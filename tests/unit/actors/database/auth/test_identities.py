@@ -10,7 +10,7 @@ from rayft.actors.database.auth import role_changes as r
 from rayft.actors.database.auth import user_changes as c
 from rayft.actors.database.auth.passwords import NO_PASSWORD
 from rayft.actors.database.auth.users import UserChange, Users
-from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 
 BOB = c.CreateUser("bob", NO_PASSWORD)
@@ -19,7 +19,7 @@ BOB = c.CreateUser("bob", NO_PASSWORD)
 def after(users: Users, *changes: c.Change, unique: str = "random") -> Users:
     """The users after changes that have gone through the log, and then through a snapshot."""
     for index, change in enumerate(changes, 2):
-        decided = c.decide(change, users, Directory(), unique=unique)
+        decided = c.decide(change, users, DatabaseDirectory(), unique=unique)
         users = users.changed(UserChange.decode(decided.encode()), index)
     return Users.of(*json.loads(json.dumps([users.records(), users.role_records()])))
 
@@ -57,7 +57,9 @@ def test_only_tokens_get_the_denials_of_a_former_name() -> None:
 
 def test_changes_without_ids_have_the_fields_of_format_4() -> None:
     def encoded(change: c.Change) -> dict:
-        return json.loads(c.decide(change, after(Users(), BOB, unique=""), Directory()).encode())
+        return json.loads(
+            c.decide(change, after(Users(), BOB, unique=""), DatabaseDirectory()).encode()
+        )
 
     renamed = encoded(c.RenameUser("bob", "rob"))
     assert renamed.keys() == {"users", "dropped"} and "id" not in renamed["users"][0]

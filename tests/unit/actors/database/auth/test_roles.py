@@ -13,14 +13,18 @@ from rayft.actors.database.auth.permissions import Allowed
 from rayft.actors.database.auth.roles import BUILT_IN
 from rayft.actors.database.auth.user_changes import change_from, change_record, decide
 from rayft.actors.database.auth.users import User, UserChange, Users
-from rayft.actors.database.databases.directory import DatabaseRecord, Directory, DirectoryChange
+from rayft.actors.database.databases.directory import (
+    DatabaseDirectory,
+    DatabaseRecord,
+    DirectoryChange,
+)
 from rayft.actors.database.gateway.commands import role_tables
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.syntax import commands as c
-from rayft.graph.cypher.syntax.privileges import DEFINITIONS, Qualifier, Scope
+from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeScope, Qualifier
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction as P
 from rayft.graph.errors import GraphError
-from rayft.graph.privileges import Action
+from rayft.graph.privileges import GraphAction
 
 HASH = "$scrypt$ln=1,r=1,p=1$AAAA$AAAA"
 SHOP, BANK = DatabaseRecord(1, "shop", aliases=("store",)), DatabaseRecord(2, "bank")
@@ -31,7 +35,7 @@ class State:
 
     def __init__(self, *statements: str) -> None:
         self.users = Users([User("ada", HASH, 5, ("admin",)), User("bob", HASH, 6)])
-        self.directory = Directory().changed(DirectoryChange((SHOP, BANK)))
+        self.directory = DatabaseDirectory().changed(DirectoryChange((SHOP, BANK)))
         self.run("CREATE ROLE r", "GRANT ROLE r TO bob", *statements)
 
     def run(self, *statements: str) -> None:
@@ -46,7 +50,7 @@ class State:
 
     def commands(self, revokes: bool = False) -> list[str]:
         names = {str(record.number): record.name for record in self.directory}
-        listing = role_tables._Listing([], {"r": self.users.roles["r"].encoded}, names)
+        listing = role_tables._RoleListing([], {"r": self.users.roles["r"].encoded}, names)
         held = role_tables.of_roles(listing, [])
         return sorted({role_tables._command(one, revokes, False) for one in held})
 
@@ -70,7 +74,7 @@ def every_privilege() -> list[str]:
             Qualifier.PATTERNS: " apoc.*, `db.?`",
         }.get(definition.qualifier, "")
         place = definition.scope.value
-        if definition.scope in (Scope.DATABASE, Scope.GRAPH):
+        if definition.scope in (PrivilegeScope.DATABASE, PrivilegeScope.GRAPH):
             place += " shop, bank"
         if definition.qualifier in (Qualifier.KEYS, Qualifier.ELEMENTS):
             place += " ELEMENTS A, `*`"
@@ -250,7 +254,7 @@ def test_memgraphs_statements_never_show_more_than_its_rules_do(seed: int) -> No
             if all(granted.get((label, key)) for label in labels):
                 for label in labels:
                     del granted[label, key]
-        rule = state.bob().restrictions.rule(Action.TRAVERSE, of_nodes=True)
+        rule = state.bob().restrictions.rule(GraphAction.TRAVERSE, of_nodes=True)
         for node in ("A", "B", "C", "D", "AC", "BD"):
             matching = {each for each, _ in granted if set(each) & set(node)} or {""}
             reads = {granted.get((each, "READ")) for each in matching} - {None} == {True}

@@ -24,7 +24,7 @@ from rayft.actors.database.auth.user_changes import (
     decide,
 )
 from rayft.actors.database.auth.users import CLUSTER, User, UserChange, Users
-from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import ChangeUsers
 from rayft.actors.database.state_machine.log_commands import (
@@ -66,7 +66,7 @@ DECISIONS: list[tuple[Change, dict[str, User | None]]] = [
 @pytest.mark.parametrize(("change", "expected"), DECISIONS)
 def test_what_becomes_of_users(change: Change, expected: dict[str, User | None]) -> None:
     assert change_from(change_record(change)) == change
-    decided = decide(change, PEOPLE, Directory(), BOB)
+    decided = decide(change, PEOPLE, DatabaseDirectory(), BOB)
     after = PEOPLE if decided is None else PEOPLE.changed(UserChange.decode(decided.encode()), 9)
     names = ("ada", "bob", "kay", "rob", "eve")
     changed = {n: after.named(n) for n in names if after.named(n) != PEOPLE.named(n)}
@@ -86,7 +86,7 @@ def test_what_becomes_of_users(change: Change, expected: dict[str, User | None])
 def test_the_operators_administrator_is_made_where_there_is_none(
     there: list[User], named: str, roles: tuple[str, ...]
 ) -> None:
-    decided = decide(FirstAdministrator(named, TWO), Users(there), Directory())
+    decided = decide(FirstAdministrator(named, TWO), Users(there), DatabaseDirectory())
     assert decided is not None
     assert Users(there).changed(decided, 9).named(named) == User(named, TWO, 9, roles)
 
@@ -108,7 +108,7 @@ def test_the_operators_administrator_is_made_where_there_is_none(
 )
 def test_what_is_refused(change: Change, why: str) -> None:
     with pytest.raises(GraphError, match=why):
-        decide(change, PEOPLE, Directory())
+        decide(change, PEOPLE, DatabaseDirectory())
 
 
 def test_a_login_is_worth_something_until_the_password_changes() -> None:

@@ -9,8 +9,8 @@ import pytest
 from neo4j.time import Duration
 
 from rayft.actors.database.databases import changes as c
-from rayft.actors.database.databases.directory import Directory, DirectoryChange
-from rayft.actors.database.databases.options import Options, read_options
+from rayft.actors.database.databases.directory import DatabaseDirectory, DirectoryChange
+from rayft.actors.database.databases.options import DatabaseOptions, read_options
 from rayft.graph.errors import GraphError
 
 NAMES = ["neo4j", "memgraph", "system", *(f"name{i}" for i in range(8))]
@@ -33,7 +33,7 @@ def random_change(rng: Random) -> c.Change:
 
 
 def test_names_stay_unique_numbers_are_never_used_again_and_old_values_stay() -> None:
-    rng, directory, gone = Random(0), Directory(), set()
+    rng, directory, gone = Random(0), DatabaseDirectory(), set()
     for _ in range(2_000):
         before, encoded = directory, directory.encode()
         change = c.decode_change(c.encode_change(random_change(rng)))
@@ -49,7 +49,7 @@ def test_names_stay_unique_numbers_are_never_used_again_and_old_values_stay() ->
         assert directory.named("memgraph") is directory.default
         assert before.encode() == encoded
     assert directory.next_number - len(directory) == len(gone) > 128
-    assert list(Directory.decode(directory.encode())) == list(directory)
+    assert list(DatabaseDirectory.decode(directory.encode())) == list(directory)
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_names_stay_unique_numbers_are_never_used_again_and_old_values_stay() ->
     [("512m", 2**29), ("1.5 GiB", 3 * 2**29), ("64KB", 2**16), (10**6, 10**6), ("unlimited", 0)],
 )
 def test_sizes_are_read_as_people_write_them(value: object, size: int) -> None:
-    assert read_options([("MemoryLimit", value)]) == Options(memory_bytes_max=size)
+    assert read_options([("MemoryLimit", value)]) == DatabaseOptions(memory_bytes_max=size)
 
 
 @pytest.mark.parametrize("value", [500, -1, True, "", "much", "1e9", [1], "9" * 18 + "TB"])
@@ -71,7 +71,7 @@ def test_what_is_no_size_is_refused(value: object) -> None:
     [("7 days", 604_800), ("1.5H", 5_400), (90, 90), (Duration(days=1, minutes=1), 86_460), (0, 0)],
 )
 def test_a_retention_is_read_as_people_write_it(value: object, seconds: int) -> None:
-    assert read_options([("pastRetention", value)]) == Options(past_seconds=seconds)
+    assert read_options([("pastRetention", value)]) == DatabaseOptions(past_seconds=seconds)
 
 
 @pytest.mark.parametrize("value", [-1, True, "", "1 month", "500 ms", "0.1 s", Duration(months=1)])

@@ -18,7 +18,7 @@ import trustme
 from test_load_csv import result_of
 
 from rayft.actors.database.execution.csv_sources import downloads
-from rayft.actors.database.execution.csv_sources.downloads import DownloadFailed, Downloads
+from rayft.actors.database.execution.csv_sources.downloads import CsvDownloads, DownloadFailed
 from rayft.actors.database.execution.csv_sources.files import FAILED
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.graph.engine import QueryLimits
@@ -163,7 +163,7 @@ def test_a_host_that_stalls(hosts: tuple[Host, Host], monkeypatch: pytest.Monkey
 
 
 def test_only_so_many_files_are_held(hosts: tuple[Host, Host]) -> None:
-    source, url = Downloads([hosts[0].name], 100), f"https://{hosts[0].name}/plain"
+    source, url = CsvDownloads([hosts[0].name], 100), f"https://{hosts[0].name}/plain"
     with ExitStack() as stack:
         for _ in range(downloads.FILES_MAX):
             stack.enter_context(source.open(url, lambda: None))

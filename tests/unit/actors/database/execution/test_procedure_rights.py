@@ -22,7 +22,7 @@ from rayft.actors.database.databases.directory import FIRST
 from rayft.actors.database.execution.engine_factory import GraphReader, library_engine
 from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.user_code import make_registration
 from rayft.actors.database.rpc.requests import Request
@@ -134,7 +134,7 @@ class Server:
     def __init__(self) -> None:
         self.called: list[str] = []
         self.procedures: dict[str, Procedure] = {}
-        self.guard = Guard()
+        self.guard = PrivilegeGuard()
         users = [User(role, "", login, (role,)) for role, login in LOGINS.items()]
         self.guard.set_users(Users(users), 100)
         self.world: dict[str, Any] = {"now": 0, "random": random.Random(0)}

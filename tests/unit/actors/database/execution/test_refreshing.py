@@ -11,7 +11,7 @@ from machines import GATEWAY, Machines
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.isolation import recording
-from rayft.actors.database.execution.isolation.anchors import Changes
+from rayft.actors.database.execution.isolation.anchors import ChangedEntities
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -453,10 +453,10 @@ def history(seed: int) -> list[Any]:
 def test_leaving_statements_out_changes_nothing(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recording, "SHORT_STATEMENTS_MAX", 0)
     monkeypatch.setattr(limits, "TRANSACTION_IDLE_SECONDS_MAX", 600)
-    between = Changes.between
-    monkeypatch.setattr(Changes, "between", lambda old, new, _: between(old, new, 99))
+    between = ChangedEntities.between
+    monkeypatch.setattr(ChangedEntities, "between", lambda old, new, _: between(old, new, 99))
     with_anchors = history(seed)
-    monkeypatch.setattr(Changes, "between", lambda *_, **__: None)
+    monkeypatch.setattr(ChangedEntities, "between", lambda *_, **__: None)
     assert with_anchors == history(seed)
 
 

@@ -12,7 +12,7 @@ from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.auth.users import CLUSTER, NOBODY, User, Users
 from rayft.actors.database.databases.directory import FIRST, DatabaseRecord
 from rayft.actors.database.execution.needs import _KINDS, OPERATIONS, rights_for
-from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.rpc.codec import KINDS
 from rayft.actors.database.rpc.requests import Commit, Request, ShowUsers, Unknown
 from rayft.actors.database.statements.rules import OpenTo
@@ -32,8 +32,8 @@ EXPIRED, UNAUTHORIZED, FORBIDDEN, OVER = (
 
 
 @pytest.fixture(scope="module")
-def guard() -> Guard:
-    guard = Guard()
+def guard() -> PrivilegeGuard:
+    guard = PrivilegeGuard()
     users = Users(
         [
             User("ada", HASH, ADA, ("admin",)),
@@ -47,7 +47,7 @@ def guard() -> Guard:
     return guard
 
 
-def refusal(guard: Guard, request: Request) -> str:
+def refusal(guard: PrivilegeGuard, request: Request) -> str:
     """The code of a refusal; empty for none."""
     try:
         guard.check(request)
@@ -64,7 +64,7 @@ def test_every_operation_has_a_rule() -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_logins_are_worth(guard: Guard, kind: Any) -> None:
+def test_what_logins_are_worth(guard: PrivilegeGuard, kind: Any) -> None:
     need = OPERATIONS[kind]
     free = need is OpenTo.GATEWAY
     expected: dict[int, str] = {
@@ -83,7 +83,9 @@ def test_what_logins_are_worth(guard: Guard, kind: Any) -> None:
     assert {one: refusal(guard, kind(login=one, **required)) for one in expected} == expected
 
 
-def test_a_transaction_that_only_changes_the_password_may_be_committed(guard: Guard) -> None:
+def test_a_transaction_that_only_changes_the_password_may_be_committed(
+    guard: PrivilegeGuard,
+) -> None:
     """``execute_query`` changes it inside a transaction, which needs no right."""
     commit = Commit(transaction=1, login=NEW)
     guard.check_rights(commit, FIRST, ())
@@ -92,13 +94,13 @@ def test_a_transaction_that_only_changes_the_password_may_be_committed(guard: Gu
 
 
 def test_without_an_administrator_the_refusal_says_how_to_get_one() -> None:
-    guard = Guard()
+    guard = PrivilegeGuard()
     guard.set_users(Users([User("bob", HASH, BOB, ("reader",))]), 100)
     with pytest.raises(GraphError, match="--auth_administrator_file"):
         guard.check(ShowUsers(login=BOB))
 
 
-def test_a_login_that_is_not_known_yet_is_no_refusal(guard: Guard) -> None:
+def test_a_login_that_is_not_known_yet_is_no_refusal(guard: PrivilegeGuard) -> None:
     with pytest.raises(NotLeader):
         guard.check(make_request(Autocommit, id=1, login=101))
 
@@ -158,7 +160,7 @@ def test_what_a_statement_takes(text: str, rights: set[Right]) -> None:
     ],
 )
 def test_what_a_role_allows(role: str, rights: set[Any]) -> None:
-    guard = Guard()
+    guard = PrivilegeGuard()
     guard.set_users(Users([User("x", HASH, 9, (role,))]), 100)
     for database in (FIRST, DatabaseRecord(7, "later")):
         allowed = set()

@@ -17,12 +17,12 @@ from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import (
     Define,
-    Definition,
     Dequeue,
     Enqueue,
     Fail,
     Firing,
     TriggerChange,
+    TriggerDefinition,
 )
 from rayft.graph.storage.write_set import WriteSet
 
@@ -73,7 +73,9 @@ def test_an_empty_database_has_no_size_no_deleted_value_and_nothing_stuck() -> N
 def test_a_run_that_fails_during_an_erasure_is_named_by_its_error() -> None:
     def state(*changes: TriggerChange) -> DatabaseState:
         root = Root.empty()
-        root.triggers = root.triggers.changed([Define("t", Definition("RETURN 1")), *changes])
+        root.triggers = root.triggers.changed(
+            [Define("t", TriggerDefinition("RETURN 1")), *changes]
+        )
         return DatabaseState(FIRST, root)
 
     waits, ran = Enqueue("t", Firing(b"a secret")), Dequeue("t", 0)

@@ -23,7 +23,7 @@ from rayft.actors.database.statements.rules import (
     ExecutedBy,
     InTransaction,
     OpenTo,
-    Rule,
+    StatementRule,
 )
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import commands
@@ -142,7 +142,7 @@ AS_PRIVILEGES = {
 }
 
 
-def rule_of(text: str) -> Rule:
+def rule_of(text: str) -> StatementRule:
     return rules_of(classify(text))[-1]
 
 

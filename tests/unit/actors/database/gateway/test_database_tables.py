@@ -5,7 +5,7 @@ from __future__ import annotations
 from router_fakes import Servers, run
 
 from rayft.actors.database.databases.directory import FIRST
-from rayft.actors.database.gateway.commands.database_tables import Listing, database_rows
+from rayft.actors.database.gateway.commands.database_tables import DatabaseListing, database_rows
 from rayft.actors.database.rpc.introduction import Introduction
 
 
@@ -15,7 +15,7 @@ def test_a_row_for_each_server() -> None:
             servers.router.meet(Introduction("gateway", server, 1, None, f"host{server}:7687"))
         servers.elect(2, 5)
         servers.kill(3)
-        fields, rows = database_rows(servers.caller, Listing([FIRST]), with_system=False)
+        fields, rows = database_rows(servers.caller, DatabaseListing([FIRST]), with_system=False)
         shown = [dict(zip(fields, row, strict=True)) for row in rows]
         assert [
             (row["name"], row["address"], row["writer"], row["currentStatus"]) for row in shown
@@ -24,7 +24,7 @@ def test_a_row_for_each_server() -> None:
             ("neo4j", "host2:7687", True, "online"),
             ("neo4j", "host3:7687", False, "unknown"),
         ]
-        both = database_rows(servers.caller, Listing([FIRST]))[1]
+        both = database_rows(servers.caller, DatabaseListing([FIRST]))[1]
         assert both[:3] == rows
         assert [row[:2] for row in both[3:]] == [["system", "system"]] * 3
 

@@ -7,7 +7,7 @@ import pytest
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base import formats
-from rayft.actors.database.auth.roles import Privilege, Role
+from rayft.actors.database.auth.roles import RolePrivilege, UserRole
 from rayft.actors.database.auth.saved_access import decode_access, encode_access
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
@@ -206,7 +206,7 @@ def test_a_rule_waits_for_the_upgrade_of_all_servers(site, monkeypatch):
 
 def test_a_backup_keeps_a_condition_where_an_older_release_cannot_skip_it():
     condition = PropertyCondition("owner", "=", USERNAME, False).encode()
-    grant = Privilege(PrivilegeAction.MATCH, element="NODE", condition=condition)
-    saved = encode_access(Users([], {"staff": Role([grant])}))
+    grant = RolePrivilege(PrivilegeAction.MATCH, element="NODE", condition=condition)
+    saved = encode_access(Users([], {"staff": UserRole([grant])}))
     assert "roles" not in json.loads(saved)
     assert list(decode_access(saved).roles["staff"].privileges) == [grant]

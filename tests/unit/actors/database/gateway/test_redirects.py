@@ -15,7 +15,7 @@ from rayft.actors.database.gateway.cluster.termination import stop_retries
 from rayft.actors.database.gateway.commands.users import catch_up
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.gateway.session.options import begin_request
-from rayft.actors.database.gateway.session.transaction import Transaction
+from rayft.actors.database.gateway.session.transaction import GatewayTransaction
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.redirects import elsewhere, moving
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -59,7 +59,7 @@ async def begin(servers, **extra):
     """Start an autocommit statement in a database that group 0 has."""
     add_group(servers)
     router, request = servers.router, begin_request(extra, DEFAULT_QUERIES, autocommit=True)
-    transaction = Transaction(router.delivery, servers.client, request, router.notify)
+    transaction = GatewayTransaction(router.delivery, servers.client, request, router.notify)
     task = asyncio.create_task(router.run(transaction.run(Statement("CREATE ()"))))
     await expect(servers, FindDatabase, 0)
     return task

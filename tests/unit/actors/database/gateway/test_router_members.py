@@ -11,9 +11,9 @@ from router_fakes import REPLICATION_TIMEOUT, Servers, quick, run, run_command
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.database.gateway.cluster.routing_table import home_routing_table, routing_table
-from rayft.actors.database.gateway.commands.database_tables import Listing, database_rows
+from rayft.actors.database.gateway.commands.database_tables import DatabaseListing, database_rows
 from rayft.actors.database.gateway.session.failures import RequestFailed
-from rayft.actors.database.gateway.session.transaction import Transaction
+from rayft.actors.database.gateway.session.transaction import GatewayTransaction
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, Begin, Commit
@@ -374,7 +374,7 @@ def test_a_witness_answers_statements_about_servers_alone() -> None:
             gateway = Introduction("gateway", server, 1, None, f"host:{server}", key=server)
             servers.router.meet(gateway)
         assert {await reader(servers) for _ in range(6)} == {2, 3}
-        databases = database_rows(servers.caller, Listing([]))[1]
+        databases = database_rows(servers.caller, DatabaseListing([]))[1]
         assert [row[4] for row in databases] == ["host:2", "host:3"]
         servers.elect(1, 5)
         table = routing_table(servers.router.view, "neo4j")["servers"]
@@ -457,7 +457,9 @@ def test_a_gateway_that_ends_finishes_and_begins_nothing() -> None:
             with pytest.raises(NotLeader, match="Nothing was done"):
                 await refused(servers.write())
         with pytest.raises(NotLeader, match="Nothing was done"):
-            Transaction(servers.router.delivery, servers.client, Begin(), servers.router.notify)
+            GatewayTransaction(
+                servers.router.delivery, servers.client, Begin(), servers.router.notify
+            )
         servers.answer(sent, Status.DONE, 9)
         assert (await task)[0].index == 9
         commit = make_request(Commit, transaction=3)

@@ -16,7 +16,11 @@ from rayft.actors.database.auth import user_changes as u
 from rayft.actors.database.databases import changes as d
 from rayft.actors.database.databases.branches import decide_branch, find_branch
 from rayft.actors.database.databases.catalog import numbers_of
-from rayft.actors.database.databases.directory import Directory, DirectoryChange, encode_page
+from rayft.actors.database.databases.directory import (
+    DatabaseDirectory,
+    DirectoryChange,
+    encode_page,
+)
 from rayft.actors.database.groups import changes as g
 from rayft.actors.database.groups.copies import difference, fitted
 from rayft.actors.database.groups.status import awaiting_since
@@ -32,7 +36,7 @@ from rayft.graph.errors import GraphError
 
 HASH = passwords.hash_password("a long password")
 HOSTS = {server: f"10.0.0.{server}:7001" for server in range(1, 7)}
-MEMBERS = g.Members({server: HOSTS[server] for server in (1, 2, 3)}, last_used_id=3)
+MEMBERS = g.GroupMembers({server: HOSTS[server] for server in (1, 2, 3)}, last_used_id=3)
 CREATE = g.CreateGroup("a", HOSTS)
 
 
@@ -132,7 +136,7 @@ def test_late_and_repeated_copies_leave_a_state_that_the_first_group_had(seed):
     assert contents(further.shared) == contents(first.shared)
     assert versions == sorted(versions) and len(set(versions)) > 50
     pages = [json.decode(encode_page(page)) for page in further.directory.pages()]
-    assert Directory.of_pages(pages).fields() == further.directory.fields()
+    assert DatabaseDirectory.of_pages(pages).fields() == further.directory.fields()
 
 
 @pytest.mark.parametrize(

@@ -7,10 +7,10 @@ from itertools import product
 import pytest
 
 from rayft.actors.database.databases.catalog import Catalog, GroupRecord, Move
-from rayft.actors.database.databases.directory import FIRST, DatabaseRecord, Directory
+from rayft.actors.database.databases.directory import FIRST, DatabaseDirectory, DatabaseRecord
 from rayft.actors.database.databases.scoped_keys import scoped_key
 from rayft.actors.database.moves.balance import planned
-from rayft.actors.database.moves.protocol import Advance, Stage, Transit, advanced
+from rayft.actors.database.moves.protocol import Advance, MoveStage, Transit, advanced
 from rayft.actors.database.moves.queue import (
     AddMoves,
     EndMove,
@@ -31,7 +31,7 @@ def directory_of(places, groups=4):
     """The default database, and the databases 1, 2, ... in these groups."""
     records = [DatabaseRecord(n, f"db{n}", group=group) for n, group in enumerate(places, 1)]
     catalog = Catalog(tuple(map(GroupRecord, range(groups))), version=1)
-    return Directory([FIRST, *records], catalog=catalog)
+    return DatabaseDirectory([FIRST, *records], catalog=catalog)
 
 
 def after(directory, *changes):
@@ -45,9 +45,9 @@ def ids(directory):
 
 
 def test_nothing_changes_a_decided_move_or_an_earlier_one():
-    ends = Stage.LEFT, Stage.KEPT, Stage.SERVING, Stage.DISCARDED
-    later = [Transit(Move(1, 0, 1, 1, id=6), stage) for stage in Stage]
-    for transit, stage in product([*(Transit(MOVE, end) for end in ends), *later], Stage):
+    ends = MoveStage.LEFT, MoveStage.KEPT, MoveStage.SERVING, MoveStage.DISCARDED
+    later = [Transit(Move(1, 0, 1, 1, id=6), stage) for stage in MoveStage]
+    for transit, stage in product([*(Transit(MOVE, end) for end in ends), *later], MoveStage):
         assert advanced(transit, Advance(MOVE, stage)) is None
 
 

@@ -19,11 +19,11 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.execution.database import RemoteDatabase
 from rayft.actors.database.gateway.cluster import heartbeats, publishing
 from rayft.actors.database.gateway.cluster.moving import MoveDriver
-from rayft.actors.database.moves.protocol import Stage
+from rayft.actors.database.moves.protocol import MoveStage
 from rayft.actors.database.state_machine.moving import export, mover
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.graph.storage.stored import roots
-from rayft.graph.storage.writes.repacking import Packer
+from rayft.graph.storage.writes.repacking import Repacker
 
 pytestmark = pytest.mark.extended
 
@@ -104,12 +104,12 @@ def test_what_was_loaded_before_the_freeze_is_copied_while_writes_go_on(cluster,
 
     def counted(self, stage):
         answer = next_piece(self, stage)
-        frozen_bytes.append(len(answer.data) * (stage is Stage.FROZEN))
+        frozen_bytes.append(len(answer.data) * (stage is MoveStage.FROZEN))
         return answer
 
     monkeypatch.setattr(export.Export, "next_piece", counted)
     monkeypatch.setattr(mover, "GROWTH_BYTES_MAX", 20_000)
-    with cluster.held_before(Stage.FROZEN, name, 2) as moved:
+    with cluster.held_before(MoveStage.FROZEN, name, 2) as moved:
         load = "CALL (i) { CREATE (:N {i: i, text: randomUUID()}) } IN TRANSACTIONS"
         cluster.run(f"UNWIND range(1, 5000) AS i {load}", name)
     assert moved.result() == [[name, 1, 2]]
@@ -156,7 +156,7 @@ def test_packs_move_only_to_a_group_that_reads_them(cluster, monkeypatch, target
 
     def packed_roots(*arguments):
         found = {number: root.fork() for number, root in roots_of(*arguments).items()}
-        assert all(Packer().pack(root) or root.has_packs for root in found.values())
+        assert all(Repacker().pack(root) or root.has_packs for root in found.values())
         return found
 
     monkeypatch.setattr(export, "_roots", packed_roots)
@@ -255,7 +255,7 @@ def test_an_open_read_ends_on_its_state_and_an_open_write_is_retried(cluster):
 def test_changes_of_a_frozen_database_are_not_lost(cluster):
     name = cluster.create()
     cluster.run(f"CREATE BRANCH old FROM {name}")
-    with cluster.held_before(Stage.LEFT, name, 2):
+    with cluster.held_before(MoveStage.LEFT, name, 2):
         cluster.run(f"RENAME DATABASE {name} TO renamed")
         waiting = [
             cluster.pool.submit(cluster.run, "CREATE BRANCH new FROM renamed"),
@@ -275,7 +275,7 @@ def test_changes_of_a_frozen_database_are_not_lost(cluster):
 @pytest.mark.parametrize("reason", ["called off", "wait for too long"])
 def test_a_move_that_cannot_finish_gives_the_writes_back(cluster, monkeypatch, reason):
     name = cluster.create()
-    with cluster.held_before(Stage.LEFT, name, 2) as moved:
+    with cluster.held_before(MoveStage.LEFT, name, 2) as moved:
         if reason == "called off":
             assert cluster.move(name, 1) == []
         else:
@@ -288,7 +288,7 @@ def test_a_move_that_cannot_finish_gives_the_writes_back(cluster, monkeypatch, r
     assert cluster.run(VALUES, name) == [[1]]
 
 
-@pytest.mark.parametrize("stage", [Stage.FROZEN, Stage.LEFT, Stage.SERVING])
+@pytest.mark.parametrize("stage", [MoveStage.FROZEN, MoveStage.LEFT, MoveStage.SERVING])
 def test_a_moving_database_can_be_dropped(cluster, stage):
     name = cluster.create()
     with cluster.held_before(stage, name, 2), pytest.MonkeyPatch.context() as patch:

@@ -125,7 +125,7 @@ def cluster(monkeypatch):
 @pytest.fixture
 def always_long(monkeypatch):
     monkeypatch.setattr(division.Division, "_may_pay", lambda *_: True)
-    monkeypatch.setattr(division._Trial, "judge", lambda *_: None)
+    monkeypatch.setattr(division._SpeedupTrial, "judge", lambda *_: None)
 
 
 def _others(cluster, server):

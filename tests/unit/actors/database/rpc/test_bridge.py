@@ -20,7 +20,7 @@ from rayft.actors.database.rpc.bridge import (
 )
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.dial import dial
-from rayft.actors.database.rpc.frames import Caller, FrameKind, Greeting, encode_frame
+from rayft.actors.database.rpc.frames import CallerKind, FrameKind, Greeting, encode_frame
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.server_actor import ServerActor
 
@@ -104,7 +104,7 @@ def test_how_a_call_ends_is_told_apart(server):
 def test_who_does_not_know_the_token_is_not_heard(server, monkeypatch):
     endpoint, own, _ = server
     monkeypatch.setenv("RAY_AUTH_TOKEN", "of somebody else")
-    assert dial([endpoint], bridge_secret(), Greeting.new(Caller.BRIDGE, 0)) is None
+    assert dial([endpoint], bridge_secret(), Greeting.new(CallerKind.BRIDGE, 0)) is None
     assert not own.heard
 
 
@@ -114,7 +114,7 @@ def test_who_does_not_know_the_token_is_not_heard(server, monkeypatch):
 )
 def test_only_plain_values_and_known_methods_are_taken(server, value):
     endpoint, own, _ = server
-    connection = dial([endpoint], bridge_secret(), Greeting.new(Caller.BRIDGE, 0))
+    connection = dial([endpoint], bridge_secret(), Greeting.new(CallerKind.BRIDGE, 0))
     connection.send(encode_frame(FrameKind.CALL, 1, 0, pickle.dumps(value)))
     connection.receive()  # the answer, or the end of the connection
     connection.release()

@@ -19,7 +19,13 @@ from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.codec import decode_replies
 from rayft.actors.database.rpc.connection import Connection, Encryption
 from rayft.actors.database.rpc.dial import dial
-from rayft.actors.database.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
+from rayft.actors.database.rpc.frames import (
+    CallerKind,
+    FrameKind,
+    FrameReader,
+    Greeting,
+    encode_frame,
+)
 from rayft.actors.database.rpc.replies import Reply, Status
 
 GATEWAY = 77
@@ -61,7 +67,9 @@ class Server:
         self.channels = Channels(server_id, self.mailbox, running_poller(), self.mailbox.reply)
         self.channels.listen("127.0.0.1", port)
 
-    def dial(self, secret: bytes | None = None, *, caller: Caller = Caller.GATEWAY) -> Connection:
+    def dial(
+        self, secret: bytes | None = None, *, caller: CallerKind = CallerKind.GATEWAY
+    ) -> Connection:
         greeting = Greeting.new(caller, GATEWAY, 5)
         endpoints = self.channels.endpoints[-1:]
         connection = dial(endpoints, secret or self.channels.secret, greeting)
@@ -176,7 +184,7 @@ def test_strangers_are_not_heard(server: Server, said: bytes) -> None:
 
 
 def test_a_wrong_secret_is_noticed_by_either_end(server: Server) -> None:
-    greeting = Greeting.new(Caller.SERVER, 3)
+    greeting = Greeting.new(CallerKind.SERVER, 3)
     assert dial(server.channels.endpoints[-1:], bytes(32), greeting) is None
     stranger = connection.open_socket(server.channels.endpoints[-1])
     assert stranger is not None
@@ -266,4 +274,4 @@ def test_a_server_that_never_answers_is_given_up(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr("rayft.actors.database.rpc.dial.CONNECT_SECONDS_MAX", 0.01)
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         endpoint = f"tcp:127.0.0.1:{frozen.getsockname()[1]}"
-        assert dial([endpoint], bytes(32), Greeting.new(Caller.SERVER, 3)) is None
+        assert dial([endpoint], bytes(32), Greeting.new(CallerKind.SERVER, 3)) is None

@@ -14,7 +14,7 @@ from little_cluster import LittleCluster
 from rayft.actors.base import formats
 from rayft.actors.base.errors import Outdated
 from rayft.actors.database.databases.directory import DatabaseRecord, DirectoryChange
-from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.log_commands import (
@@ -73,8 +73,8 @@ ENTRIES = {
 
 
 def test_the_envelope_of_the_last_release() -> None:
-    assert Sender(2, 7, CLUSTER, DIRECTORY, newest=4).seal([b"hello"]).hex() == ENVELOPE
-    assert Sender(1, 1, CLUSTER).open(bytes.fromhex(ENVELOPE), {}) == [b"hello"]
+    assert EnvelopeSealer(2, 7, CLUSTER, DIRECTORY, newest=4).seal([b"hello"]).hex() == ENVELOPE
+    assert EnvelopeSealer(1, 1, CLUSTER).open(bytes.fromhex(ENVELOPE), {}) == [b"hello"]
 
 
 def test_a_head_that_has_grown_is_read() -> None:
@@ -82,18 +82,18 @@ def test_a_head_that_has_grown_is_read() -> None:
     size = int.from_bytes(sealed[1:3], "little")
     sealed[size:size] = b"news of a later version"
     sealed[1:3] = (size + 23).to_bytes(2, "little")
-    assert Sender(1, 1, CLUSTER).open(bytes(sealed), {}) == [b"hello"]
+    assert EnvelopeSealer(1, 1, CLUSTER).open(bytes(sealed), {}) == [b"hello"]
 
 
 def test_the_format_that_all_members_read() -> None:
     last, new = formats.OLDEST_PEER, formats.NEWEST
-    sender = Sender(1, 1, CLUSTER, newest=new)
+    sender = EnvelopeSealer(1, 1, CLUSTER, newest=new)
     sender.set_members({1: "", 2: "", 3: ""})
     sender.met(2, 1, "", (), new)
     assert (sender.common_format, sender.all_alike) == (last, True)  # nobody knows what 3 reads
     sender.met(3, 1, "", (), last)
     assert (sender.common_format, sender.all_alike) == (last, False)
-    sender.open(Sender(3, 2, CLUSTER, newest=new).seal([]), {})
+    sender.open(EnvelopeSealer(3, 2, CLUSTER, newest=new).seal([]), {})
     assert (sender.common_format, sender.all_alike) == (new, True)
     sender.format_in_force = new
     assert sender.is_outdated(last) and not sender.is_outdated(new)

@@ -7,7 +7,7 @@ import random
 import pytest
 
 from rayft.actors.database.rpc import message_order
-from rayft.actors.database.rpc.message_order import MISSING_SECONDS_MAX, Receiver, Sender
+from rayft.actors.database.rpc.message_order import MISSING_SECONDS_MAX, OrderedSender, Receiver
 
 
 class Ways:
@@ -19,7 +19,7 @@ class Ways:
         self.taken: list[bytes] = []
         self.calls: list[tuple[int, int, bytes]] = []  # under way
         self.channel: list[tuple[int, bytes]] = []
-        self.sender = Sender(lambda *call: self.calls.append(call), stream=1)
+        self.sender = OrderedSender(lambda *call: self.calls.append(call), stream=1)
 
     def take(self, stream: int, number: int, message: bytes) -> None:
         self.taken += self.receiver.take(stream, number, message, now=0.0)
@@ -65,7 +65,7 @@ def test_a_call_that_raises_was_not_sent() -> None:
             raise RuntimeError
         calls.append(number)
 
-    sender = Sender(call, stream=1)
+    sender = OrderedSender(call, stream=1)
     sender.send(b"a")
     with pytest.raises(RuntimeError):
         sender.send(b"refused")

@@ -6,7 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rayft.actors.base.addresses import Place, directories_of, join_host_port, parse_address
+from rayft.actors.base.addresses import (
+    ServerLocation,
+    directories_of,
+    join_host_port,
+    parse_address,
+)
 from rayft.actors.database.statements.administration import parse_server_action
 from rayft.actors.database.statements.classification import classify
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
@@ -142,12 +147,17 @@ def test_addresses_there_and_back(text: str, host: str, port: int) -> None:
 
 @given(st.sampled_from(["", "10.0.0.4:7001", "[fd00::4]:7001"]), st.sampled_from(["", "ab" * 8]))
 def test_places_there_and_back(address: str, directory: str) -> None:
-    place = Place(address, directory)
-    assert Place.of(place.text()) == place
+    place = ServerLocation(address, directory)
+    assert ServerLocation.of(place.text()) == place
 
 
 def test_what_is_no_directory_is_none() -> None:
-    assert Place.of("h:1#") == Place.of("h:1#xyz") == Place.of("h:1") == Place("h:1")
+    assert (
+        ServerLocation.of("h:1#")
+        == ServerLocation.of("h:1#xyz")
+        == ServerLocation.of("h:1")
+        == ServerLocation("h:1")
+    )
 
 
 def test_directories_of_a_membership() -> None:

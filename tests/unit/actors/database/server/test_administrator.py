@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.base.addresses import Place
-from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.base.addresses import ServerLocation
+from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import Connected, SendNote
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
@@ -45,8 +45,8 @@ def directory(server_id: int) -> str:
     return f"{server_id:016x}"
 
 
-def place(server_id: int) -> Place:
-    return Place(f"10.0.0.{server_id}:7001", directory(server_id))
+def place(server_id: int) -> ServerLocation:
+    return ServerLocation(f"10.0.0.{server_id}:7001", directory(server_id))
 
 
 class Node:
@@ -62,7 +62,7 @@ class Node:
         core = RaftCore(
             CoreConfig(server_id, voters), Restored(), Random(server_id), cluster.now_ms
         )
-        self.sender = Sender(
+        self.sender = EnvelopeSealer(
             server_id, 1, CLUSTER, directory(server_id), on_met=self.met.__setitem__
         )
         self.administrator = Administrator(
@@ -230,13 +230,13 @@ def cluster() -> Cluster:
 def test_the_leader_notes_addresses_and_directories(cluster: Cluster) -> None:
     for node in cluster.nodes.values():
         members = node.core.membership.members
-        assert [Place.of(m.address) for m in members] == [place(1), place(2), place(3)]
+        assert [ServerLocation.of(m.address) for m in members] == [place(1), place(2), place(3)]
 
 
 def test_a_member_that_moved_is_noted_and_a_stranger_is_not(cluster: Cluster) -> None:
     leader = cluster.leader
-    leader.advance(PeerMet(2, 2, Place("10.0.9.2:7001", directory(2))))
-    leader.advance(PeerMet(3, 2, Place("10.0.9.3:7001", "ee" * 8)))
+    leader.advance(PeerMet(2, 2, ServerLocation("10.0.9.2:7001", directory(2))))
+    leader.advance(PeerMet(3, 2, ServerLocation("10.0.9.3:7001", "ee" * 8)))
     cluster.run(3_000)
     addresses = [m.address for m in cluster.nodes[3].core.membership.members]
     assert addresses[1] == f"10.0.9.2:7001#{directory(2)}"
@@ -355,7 +355,7 @@ def test_a_server_is_added_and_votes_by_itself(cluster: Cluster) -> None:
     assert "server 4 is joining" in cluster.do("ADD SERVER 4 AT '10.0.0.4:7001'")
     cluster.run(1_000)
     assert cluster.roles() == {1: "leader", 2: "follower", 3: "follower", 4: "follower"}
-    assert Place.of(new.core.membership.members[3].address) == place(4)
+    assert ServerLocation.of(new.core.membership.members[3].address) == place(4)
     assert new.sender.known_directories[4] == directory(4)
 
 
@@ -574,7 +574,7 @@ def test_an_emptied_directory_cannot_vote(cluster: Cluster) -> None:
     """Server 3 lost its disk; servers 2 and 3 must not elect anybody without server 1."""
     assert cluster.nodes[2].sender.known_directories[3] == directory(3)
     emptied = Node(cluster, 3, (1, 2, 3))
-    emptied.sender = emptied.server._sender = Sender(3, 9, "", "ee" * 8)
+    emptied.sender = emptied.server._sender = EnvelopeSealer(3, 9, "", "ee" * 8)
     cluster.nodes[3] = emptied
     cluster.cut = {1}
     cluster.run(10_000)

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.server.administration_server import Administrator
 from rayft.actors.database.server.event_loop import Event, FromPeer, RaftServer
-from rayft.actors.database.state_machine.events import Proposal, ReadRequest
+from rayft.actors.database.state_machine.events import ReadRequest, WriteProposal
 from rayft.actors.raft import codec
 from rayft.actors.raft.config import CoreConfig
 from rayft.actors.raft.core import RaftCore
@@ -117,7 +117,7 @@ class Node:
             uncommitted_bytes_max=uncommitted_bytes_max,
         )
         core = RaftCore(config, Restored(), Random(server_id), now_ms=0)
-        self.sender = Sender(server_id, 1, CLUSTER)
+        self.sender = EnvelopeSealer(server_id, 1, CLUSTER)
         administrator = Administrator(core, print)
         self.server = RaftServer(
             core, self.log, self.machine, self, self.sender, administrator=administrator
@@ -158,12 +158,14 @@ class Node:
 
     def hear(self, *messages: PeerMessage) -> None:
         for message in messages:
-            sender = Sender(message.sender, 1, CLUSTER)
+            sender = EnvelopeSealer(message.sender, 1, CLUSTER)
             self.advance(FromPeer(sender.seal([codec.encode(message)])))
 
-    def propose(self, token: int, *data: bytes, generation: int = 1, term: int = 0) -> Proposal:
+    def propose(
+        self, token: int, *data: bytes, generation: int = 1, term: int = 0
+    ) -> WriteProposal:
         payloads = tuple((COMMAND, d) for d in data)
-        return Proposal(token, term or self.core.term, generation, payloads)
+        return WriteProposal(token, term or self.core.term, generation, payloads)
 
 
 class Cluster:
@@ -452,9 +454,9 @@ def test_messages_to_one_peer_travel_together() -> None:
 def test_noise_and_strangers_are_dropped() -> None:
     node = Node(1, (1, 2, 3))
     node.advance(FromPeer(b"noise"))
-    node.advance(FromPeer(Sender(2, 1, CLUSTER).seal([b"noise", b""])))
+    node.advance(FromPeer(EnvelopeSealer(2, 1, CLUSTER).seal([b"noise", b""])))
     assert node.core.dropped == 2
-    stranger = Sender(2, 1, "f" * 32)
+    stranger = EnvelopeSealer(2, 1, "f" * 32)
     node.advance(FromPeer(stranger.seal([codec.encode(VoteRequest(9, 2, 1, 0, 0))])))
     assert node.core.term == 0
     assert list(node.server.refused_peers) == [2]

@@ -8,7 +8,7 @@ from test_idle_databases import checkpoint
 
 from rayft.actors.base import limits
 from rayft.actors.database.databases.changes import CreateBranch, encode_change
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.rpc import requests
 from tests.unit.actors.database.state_machine.test_many_databases import values
 
@@ -27,7 +27,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> LittleCluster:
     return cluster
 
 
-def trial_of(cluster: LittleCluster) -> Database:
+def trial_of(cluster: LittleCluster) -> ServerDatabase:
     return cluster.leader().machine.replica.databases.named(TRIAL)
 
 

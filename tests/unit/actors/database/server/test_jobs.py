@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from rayft.actors.database.server.repair.jobs import Runner
+from rayft.actors.database.server.repair.jobs import JobRunner
 
 
 def test_no_job_begins_beside_the_thread_of_a_cancelled_one() -> None:
     threads = []
-    runner = Runner(lambda task: task(), lambda _, task: threads.append(task))
+    runner = JobRunner(lambda task: task(), lambda _, task: threads.append(task))
     runner.start(runner.in_thread(lambda: None))
     runner.cancel()
     assert runner.is_busy

@@ -27,7 +27,7 @@ from rayft.actors.database.storage.block_files import file_name
 from rayft.actors.database.storage.checkpoint_transfer import Outgoing
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.snapshots import mark_of
-from rayft.graph.storage.base.blocks import Directory, blocks_of
+from rayft.graph.storage.base.blocks import DirectoryReader, blocks_of
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
@@ -314,7 +314,7 @@ def test_a_damaged_search_index_without_any_copy_is_built_again(block: int, is_u
     cluster.checkpoint(server)
     base = server.assembly.snapshots.blocks.base
     top = base.catalog.top_of(server.machine.replica.databases.named("one").record.number)
-    name = list(blocks_of(searches_of(Directory(base, top)), base))[block]
+    name = list(blocks_of(searches_of(DirectoryReader(base, top)), base))[block]
     server.die()
     flip(server, base.table.get(name).place, Random(1))
     server.start()

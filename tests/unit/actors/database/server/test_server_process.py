@@ -9,7 +9,7 @@ import pytest
 
 from rayft.actors.base import formats
 from rayft.actors.database.databases.catalog import Catalog, GroupRecord
-from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.server_process import ServerProcess
 
@@ -35,7 +35,7 @@ def test_a_server_that_is_told_to_stop_shortens_its_next_start(hand_over: bool) 
 @pytest.mark.parametrize(("group", "expected"), [(0, [2, 4]), (1, [2, 3, 4])])
 def test_the_first_groups_upgrade_does_not_end_the_hosts_of_other_groups(group, expected):
     server, refused = ServerProcess(SimpleNamespace(server_id=1, group=group)), []
-    sender = Sender(1, 1, "")
+    sender = EnvelopeSealer(1, 1, "")
     sender.format_in_force = formats.NEWEST
     server._assembly = SimpleNamespace(
         sender=sender,

@@ -14,7 +14,7 @@ from rayft.actors.database.execution.isolation.locks import WriteLocks
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Commit, Request
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit import intake
-from rayft.actors.database.state_machine.commit.pipeline import Pipeline
+from rayft.actors.database.state_machine.commit.pipeline import CommitPipeline
 from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.storage.damage import UnderRepair
 from rayft.graph.cypher.codegen import ALWAYS
@@ -66,20 +66,20 @@ KINDS: dict[str, Callable[[Branches], Request]] = {
 
 def inject(patch: pytest.MonkeyPatch, victim: Request, name: str, *, after: bool) -> None:
     """Let one step fail for one request, before or after it has done its work."""
-    commit, step = Pipeline.commit, getattr(Pipeline, name)
+    commit, step = CommitPipeline.commit, getattr(CommitPipeline, name)
 
     def failing(*arguments: Any, **options: Any) -> None:
         if after:
             step(*arguments, **options)
         raise RuntimeError("injected")
 
-    def commit_(self: Pipeline, write: Write) -> None:
+    def commit_(self: CommitPipeline, write: Write) -> None:
         with pytest.MonkeyPatch.context() as inner:
             if write.author is None or write.author.request is victim:
-                inner.setattr(Pipeline, name, failing)
+                inner.setattr(CommitPipeline, name, failing)
             commit(self, write)
 
-    patch.setattr(Pipeline, "commit", commit_)
+    patch.setattr(CommitPipeline, "commit", commit_)
 
 
 def assert_head_is_the_log(bench: Branches) -> None:

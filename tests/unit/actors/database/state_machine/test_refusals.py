@@ -13,7 +13,7 @@ from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Settle
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done
-from rayft.actors.database.state_machine.events import Proposal
+from rayft.actors.database.state_machine.events import WriteProposal
 from rayft.actors.database.state_machine.replica import Speculation
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState
@@ -40,19 +40,19 @@ class Bench:
         self.index += 1
         self.machine.apply([Entry(self.index, term, kind, data)])
 
-    def commit(self, proposal: Proposal) -> None:
+    def commit(self, proposal: WriteProposal) -> None:
         for kind, data in proposal.payloads:
             self.append(proposal.term, kind, data)
 
-    def execute(self, identity: int) -> Proposal:
+    def execute(self, identity: int) -> WriteProposal:
         """A batch of one request that changes nothing, executed and proposed."""
         request = make_request(Autocommit, id=identity)
         context = RequestContext(7, request, self.server.database, 0.0, 0.0)
         self.machine.writer.propose(log_commands.encode_transactions([], []), [done(context)])
         return self.proposals()[-1]
 
-    def proposals(self) -> list[Proposal]:
-        return [event for event in self.posted if isinstance(event, Proposal)]
+    def proposals(self) -> list[WriteProposal]:
+        return [event for event in self.posted if isinstance(event, WriteProposal)]
 
     def pending(self) -> list[Speculation]:
         return list(self.machine.replica.pending)

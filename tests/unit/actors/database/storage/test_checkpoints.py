@@ -19,7 +19,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, NoDiskRoom
 from rayft.actors.database.storage import block_table, merging
 from rayft.actors.database.storage.block_files import padded
-from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.database.storage.checkpoint import Checkpoint, CheckpointManifest
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.roots import ChangedRoots, Roots, opened
 from rayft.actors.database.storage.snapshots import FORMAT_VERSION, SnapshotMeta, SnapshotStore
@@ -273,12 +273,12 @@ def test_a_damaged_file_is_neither_served_nor_sent(damage: str) -> None:
 
 def test_a_manifest_that_does_not_add_up_is_refused() -> None:
     row = block_table.Row(bytes(24), 3, 0, 10, as_directory=1)
-    manifest = Manifest(row.name, None, 10, {3: 16}, {3: 16}, {row.name: row})
+    manifest = CheckpointManifest(row.name, None, 10, {3: 16}, {3: 16}, {row.name: row})
     data, without_file = manifest.encode(), replace(manifest, lengths={}).encode()
-    assert Manifest.decode(data) == manifest
+    assert CheckpointManifest.decode(data) == manifest
     for wrong in (data[:-1], data + b"x", data[:5], without_file):
         with pytest.raises(CorruptionError):
-            Manifest.decode(wrong)
+            CheckpointManifest.decode(wrong)
 
 
 # --- Sending --------------------------------------------------------------------------------------

@@ -14,7 +14,7 @@ from rayft.actors.database.storage.data_directory import (
     FORMAT_VERSION,
     WITNESS_FORMAT_VERSION,
     DataDirectory,
-    Identity,
+    ServerIdentity,
 )
 
 CLUSTER = "0123456789abcdef" * 2
@@ -24,7 +24,7 @@ def listing(path: Path) -> dict[str, bytes]:
     return {p.name: p.read_bytes() for p in sorted(path.iterdir()) if p.is_file()}
 
 
-def started(path: Path, server_id: int = 1) -> Identity:
+def started(path: Path, server_id: int = 1) -> ServerIdentity:
     directory = DataDirectory.open(path, server_id)
     directory.close()
     return directory.identity
@@ -39,7 +39,7 @@ def test_a_new_directory_is_made_and_taken(tmp_path: Path) -> None:
     path = tmp_path / "deep" / "server_1"
     directory = DataDirectory.open(path, 1)
     name = directory.identity.directory
-    assert directory.identity == Identity(FORMAT_VERSION, 1, "", 1, name, False, {})
+    assert directory.identity == ServerIdentity(FORMAT_VERSION, 1, "", 1, name, False, {})
     assert re.fullmatch("[0-9a-f]{16}", name)
     assert (path / "server.pid").read_text() == f"{os.getpid()}\n"
     assert path.stat().st_mode & 0o777 == 0o700
@@ -222,7 +222,7 @@ def test_format_1_is_read_and_written_anew(tmp_path: Path) -> None:
     old = {"format": 1, "server_id": 1, "cluster_id": CLUSTER, "incarnation": 7}
     (tmp_path / "identity.json").write_text(json.dumps(old))
     found = DataDirectory.inspect(tmp_path, 1)
-    assert found == Identity(1, 1, CLUSTER, 7)
+    assert found == ServerIdentity(1, 1, CLUSTER, 7)
     new = started(tmp_path)
     assert (new.format, new.cluster_id, new.incarnation) == (FORMAT_VERSION, CLUSTER, 8)
     assert started(tmp_path).directory == new.directory

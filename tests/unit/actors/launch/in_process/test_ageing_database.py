@@ -6,7 +6,7 @@ import pytest
 
 import rayft
 from rayft.actors.base import formats
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.database import ServerDatabase
 
 pytestmark = pytest.mark.extended
 
@@ -18,7 +18,7 @@ LEAVE = "MATCH (n:N) WHERE n.i % 100 > 0 DETACH DELETE n"
 @pytest.fixture
 def packed(monkeypatch):
     """An event that is set when a database has packed its nodes and its relationships."""
-    event, pack = threading.Event(), Database.pack
+    event, pack = threading.Event(), ServerDatabase.pack
 
     def observed(database, *arguments):
         changed = pack(database, *arguments)
@@ -26,7 +26,7 @@ def packed(monkeypatch):
             event.set()
         return changed
 
-    monkeypatch.setattr(Database, "pack", observed)
+    monkeypatch.setattr(ServerDatabase, "pack", observed)
     return event
 
 

@@ -27,7 +27,7 @@ import pytest
 import rayft
 from rayft.actors.database.storage import disk
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.in_process.database import Access, InProcessDatabase
+from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
 from rayft.actors.launch.in_process.server import InProcessServer
 from rayft.actors.launch.options import parse, plan_launch
 from rayft.actors.platform.process_memory import MeasuredMemory
@@ -224,7 +224,10 @@ def test_a_thread_that_hangs_keeps_the_lock(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("rayft.actors.launch.in_process.server.END_SECONDS_MAX", 0.0)
-    opened, gate = InProcessDatabase(tmp_path, {}, Access.ALONE, temporary=False), threading.Event()
+    opened, gate = (
+        InProcessDatabase(tmp_path, {}, OpenMode.ALONE, temporary=False),
+        threading.Event(),
+    )
     opened.open()
     opened.server._spawn("snapshot", gate.wait)
     try:

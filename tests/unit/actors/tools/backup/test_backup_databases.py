@@ -17,15 +17,15 @@ from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.database.storage.backup_file import BackupHead
-from rayft.actors.database.storage.backup_manifest import Job
+from rayft.actors.database.storage.backup_manifest import BackupJobKind
 from rayft.actors.tools.backup.files import BackupRefused, inspect_backup
 from rayft.actors.tools.backup.incremental import IncrementalBackup
 from rayft.actors.tools.backup.leases import Lease
 from rayft.actors.tools.backup.locations import location_of
 from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
-from rayft.actors.tools.backup.restoring import Choice, PartlyRestored, restore_backup
+from rayft.actors.tools.backup.restoring import PartlyRestored, RestoreChoice, restore_backup
 from rayft.actors.tools.backup.saved import SavedBackup
-from rayft.actors.tools.backup.schedule import Schedule
+from rayft.actors.tools.backup.schedule import BackupSchedule
 
 Capture = pytest.CaptureFixture[str]
 RELEASED = Path(__file__).parents[4] / "released"
@@ -129,7 +129,7 @@ def test_a_restore_that_breaks_off_says_how_far_it_came(whole: str, db: rayft.Da
         return db.use(database).query(statement, parameters).all()
 
     with pytest.raises(PartlyRestored, match=r"2 of 4 databases \(neo4j, sales\), and 'archive'"):
-        restore_backup(SavedBackup(Path(whole)), run, Choice())
+        restore_backup(SavedBackup(Path(whole)), run, RestoreChoice())
     db.restore(whole, replace=True)
     assert values(db, "archive") == ["archive"]
 
@@ -219,7 +219,7 @@ def test_a_moment_of_all_databases(
         time.sleep(0.002)  # the log has times in milliseconds
         return moment.isoformat()
 
-    def make(name: str, lease: Lease, job: Job) -> BackupHead:
+    def make(name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
         shared = IncrementalBackup(lease, print)
         rows = db.use("system").query("BACKUP DATABASE", known=shared.known)
         return shared.receive(name, (row["part"] for row in rows), lambda *_: None)
@@ -228,7 +228,7 @@ def test_a_moment_of_all_databases(
     place = location_of(str(tmp_path))
     archiver = LogArchiver(place, ask, report=print)
     archiver.turn()
-    Schedule(place, make, 0, report=print, archiver=archiver).once()
+    BackupSchedule(place, make, 0, report=print, archiver=archiver).once()
     early = moment_after(
         "USE sales CREATE ({x: 2})", "CREATE DATABASE new", "USE new CREATE ({x: 3})"
     )

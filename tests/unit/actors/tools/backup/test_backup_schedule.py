@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 
 from rayft.actors.database.storage.backup_file import BackupHead, LogPlace, write_graph
-from rayft.actors.database.storage.backup_manifest import Job
+from rayft.actors.database.storage.backup_manifest import BackupJobKind
 from rayft.actors.tools.backup.files import BackupRefused, inspect_backup
 from rayft.actors.tools.backup.leases import Lease
 from rayft.actors.tools.backup.locations import location_of, resolve
-from rayft.actors.tools.backup.schedule import BackupMetrics, Schedule
+from rayft.actors.tools.backup.schedule import BackupMetrics, BackupSchedule
 from rayft.graph.storage.store import Root
 
 HOUR = timedelta(hours=1)
@@ -49,13 +49,13 @@ def run(place: str, hours: float, keep: int = 0, failing: tuple[int, ...] = ()) 
     clock, said, attempts = Clock(hours), [], []
     kept = location_of(place)
 
-    def make(name: str, lease: Lease, job: Job) -> BackupHead:
+    def make(name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
         attempts.append(clock.now)
         if len(attempts) in failing:
             raise BackupRefused("no server answers")
         return kept.receive(name, rows(), lambda *_: None)
 
-    schedule = Schedule(
+    schedule = BackupSchedule(
         kept, make, keep, report=said.append, now=lambda: clock.now, sleep=clock.sleep
     )
     with pytest.raises(Ended):
@@ -87,13 +87,13 @@ def test_a_backup_for_the_log_moves_no_scheduled_one(tmp_path: Path) -> None:
         before_backup = backup_made = staticmethod(lambda *_: "")
         wants_backup = property(lambda _: clock.now == START + 7 * HOUR and len(made) == 2)
 
-    def make(name: str, lease: Lease, job: Job) -> BackupHead:
+    def make(name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
         made.append(((clock.now - START) / HOUR, job.is_extra))
         return place.receive(name, rows(), lambda *_: None)
 
     times = {"now": lambda: clock.now, "sleep": clock.sleep}
     with pytest.raises(Ended):
-        Schedule(place, make, 2, report=print, archiver=Archiver(), **times).repeat(6 * HOUR)
+        BackupSchedule(place, make, 2, report=print, archiver=Archiver(), **times).repeat(6 * HOUR)
     assert made == [(0, False), (6, False), (7, True), (12, False)]
     assert [name[15:17] for name in place.names()] == ["12", "13", "18"]
 
@@ -129,10 +129,12 @@ def test_a_backup_of_the_same_second_is_not_replaced(tmp_path: Path) -> None:
     location = location_of(str(tmp_path))
     for cluster_id in ("ab" * 16, "cd" * 16):
 
-        def make(name: str, lease: Lease, job: Job, cluster_id: str = cluster_id) -> BackupHead:
+        def make(
+            name: str, lease: Lease, job: BackupJobKind, cluster_id: str = cluster_id
+        ) -> BackupHead:
             return location.receive(name, rows(9, cluster_id), lambda *_: None)
 
-        Schedule(location, make, 1, report=print, now=lambda: START).once()
+        BackupSchedule(location, make, 1, report=print, now=lambda: START).once()
     assert len(location.names()) == 2
 
 

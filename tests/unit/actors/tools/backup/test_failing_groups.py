@@ -18,7 +18,7 @@ from rayft.actors.base import formats, limits
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.gateway.cluster import locator, publishing
 from rayft.actors.database.gateway.cluster.moving import MoveDriver
-from rayft.actors.database.moves.protocol import Stage
+from rayft.actors.database.moves.protocol import MoveStage
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.state_machine.moving import export
 from rayft.actors.database.state_machine.recovery import Recovery
@@ -243,7 +243,9 @@ def test_a_database_that_was_dropped_with_its_lost_group_comes_back(site, tmp_pa
 
 
 @pytest.mark.parametrize("lost", [1, 2], ids=["source", "target"])
-@pytest.mark.parametrize("stage", [pytest.param(Stage.LEFT, marks=pytest.mark.slow), Stage.SERVING])
+@pytest.mark.parametrize(
+    "stage", [pytest.param(MoveStage.LEFT, marks=pytest.mark.slow), MoveStage.SERVING]
+)
 def test_a_group_is_lost_in_the_middle_of_a_move(site, tmp_path, monkeypatch, stage, lost):
     ask, reached = MoveDriver._ask, []
 

@@ -13,7 +13,7 @@ import pytest
 from little_cluster import LittleCluster
 from machines import Machines
 
-from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.actors.database.storage.backup_file import LogPlace, in_pieces, write_blocks, write_graph
 from rayft.actors.database.storage.packed_blocks import BlockPacker, split_names
 from rayft.actors.tools.backup import incremental, leases, packs, pruning, scratch
@@ -83,7 +83,7 @@ class Folder:
             name, backup = lease.claim_name(MOMENT), IncrementalBackup(lease, self.said.append)
             known = set(split_names(backup.known))
             meanwhile()
-            file = write_blocks(Directory(), lambda _: root.fork(), PLACE, "now", "", known)
+            file = write_blocks(DatabaseDirectory(), lambda _: root.fork(), PLACE, "now", "", known)
             rows = list(in_pieces(file, 10_000))
             self.sent_bytes = sum(map(len, rows))
             backup.receive(name, rows, lambda *_: None)

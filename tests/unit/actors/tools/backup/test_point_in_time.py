@@ -35,7 +35,7 @@ from rayft.actors.database.state_machine.log_commands import (
     split,
 )
 from rayft.actors.database.storage.backup_file import BackupHead, LogPlace, write_graph
-from rayft.actors.database.storage.backup_manifest import Job
+from rayft.actors.database.storage.backup_manifest import BackupJobKind
 from rayft.actors.database.storage.log_file import read_log_file
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import EntryKind
@@ -57,10 +57,10 @@ from rayft.actors.tools.backup.point_in_time import (
     replay,
     spans_text,
 )
-from rayft.actors.tools.backup.restoring import Choice
-from rayft.actors.tools.backup.retention import Policy, decide_retention
+from rayft.actors.tools.backup.restoring import RestoreChoice
+from rayft.actors.tools.backup.retention import RetentionPolicy, decide_retention
 from rayft.actors.tools.backup.saved import SavedBackup
-from rayft.actors.tools.backup.schedule import Schedule
+from rayft.actors.tools.backup.schedule import BackupSchedule
 from rayft.actors.tools.backup.scratch import Scratch
 from rayft.actors.tools.backup.verification import restorable_moments
 from rayft.bolt.limits import RESULTS
@@ -126,7 +126,7 @@ class World:
         self.time += timedelta(seconds=1)
         names = []
 
-        def make(name: str, lease: Lease, job: Job) -> BackupHead:
+        def make(name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
             replica = self.machines.servers[2].machine.replica
             index, term = replica.command_index, replica.applied_term
             created = self.time.replace(tzinfo=None).isoformat()
@@ -136,7 +136,7 @@ class World:
             return self.place.receive(name, rows, lambda *_: None)
 
         options = {"report": self.said.append, "archiver": self.archiver, "now": lambda: self.time}
-        Schedule(self.place, make, keep, **options).once()
+        BackupSchedule(self.place, make, keep, **options).once()
         return names[0]
 
     def restored(self, moment: datetime) -> tuple[str, Any]:
@@ -199,7 +199,7 @@ def test_any_moment_with_a_change_of_leader(world: World, monkeypatch: pytest.Mo
     before = world.place.log_names()
     logs = log_heads(world.place).readable
     heads = backup_outlines(world.place).readable
-    policy = Policy(1, Job(archives_log=True), logs[before[0]].cluster_id)
+    policy = RetentionPolicy(1, BackupJobKind(archives_log=True), logs[before[0]].cluster_id)
     for name in decide_retention(heads, logs, backups[2], policy).expired:
         world.place.remove(name)
     assert world.place.names() == backups[2:]
@@ -498,10 +498,10 @@ def test_exactly_the_verified_moments_can_be_restored(
     write_twice()
     assert backup_commands.backup([str(tmp_path), "--verify"]) == (harm != "reset")
     with pytest.raises(BackupRefused, match="2026-12-24 06:00:03"):
-        world.restored(latest_moment(world.place, world.place.names(), Choice()))
+        world.restored(latest_moment(world.place, world.place.names(), RestoreChoice()))
     world.back_up()
     write_twice()
-    assert latest_moment(world.place, world.place.names(), Choice()) == world.time
+    assert latest_moment(world.place, world.place.names(), RestoreChoice()) == world.time
     spans = restorable_moments(world.place, read_chains(world.place), world.place.names()).spans
     assert len(spans) == 2
     halves = (START + timedelta(seconds=half / 2) for half in range(22))

@@ -9,15 +9,20 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec import structs
 
-from rayft.actors.database.databases.directory import DatabaseRecord, Directory
-from rayft.actors.database.storage.backup_file import Contents, DatabasesHead
-from rayft.actors.database.storage.backup_manifest import Job, Manifest, Wanted
+from rayft.actors.database.databases.directory import DatabaseDirectory, DatabaseRecord
+from rayft.actors.database.storage.backup_file import BackupContents, DatabasesHead
+from rayft.actors.database.storage.backup_manifest import BackupJobKind, BackupRequest, Manifest
 from rayft.actors.database.storage.log_file import LogHead
 from rayft.actors.tools.backup.file_names import log_name_at, name_at
-from rayft.actors.tools.backup.retention import Policy, decide_retention
+from rayft.actors.tools.backup.retention import RetentionPolicy, decide_retention
 
 START = datetime(2026, 12, 24, tzinfo=UTC)
-SINGLE, HOURLY, DAILY, UNLOGGED = Job(), Job(3_600, True), Job(86_400, True), Job(3_600)
+SINGLE, HOURLY, DAILY, UNLOGGED = (
+    BackupJobKind(),
+    BackupJobKind(3_600, True),
+    BackupJobKind(86_400, True),
+    BackupJobKind(3_600),
+)
 
 
 @dataclass
@@ -25,7 +30,7 @@ class Made:
     """The truth about a backup, which the decision must find out from the files."""
 
     cluster: int
-    job: Job
+    job: BackupJobKind
     is_extra: bool
     index: int
     things: set[object]
@@ -39,7 +44,7 @@ class History:
     time: datetime = START
     databases: dict[int, str] = field(default_factory=lambda: {0: "neo4j", 1: "staff"})
     made: dict[str, Made] = field(default_factory=dict)
-    backups: dict[str, Contents] = field(default_factory=dict)
+    backups: dict[str, BackupContents] = field(default_factory=dict)
     logs: dict[str, LogHead] = field(default_factory=dict)
     head: LogHead = field(default_factory=lambda: LogHead("0", 0, 0))
 
@@ -54,23 +59,33 @@ class History:
         self.head = LogHead(str(self.cluster), 0, 0)
 
     def back_up(
-        self, job: Job, keep: int, *, extra: bool = False, users: bool = False, forget: bool = False
+        self,
+        job: BackupJobKind,
+        keep: int,
+        *,
+        extra: bool = False,
+        users: bool = False,
+        forget: bool = False,
     ) -> list[str]:
         self.time += timedelta(minutes=1 if extra else 60)
         name, cluster = name_at(self.time), str(self.cluster)
         things = {*self.databases, *["users"] * users}
         self.made[name] = Made(self.cluster, job, extra, self.index, things)
         job = structs.replace(job, is_extra=extra)
-        self.backups[name] = Contents(
+        self.backups[name] = BackupContents(
             DatabasesHead("ab" * 16, self.index, 1, "", 0, 0, ""),
-            Directory(DatabaseRecord(n, called, "same") for n, called in self.databases.items()),
+            DatabaseDirectory(
+                DatabaseRecord(n, called, "same") for n, called in self.databases.items()
+            ),
             {},
-            manifest=Manifest(cluster, Wanted(users, job=job), "") if self.has_manifests else None,
+            manifest=Manifest(cluster, BackupRequest(users, job=job), "")
+            if self.has_manifests
+            else None,
         )
         if job.archives_log:
             self.head = replace(self.head, backup=name, backup_index=self.index)
             self.write(0)
-        policy = Policy(keep, job, cluster if job.archives_log else "", forget)
+        policy = RetentionPolicy(keep, job, cluster if job.archives_log else "", forget)
         verdict = decide_retention(self.backups, self.logs, name, policy)
         for expired in verdict.expired:
             del (self.backups if expired in self.backups else self.logs)[expired]
@@ -81,7 +96,7 @@ class History:
         return {(int(h.cluster_id), i) for h in heads for i in range(h.after + 1, h.last + 1)}
 
 
-def back_up_and_check(history: History, job: Job, keep: int, **options: bool) -> None:
+def back_up_and_check(history: History, job: BackupJobKind, keep: int, **options: bool) -> None:
     before, entries, made = set(history.backups), history.entries(), history.made
     reasons = " ".join(history.back_up(job, keep, **options))
     own = [n for n in made if (made[n].cluster, made[n].job) == (history.cluster, job)]

@@ -19,7 +19,7 @@ from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby import database as standby
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
-from rayft.actors.tools.backup.standby.database import NotFollowing, Progress
+from rayft.actors.tools.backup.standby.database import NotFollowing, StandbyProgress
 from rayft.actors.tools.backup.standby.take_over import take_over
 from rayft.actors.tools.backup.upload import Uploader
 from tests.life.site import ADMINISTRATOR, PASSWORD, Site
@@ -43,7 +43,9 @@ class Pair:
         self.rounds = command.run(replace=replace, report=print, confirmed=confirmed)
         return self
 
-    def until(self, is_done: Callable[[Progress], object] = lambda one: not one.lags) -> None:
+    def until(
+        self, is_done: Callable[[StandbyProgress], object] = lambda one: not one.lags
+    ) -> None:
         assert any(map(is_done, islice(self.rounds, 300)))
 
     def count(self, name: str) -> int:

@@ -24,10 +24,10 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.gateway.cluster import heartbeats
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.connections.metrics import Metrics
-from rayft.actors.database.gateway.connections.pages import Page, Pages
+from rayft.actors.database.gateway.connections.pages import HttpPage, Pages
 from rayft.actors.database.storage.log_file import read_log_file
 from rayft.actors.tools.backup import joining
-from rayft.actors.tools.backup.schedule import Schedule
+from rayft.actors.tools.backup.schedule import BackupSchedule
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.actors.tools.backup.standby.take_over import take_over
@@ -59,7 +59,7 @@ class Groups(Site, BoltGroups):
     def move(self, name: str, group: int) -> None:
         self.run(f"ALTER DATABASE {name} SET GROUP {group}")
 
-    def page(self, path: str) -> Page:
+    def page(self, path: str) -> HttpPage:
         router = self.routers[1]
         pages = Pages(router, self.authenticators[1], Metrics(router), open_metrics=True)
         return self.wait(pages.answer(Request(path, Headers()), "127.0.0.1:1", False))
@@ -92,13 +92,13 @@ def other() -> Iterator[Groups]:
 def scheduled(site: Groups, folder: Path, day: Callable[[Any], None], *flags: str) -> None:
     """Run ``backup --every`` during ``day``, which gets a function that makes a further backup."""
 
-    def repeat(self: Schedule, every: Any) -> None:
+    def repeat(self: BackupSchedule, every: Any) -> None:
         self.once(every)
         day(lambda: self.once(every))
         raise KeyboardInterrupt
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Schedule, "repeat", repeat)
+        patch.setattr(BackupSchedule, "repeat", repeat)
         patch.setattr("signal.signal", lambda *_: None)
         patch.setattr("rayft.actors.tools.backup.log_archive.LAST_TURN_SECONDS_MAX", 60.0)
         assert backup([str(folder), "--every=1d", site.flag, *flags]) == 0
@@ -152,16 +152,16 @@ def test_a_database_moves_between_the_instants_of_two_groups(
     name: str,
     group: int,
 ) -> None:
-    moves, read_part = [group], joining.Part
+    moves, read_part = [group], joining.GroupBackup
 
-    def read_and_move(rows: Any) -> joining.Part:
+    def read_and_move(rows: Any) -> joining.GroupBackup:
         part = read_part(rows)  # of group 2, which is asked first
         if moves:
             site.write(name, "before")
             site.move(name, moves.pop())
         return part
 
-    monkeypatch.setattr(joining, "Part", read_and_move)
+    monkeypatch.setattr(joining, "GroupBackup", read_and_move)
     scheduled(site, tmp_path, lambda _: site.write(name, "after"))
     assert restore([str(tmp_path), other.flag]) == 0
     assert other.texts() == {**FIRST_TEXTS, name: [f"of {name}", "before"]}
@@ -173,15 +173,15 @@ def test_a_database_moves_between_the_instants_of_two_groups(
 def test_a_database_is_replaced_between_the_instants_of_two_groups(
     site: Groups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
-    statements, read_part = ["CREATE OR REPLACE DATABASE two"], joining.Part
+    statements, read_part = ["CREATE OR REPLACE DATABASE two"], joining.GroupBackup
 
-    def read_and_replace(rows: Any) -> joining.Part:
+    def read_and_replace(rows: Any) -> joining.GroupBackup:
         part = read_part(rows)
         if statements:
             site.run(statements.pop())
         return part
 
-    monkeypatch.setattr(joining, "Part", read_and_replace)
+    monkeypatch.setattr(joining, "GroupBackup", read_and_replace)
     assert backup([f"{tmp_path}/all", site.flag]) == 0
     assert "all 3 databases, with 2 nodes" in capsys.readouterr().out
 
@@ -190,15 +190,15 @@ def test_a_database_is_replaced_between_the_instants_of_two_groups(
 def test_a_database_that_a_recovery_has_forgotten_is_not_left_out(
     site: Groups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
-    read_part = joining.Part
+    read_part = joining.GroupBackup
 
-    def read_recovered(rows: Any) -> joining.Part:
+    def read_recovered(rows: Any) -> joining.GroupBackup:
         if not (part := read_part(rows)).state.number:
             part.directory = part.directory.with_records(list(part.directory)[:-1])
             part.directory.catalog = structs.replace(part.directory.catalog, cluster_id="new")
         return part
 
-    monkeypatch.setattr(joining, "Part", read_recovered)
+    monkeypatch.setattr(joining, "GroupBackup", read_recovered)
     monkeypatch.setattr(joining, "ATTEMPTS_MAX", 1)
     assert backup([f"{tmp_path}/all", site.flag]) == 1
     assert "group 2 has the database two" in capsys.readouterr().err

@@ -21,8 +21,8 @@ from rayft.actors.database.auth.restored_access import AccessRequest, decide_acc
 from rayft.actors.database.auth.roles import BUILT_IN, RoleChange
 from rayft.actors.database.auth.saved_access import encode_access
 from rayft.actors.database.auth.users import User, UserChange, Users
-from rayft.actors.database.databases.directory import Directory
-from rayft.actors.tools.backup.schedule import Schedule
+from rayft.actors.database.databases.directory import DatabaseDirectory
+from rayft.actors.tools.backup.schedule import BackupSchedule
 from tests.life.site import ADMINISTRATOR, PASSWORD, Site
 
 Capture = pytest.CaptureFixture[str]
@@ -178,7 +178,7 @@ def test_users_without_ids_are_namesakes_in_another_cluster() -> None:
     boss = RoleChange("boss", added=tuple(BUILT_IN["admin"].privileges))
     saved = Users().changed(UserChange((replace(bob, roles=("boss",)),), roles=(boss,)), 7)
     request = AccessRequest("there", encode_access(saved), (), with_users=True)
-    change, report = decide_access(request, Users([bob]), Directory(()), "here")
+    change, report = decide_access(request, Users([bob]), DatabaseDirectory(()), "here")
     assert not change.users and report.withheld == {"bob": ["boss"]}
 
 
@@ -238,7 +238,7 @@ def test_the_guides_procedure_for_a_total_loss(
     lines = re.findall(r"^rayft (.* --users --branches)", page, re.M)
     schedule, *procedure = map(shlex.split, lines)
 
-    def run_for_a_day(self: Schedule, every: Any) -> None:
+    def run_for_a_day(self: BackupSchedule, every: Any) -> None:
         self.once(every)
         run(site, DENIAL, NEW_USER.format("cy"), "GRANT ROLE reader TO cy")
         run(site, "MATCH (n) SET n.salary = 10", on="staff")
@@ -246,7 +246,7 @@ def test_the_guides_procedure_for_a_total_loss(
         raise KeyboardInterrupt
 
     run(site, "CREATE BRANCH trial FROM staff")
-    monkeypatch.setattr(Schedule, "repeat", run_for_a_day)
+    monkeypatch.setattr(BackupSchedule, "repeat", run_for_a_day)
     monkeypatch.setattr("signal.signal", lambda *_: None)
     assert backup([*schedule[1:], at(site)]) == 0
     site.kill(1)

@@ -18,7 +18,7 @@ import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
-from rayft.actors.tools.client.query_runner import Options, Session
+from rayft.actors.tools.client.query_runner import QueryOptions, TransactionSession
 
 NODES, PARTS = 2_000, 4
 
@@ -42,11 +42,11 @@ def db(cluster: BoltCluster) -> Iterator[rayft.Database]:
 
 def parts(db: rayft.Database, query: str) -> list[list[Any]]:
     """The rows of each part, while others write."""
-    session = Session(db._runner, Options(read=True, snapshot=True))
+    session = TransactionSession(db._runner, QueryOptions(read=True, snapshot=True))
     found = []
     for number in range(PARTS):
         db.query("CREATE (:A {x: -1})-[:R]->(:B {x: -1})")
-        options = Options(read=True, part=(session.snapshot, number, PARTS))
+        options = QueryOptions(read=True, part=(session.snapshot, number, PARTS))
         found.append([record[0] for record in db._runner.run(query, {"least": 2}, options)])
     session.end(commit=False)
     db.query("MATCH (n {x: -1}) DETACH DELETE n")
@@ -84,15 +84,15 @@ def test_most_plans_are_divided(db: rayft.Database) -> None:
 
 def test_the_leader_is_left_in_peace(cluster: BoltCluster, db: rayft.Database) -> None:
     for _ in range(3):
-        session = Session(db._runner, Options(read=True, snapshot=True))
+        session = TransactionSession(db._runner, QueryOptions(read=True, snapshot=True))
         assert int(session.snapshot.split("/")[0]) != cluster.leader()
         session.end(commit=False)
 
 
 def test_a_state_that_is_gone(db: rayft.Database) -> None:
-    session = Session(db._runner, Options(read=True, snapshot=True))
+    session = TransactionSession(db._runner, QueryOptions(read=True, snapshot=True))
     session.end(commit=False)
-    gone = Options(read=True, part=(session.snapshot, 0, 2))
+    gone = QueryOptions(read=True, part=(session.snapshot, 0, 2))
     with pytest.raises(rayft.QueryError, match="no longer kept"):
         db._runner.run("MATCH (a:A) RETURN a.x", {}, gone)
 
@@ -110,9 +110,9 @@ def test_a_state_that_is_gone(db: rayft.Database) -> None:
 def test_what_cannot_be_read_in_parts(
     db: rayft.Database, query: str, part: tuple[str, int, int] | None, message: str
 ) -> None:
-    session = Session(db._runner, Options(read=True, snapshot=True))
+    session = TransactionSession(db._runner, QueryOptions(read=True, snapshot=True))
     with pytest.raises(rayft.QueryError, match=message):
-        options = Options(read=True, part=part or (session.snapshot, 0, 2))
+        options = QueryOptions(read=True, part=part or (session.snapshot, 0, 2))
         db._runner.run(query, {}, options)
     session.end(commit=False)
 

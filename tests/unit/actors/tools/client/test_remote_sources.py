@@ -23,7 +23,7 @@ import trustme
 import rayft
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.files import find_files
-from rayft.actors.tools.transfer.mapping.options import Options
+from rayft.actors.tools.transfer.mapping.options import MappingOptions
 from rayft.actors.tools.transfer.sources.address import SourceAddress
 
 ITEMS = b"id,name\n1,a\n2,b\n3,c\n"
@@ -174,7 +174,7 @@ def test_a_misplaced_password_is_refused(rest):
 def test_an_upload_does_not_follow_the_metadata_of_a_lake(tmp_path):
     (tmp_path / "items/_delta_log").mkdir(parents=True)
     with pytest.raises(FileProblem, match="Give that folder to rayft import"):
-        find_files([tmp_path], [], [], Options())
+        find_files([tmp_path], [], [], MappingOptions())
 
 
 def test_a_mapping_may_query_sqlite(db):

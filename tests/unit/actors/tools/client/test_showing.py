@@ -75,7 +75,7 @@ def test_print_waits_for_no_server(db: rayft.Database, monkeypatch: pytest.Monke
     with db.transaction() as tx:
         result = tx.query("UNWIND range(1, 9000) AS profile RETURN\nprofile")
         with monkeypatch.context() as patched:
-            patched.delattr(handle_result.Rows, "_receive")
+            patched.delattr(handle_result.RowStream, "_receive")
             assert re.search(r"\+\nthe first 25 of [\d,]+\+ rows$", str(result))
         assert len(result.all()) == 9_000
 

@@ -11,10 +11,10 @@ from typing import Any
 from neo4j.exceptions import ClientError
 from neo4j.time import DateTime
 
-from rayft.actors.tools.transfer.entity_batches import Source
+from rayft.actors.tools.transfer.entity_batches import ImportInput
 from rayft.actors.tools.transfer.files import find_files
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
-from rayft.actors.tools.transfer.mapping.options import Options
+from rayft.actors.tools.transfer.mapping.options import MappingOptions
 from rayft.actors.tools.transfer.mapping.proposal import propose
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
@@ -28,10 +28,10 @@ def sources_in(
     nodes: Iterable[str] = (),
     relationships: Iterable[str] = (),
     **options: Any,
-) -> list[Source]:
+) -> list[ImportInput]:
     """What an import with these flags would read."""
-    files = find_files(paths, nodes, relationships, Options(**options))
-    proposal = propose(files.tables, Options(**options))
+    files = find_files(paths, nodes, relationships, MappingOptions(**options))
+    proposal = propose(files.tables, MappingOptions(**options))
     assert not proposal.questions
     return [*(MappedTable(*pair) for pair in proposal.tables), *files.graphs]
 

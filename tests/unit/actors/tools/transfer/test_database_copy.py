@@ -25,7 +25,11 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.tools.transfer.cluster import Cluster
 from rayft.actors.tools.transfer.databases import source_graph
-from rayft.actors.tools.transfer.databases.source_schema import Schema, missing_schema, read_schema
+from rayft.actors.tools.transfer.databases.source_schema import (
+    SourceSchema,
+    missing_schema,
+    read_schema,
+)
 from rayft.graph.cypher.syntax.literals import cypher_name
 
 NEO4J = os.environ.get("NEO4J", "")
@@ -351,7 +355,7 @@ def test_the_schema_in_the_forms_that_memgraph_shows() -> None:
         "SHOW CONSTRAINT INFO": [dict(zip(columns, row, strict=True)) for row in constraints],
         "SHOW VECTOR INDEX INFO": [{**vector, "capacity": 64, "metric": "cos"}],
     }
-    schema = missing_schema(read_schema(answers(rows)), Schema())
+    schema = missing_schema(read_schema(answers(rows)), SourceSchema())
     assert schema.constraints == [
         "CREATE CONSTRAINT ON (n:`A`) ASSERT n.`a` IS UNIQUE",
         "CREATE CONSTRAINT ON (n:`A`) ASSERT EXISTS (n.`a`)",
@@ -377,7 +381,7 @@ def test_a_source_can_only_have_indexes_and_constraints_created() -> None:
     texts = [btree, "MATCH (n) DETACH DELETE n", "DROP INDEX a", "DROP USER ada", None]
     indexes = [{"name": "a", "type": "BTREE", "createStatement": text} for text in texts]
     rows = {"SHOW CONSTRAINTS YIELD *": [], "SHOW INDEXES YIELD *": indexes}
-    schema = missing_schema(read_schema(answers(rows)), Schema())
+    schema = missing_schema(read_schema(answers(rows)), SourceSchema())
     assert schema.indexes == ["CREATE INDEX `a` FOR (n:`A`) ON (n.`a`)"]
     assert len(schema.problems) == 4
 

@@ -9,8 +9,8 @@ import pytest
 
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
-from rayft.actors.tools.transfer.tables.csv_columns import Column
-from rayft.actors.tools.transfer.typed_text import Reading
+from rayft.actors.tools.transfer.tables.csv_columns import ImportColumn
+from rayft.actors.tools.transfer.typed_text import TextConventions
 from rayft.bolt.columns import decode_columns, encode_columns
 from rayft.bolt.date_time_lists import DateTimeList
 from rayft.bolt.hydration import graph_hook
@@ -42,7 +42,7 @@ def without_objects():
 @pytest.mark.parametrize("zone", ["Z", "Europe/Paris"])
 @pytest.mark.parametrize(("kind", "texts"), USUAL)
 def test_a_column_of_a_file_is_read_as_its_single_cells_are(kind, texts, zone):
-    column = Column("at", type=kind, reading=Reading(timezone=zone))
+    column = ImportColumn("at", type=kind, reading=TextConventions(timezone=zone))
     assert zone != "Z" or isinstance(column.vector(texts * 20)[0], TemporalVector)
     for odd in (None, *ODD):
         (few, wrong), (many, errors) = (column.vector([odd, *texts * n]) for n in (1, 20))
@@ -65,7 +65,7 @@ NAMED = [f"2024-10-27T02:30+0{hours}:00[Europe/Paris]" for hours in (1, 2)]
 
 @pytest.mark.parametrize(("kind", "texts"), [*USUAL, ("datetime", NAMED)])
 def test_cells_reach_arrow_without_objects(kind, texts):
-    values = Column("at", type=kind).vector(texts)[0].to_list()
+    values = ImportColumn("at", type=kind).vector(texts)[0].to_list()
     plain, text = message(values), message(["text"])
     expected = table(plain)
     with without_objects(), patch.object(DateTimeList, "values", None):
@@ -79,7 +79,7 @@ def test_cells_reach_arrow_without_objects(kind, texts):
 
 
 def test_the_first_read_of_a_written_column_encodes_no_value_again():
-    heap, column = Heap(), Column("at", type="date")
+    heap, column = Heap(), ImportColumn("at", type="date")
     written = [column.vector([f"{2000 + i}-01-{day}" for i in range(50)])[0] for day in (10, 11)]
     numbers = np.concatenate([temporal_cells.add_temporals(heap, each) for each in written])
     with patch.object(temporal_cells, "encode_value", None):

@@ -10,8 +10,8 @@ from graph_stand_in import Crash, Graph, sources_in
 from neo4j.exceptions import ClientError
 
 from rayft.actors.tools.transfer.cluster import ImportStopped
-from rayft.actors.tools.transfer.entity_batches import Source
-from rayft.actors.tools.transfer.importer import Importer, Report
+from rayft.actors.tools.transfer.entity_batches import ImportInput
+from rayft.actors.tools.transfer.importer import Importer, ImportReport
 from rayft.actors.tools.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.tools.transfer.unfinished import undo_all, unfinished
 from rayft.graph.storage.write_set import WriteSet
@@ -19,7 +19,7 @@ from rayft.graph.storage.write_set_codec import encode
 
 
 @pytest.fixture
-def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Source]:
+def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[ImportInput]:
     monkeypatch.setattr("rayft.actors.tools.transfer.tables.csv_blocks.BLOCK_CHARS", 12)
     nodes, relationships = tmp_path / "nodes.csv", tmp_path / "relationships.csv"
     nodes.write_text("i:ID,x:int,:LABEL\n" + "".join(f"{i},{i % 9},A\n" for i in [*range(10), 3]))
@@ -28,14 +28,14 @@ def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Source]:
     return sources_in([nodes, relationships])
 
 
-def imported(graph: Graph, sources: list[Source], skipped_max: int = 9) -> Report:
+def imported(graph: Graph, sources: list[ImportInput], skipped_max: int = 9) -> ImportReport:
     importer = Importer(graph, "name", "files", skipped_max=skipped_max)
     report = importer.run(sources)
     importer.forget()
     return report
 
 
-def test_it_is_killed_after_any_of_its_writes(sources: list[Source]) -> None:
+def test_it_is_killed_after_any_of_its_writes(sources: list[ImportInput]) -> None:
     for crash in range(1, 30):
         graph = Graph()
         graph.crash = crash
@@ -51,7 +51,7 @@ def test_it_is_killed_after_any_of_its_writes(sources: list[Source]) -> None:
     assert crash > 8, "there were batches"
 
 
-def test_rows_that_break_a_constraint_are_left_out(sources: list[Source]) -> None:
+def test_rows_that_break_a_constraint_are_left_out(sources: list[ImportInput]) -> None:
     graph = Graph()
     graph.run("CREATE CONSTRAINT FOR (a:A) REQUIRE a.x IS UNIQUE", {})
     report = imported(graph, sources)
@@ -60,7 +60,7 @@ def test_rows_that_break_a_constraint_are_left_out(sources: list[Source]) -> Non
     assert "already exists" in report.skipped[1].reason
 
 
-def test_an_import_that_stopped_is_undone(sources: list[Source]) -> None:
+def test_an_import_that_stopped_is_undone(sources: list[ImportInput]) -> None:
     graph = Graph()
     graph.run("CREATE (:Mine)", {})
     with pytest.raises(ImportStopped, match=r"relationships\.csv:11: no node has the id '10'"):

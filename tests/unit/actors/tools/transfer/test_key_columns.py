@@ -15,7 +15,7 @@ from neo4j.exceptions import ClientError
 
 from rayft.actors.tools.data_frames.typed_cells import arrow_vector, pandas_vector
 from rayft.actors.tools.transfer import existing
-from rayft.actors.tools.transfer.entity_batches import Identity, Keys
+from rayft.actors.tools.transfer.entity_batches import Keys, NodeIdentity
 from rayft.actors.tools.transfer.existing import SEVERAL, Existing
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
 
@@ -86,7 +86,7 @@ def test_keys_find_their_nodes(way: str, as_text: bool, monkeypatch: pytest.Monk
         monkeypatch.setattr(existing, "_FIND", existing._FIND.replace("find", "unknown"))
     monkeypatch.setattr(existing, "_KEYS_A_CALL", dict.fromkeys(existing._KEYS_A_CALL, 40))
     for asked in ([*range(99, -9, -1), 3], [2**62, 8, -(2**63)]):
-        identity = Identity("A", ("k",), ("string" if as_text else "long",))
+        identity = NodeIdentity("A", ("k",), ("string" if as_text else "long",))
         keys = Keys("", [*map(str, asked)] if as_text else np.array(asked), identity)
         wanted = [SEVERAL if k == 7 else k + 5 if k in stored else NOWHERE for k in asked]
         assert Existing(graph).nodes_with(keys).tolist() == wanted

@@ -8,7 +8,7 @@ import pytest
 from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration
 
-from rayft.actors.tools.transfer.typed_text import Reading, parse_scalar, split_list
+from rayft.actors.tools.transfer.typed_text import TextConventions, parse_scalar, split_list
 
 PARSED: list[tuple[str, str, Any]] = [
     ("int", " 42 ", 42),
@@ -41,18 +41,18 @@ REFUSED = [
 
 @pytest.mark.parametrize(("kind", "text", "value"), PARSED, ids=str)
 def test_text_has_its_value(kind: str, text: str, value: Any) -> None:
-    found = parse_scalar(text, kind, Reading())
+    found = parse_scalar(text, kind, TextConventions())
     assert found == value and type(found) is type(value)
 
 
 @pytest.mark.parametrize(("kind", "text", "reason"), REFUSED, ids=str)
 def test_what_is_wrong_or_ambiguous_is_refused(kind: str, text: str, reason: str) -> None:
     with pytest.raises(ValueError, match=reason):
-        parse_scalar(text, kind, Reading())
+        parse_scalar(text, kind, TextConventions())
 
 
 def test_flags_decide_what_is_ambiguous() -> None:
-    german = Reading(decimal=",", dates="dmy")
+    german = TextConventions(decimal=",", dates="dmy")
     assert parse_scalar("1,234", "float", german) == 1.234
     assert parse_scalar("1.234", "float", german) == 1234.0
     assert parse_scalar("01/02/2024", "date", german) == Date(2024, 2, 1)
