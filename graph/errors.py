@@ -10,6 +10,7 @@
     ├── CypherArgumentError          a value is out of range, a parameter is missing
     ├── ConstraintError              a constraint would be broken; nothing was done
     │   ├── RequiredPropertyError    a property is missing or of a wrong type, whatever others do
+    │   │   └── GraphTypeError       a label is missing, or a closed schema lacks a name
     │   └── ConnectedNodeError       a deleted node still has relationships
     ├── SchemaError                  an index or constraint exists already, or not at all
     ├── ConflictError                another transaction changed the same data first; retry
@@ -38,6 +39,7 @@ __all__ = [
     "CypherTypeError",
     "ErrorText",
     "GraphError",
+    "GraphTypeError",
     "LimitError",
     "RequiredPropertyError",
     "SchemaError",
@@ -126,6 +128,17 @@ class RequiredPropertyError(ConstraintError):
 
     The transaction itself caused the violation, so a retry would fail again.
     """
+
+
+class GraphTypeError(RequiredPropertyError):
+    """A node lacks a required label, or an entity has a name that a closed schema does not declare.
+
+    ``redacted`` is the message for a user from whom data is hidden.
+    """
+
+    def __init__(self, message: str, *, redacted: str = "", code: str | None = None) -> None:
+        super().__init__(message, code=code)
+        self.redacted = redacted or message
 
 
 class ConnectedNodeError(ConstraintError):

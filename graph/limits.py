@@ -9,6 +9,7 @@ from __future__ import annotations
 __all__ = [
     "CATALOG_NAMES_MAX",
     "CHANGE_LOG_BYTES_MAX",
+    "DEPENDENT_CONSTRAINTS_MAX",
     "ID_MAX",
     "INDEXES_MAX",
     "INDEX_PROPERTIES_MAX",
@@ -51,6 +52,8 @@ NESTED_MEMBERS_MAX = 256 * 1024
 CHANGE_LOG_BYTES_MAX = 512 * 1024 * 1024
 
 INDEXES_MAX = 4_096
+# The constraints of element types count apart: each declared property has one or two.
+DEPENDENT_CONSTRAINTS_MAX = 65_536
 INDEX_PROPERTIES_MAX = 16
 
 # Each write asks every trigger of its database whether it fires.

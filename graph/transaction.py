@@ -34,8 +34,10 @@ from rayft.graph.cypher.statements.division import one_part
 from rayft.graph.cypher.statements.measurements import RunValues
 from rayft.graph.cypher.statements.prepared import Executable, Prepared
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
+from rayft.graph.cypher.syntax.statements import GRAPH_TYPE
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement
+from rayft.graph.library.graph_types.commands import graph_type_write_set
 from rayft.graph.library.procedures.schema_commands import evaluated_options, schema_write_set
 from rayft.graph.library.procedures.ttl_commands import ttl_write_set
 from rayft.graph.notifications import NO_DIMENSIONS, no_effect
@@ -230,8 +232,8 @@ class Transaction:
         except OverflowError as error:
             raise CypherArgumentError("An integer is out of the range of 64 bits.") from error
         self.failed = False
-        if prepared.shape.remarks:
-            result.notifications = notifications_of(prepared, self.root)
+        if prepared.shape.remarks or self.base.schema.enforcing:
+            result.notifications += notifications_of(prepared, self.root)
         return result
 
     def _dispatch(
@@ -323,7 +325,7 @@ class Transaction:
         if writes and self.base.schema.vectors:
             steps = self.write_set.steps[steps_before:]
             result.met = length_warnings(self._overlay or self.base, self.base.schema, steps)
-        if shape.remarks:
+        if shape.remarks or self.base.schema.enforcing:
             # A name that the base does not know may be among the pending changes.
             result.notifications = notifications_of(prepared, self.base)
             if result.notifications and self._overlay and self._overlay.has_new_names:
@@ -482,6 +484,8 @@ class Transaction:
         root, nested = stored_root(self.root), self.limits.nested_properties
         if command.target == "ttl":
             step = ttl_write_set(command.action, given, root.schema, execution.context.now)
+        elif command.target == GRAPH_TYPE:
+            step = graph_type_write_set(command, root.schema, nested)
         else:
             step = schema_write_set(command, root, parameters, given, allows_nested=nested)
         execution.budget.admit(growth_bytes(root, step))
@@ -656,7 +660,7 @@ def _lacks_dimensions(command: SchemaCommand, options: Any) -> bool:
 
 def _schema_plan(prepared: Prepared) -> dict[str, Any]:
     command = prepared.schema_command
-    name = f"{command.action.capitalize()}{command.target.capitalize()}"
+    name = f"{command.action.capitalize()}{command.target.title().replace(' ', '')}"
     plan: dict[str, Any] = {"operatorType": name, "args": {}, "identifiers": [], "children": []}
     plan["args"]["string-representation"] = plan_text(plan)
     return plan

@@ -58,6 +58,7 @@ __all__ = [
     "DATABASES",
     "DIALECT_OPTION",
     "ELEMENT_IDS",
+    "GRAPH_TYPES",
     "GROUPS",
     "IDENTITIES",
     "KEPT_TRIGGER_RUNS",
@@ -152,6 +153,8 @@ MATRIX_COLUMNS = 8
 PROPERTY_RULES = 8
 # From this format on, stored graphs may have packs (``graph/storage/cells/packing.py``).
 PACKED_CHUNKS = 8
+# From this format on, a schema may have element types, and be closed.
+GRAPH_TYPES = 8
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -57,6 +57,7 @@ class Reason(Enum):
     SCHEMA = "schema"
     DUPLICATE = "duplicate"
     CONSTRAINT = "constraint"
+    UNDECLARED = "undeclared"
 
 
 _SENTENCES: Final = {
@@ -66,6 +67,7 @@ _SENTENCES: Final = {
     Reason.SCHEMA: "both have changed the index or constraint of this name",
     Reason.DUPLICATE: "each side has given this unique key to another entity",
     Reason.CONSTRAINT: "the merged data would break the constraint",
+    Reason.UNDECLARED: "the closed schema would not declare this label, type or property",
 }
 _EXCLUDED: Final = "the parent has created an index or constraint that excludes this one"
 
@@ -150,10 +152,14 @@ def _entity(view: Root, id: int | None, of_nodes: bool) -> Node | Relationship |
 
 def definition(rule: Rule) -> dict[str, Any]:
     """An index or a constraint as the map that diffs and conflicts show."""
+    details = {}
+    if not isinstance(rule, IndexInfo) and rule.is_dependent and rule.type:
+        details["enforcedLabel" if rule.enforced_label else "propertyType"] = rule.type
     return {
         "name": rule.name,
         "type": rule.kind.upper(),
         "entityType": rule.entity.upper(),
         "labelsOrTypes": list(rule.labels) if isinstance(rule, IndexInfo) else [rule.label],
         "properties": [*map(dotted, rule.properties)],
+        **details,
     }

@@ -44,9 +44,9 @@ from rayft.graph.branches.visible_changes import VisibleChanges
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.schema import ConstraintInfo, ConstraintSpec, IndexSpec
+from rayft.graph.storage.schema import CLOSED_SCHEMA, ConstraintInfo, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set import CreateConstraint, DropConstraint, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["CONFLICTS_MAX", "BranchMerge", "Winner", "drop_rule", "merge"]
@@ -198,6 +198,12 @@ class _Merger:
             if isinstance(rule, ConstraintInfo)
         }
         planned.constraints = list(constraints.values())
+        steps = planned.dropped.steps + planned.defined.steps
+        changes_constraints = any(isinstance(s, CreateConstraint | DropConstraint) for s in steps)
+        if changes_constraints and self._parent.schema.is_closed:
+            # The data and the declarations fit each other only after all three write sets.
+            drop_rule(planned.dropped, CLOSED_SCHEMA)
+            _define(planned.defined, CLOSED_SCHEMA)
 
     def create(self, nodes: EntityDiff, relationships: EntityDiff) -> IntArray:
         """Create entities. Returns the new relationships that are left out, for lack of an end."""
@@ -297,7 +303,7 @@ class _Merger:
 
 def _excludes(rule: Rule, new: Rule | None) -> bool:
     """Whether one graph cannot have both rules, such as two types for one property."""
-    if new is None or (rule.label, rule.properties) != (new.label, new.properties):
+    if new is None or not _are_related(rule, new):
         return False
     if replace(rule, name=new.name) == new:
         return False
@@ -311,6 +317,16 @@ def _excludes(rule: Rule, new: Rule | None) -> bool:
     return False
 
 
+def _are_related(rule: Rule, new: Rule) -> bool:
+    if (rule.label, rule.properties) == (new.label, new.properties):
+        return True
+    if not (isinstance(rule, ConstraintInfo) and isinstance(new, ConstraintInfo)):
+        return False
+    if rule.label == new.label:
+        return rule.is_dependent != new.is_dependent
+    return rule.label == new.enforced_label or new.label == rule.enforced_label
+
+
 def drop_rule(write_set: WriteSet, rule: Rule) -> None:
     """Add the removal of an index or a constraint."""
     is_constraint = isinstance(rule, ConstraintInfo)
@@ -319,9 +335,9 @@ def drop_rule(write_set: WriteSet, rule: Rule) -> None:
 
 def _define(write_set: WriteSet, rule: Rule) -> None:
     """Add the creation of a rule. An index that the parent's rules cover is passed over."""
-    common = rule.label, rule.properties, rule.kind, rule.name, rule.entity
     if isinstance(rule, ConstraintInfo):
-        write_set.create_constraint(ConstraintSpec(*common, rule.type))
+        write_set.create_constraint(rule.spec)
     else:
+        common = rule.label, rule.properties, rule.kind, rule.name, rule.entity
         spec = IndexSpec(*common, rule.more_labels, rule.options)
         write_set.create_index(spec, if_not_exists=True)

@@ -25,14 +25,23 @@ import numpy as np
 
 from rayft.graph.branches.conflicts import Conflict, Reason, Side
 from rayft.graph.branches.copies import copy_relationships
-from rayft.graph.branches.diff import Diff, diff, pages, rules_of
+from rayft.graph.branches.diff import Diff, alive, diff, pages
 from rayft.graph.branches.merge import BranchMerge, Winner, drop_rule, merge
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.base.property_types import first_of_other_type
 from rayft.graph.storage.index.ranges import complete
-from rayft.graph.storage.schema import NODE, TYPE, UNIQUE, ConstraintInfo
+from rayft.graph.storage.schema import (
+    CLOSED_SCHEMA,
+    NODE,
+    RELATIONSHIP,
+    TYPE,
+    UNIQUE,
+    ConstraintInfo,
+    Schema,
+)
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.graph_type_checks import stored_violations
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["check_constraints"]
@@ -44,13 +53,15 @@ _ROUNDS_MAX: Final = 32
 
 def check_constraints(planned: BranchMerge) -> None:
     """Add constraint violations to a merge's conflicts. The winner, if any, resolves duplicates."""
-    if not planned.constraints:
-        return
     parent = planned.sides.parent
+    if not (planned.constraints or parent.schema.is_closed):
+        return
     merged, dropped = parent.fork(), WriteSet()
-    for rule in rules_of(parent).values():
-        if rule.properties:
-            drop_rule(dropped, rule)
+    for rule in sorted(parent.schema.constraints.values(), key=lambda one: not one.is_dependent):
+        drop_rule(dropped, rule)
+    for index in parent.indexes():
+        if index.properties and index.constraint is None:
+            drop_rule(dropped, index)
     merged.apply(dropped)
     merged.apply(planned.data)
     found, rounds = list(_violations(planned, merged)), 0
@@ -60,6 +71,7 @@ def check_constraints(planned: BranchMerge) -> None:
             break
         merged.apply(resolution)
         found, rounds = list(_violations(planned, merged)), rounds + 1
+    found += _graph_type_violations(planned, merged)
     planned.add_conflicts(found, len(found))
     if rounds:
         planned.data = merge(parent, parent, merged, planned.check).data
@@ -70,6 +82,8 @@ def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
     keys = {key for rule, _ in planned.constraints for key in rule.properties}
     diffs: dict[int, Diff] = {}
     for rule, side in planned.constraints:
+        if not rule.is_on_values:
+            continue
         if id(side) not in diffs:
             diffs[id(side)] = diff(side, merged, planned.check, keys)
         of_nodes = rule.entity == NODE
@@ -84,6 +98,34 @@ def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
                     yield Conflict(Reason.CONSTRAINT, of_nodes, each, rule.name, rule=rule)
         if rule.indexed:
             yield from _shared_keys(planned, rule, side, merged, ids)
+
+
+def _graph_type_violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
+    """Yield the missing labels, and the undeclared names if the parent's schema is closed."""
+    parent, rules = planned.sides.parent, {rule.name: rule for rule, _ in planned.constraints}
+    if parent.schema.is_closed:
+        rules[CLOSED_SCHEMA.name] = CLOSED_SCHEMA
+    schema = Schema(None, rules)
+    if not (schema.is_closed or schema.enforcing):
+        return
+    # The parent's entities are known to be valid only if the constraints stay the same.
+    valid = parent if planned.dropped.empty and planned.defined.empty else Root.empty()
+    changed = diff(valid, merged, planned.check)
+    relationships = [changed.relationships.ids()]
+    for ids in changed.nodes.labels.values():
+        relationships += [merged.expand(p, "both")[1] for p in pages(ids[valid.nodes_alive(ids)])]
+    suspects = {NODE: changed.nodes.ids(), RELATIONSHIP: distinct(np.concatenate(relationships))}
+    for entity, ids in suspects.items():
+        of_nodes = entity == NODE
+        for page in pages(ids[alive(merged, ids, of_nodes)]):
+            planned.check()
+            for rule, _, id, names, key in stored_violations(merged, schema, entity, page):
+                if not planned.visible.admits([id], [key] if key else [], of_nodes):
+                    continue
+                if rule is CLOSED_SCHEMA:
+                    yield Conflict(Reason.UNDECLARED, of_nodes, id, key or min(names, default=None))
+                else:
+                    yield Conflict(Reason.CONSTRAINT, of_nodes, id, rule.name, rule=rule)
 
 
 def _invalid_rows(rule: ConstraintInfo, columns: list[Vector]) -> list[int] | IntArray:

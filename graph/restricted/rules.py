@@ -59,6 +59,8 @@ class ReadRules:
         """
         of_nodes = rule.entity == NODE
         names = rule.labels if isinstance(rule, IndexInfo) else (rule.label,)
+        if isinstance(rule, ConstraintInfo) and rule.enforced_label in self.nodes.denied:
+            return False
         for name in filter(None, names):
             if name in self.nodes.denied if of_nodes else not self.relationships.may_allow(name):
                 return False

@@ -18,6 +18,7 @@ from rayft.graph.errors import (
     ConstraintError,
     ErrorText,
     GraphError,
+    GraphTypeError,
 )
 from rayft.graph.privileges import LOCK_KEY, GraphAction, Restrictions
 from rayft.graph.restricted.rules import read_rules
@@ -149,7 +150,10 @@ class CheckedWrites:
 
     def check(self, write_set: w.WriteSet) -> None:
         """Like ``Root.check``."""
-        self._root.check(write_set)
+        try:
+            self._root.check(write_set)
+        except ConstraintError as error:
+            raise self._without_hidden(error) from None
 
     def _keep_labels(self, changes: list[_WriteStep]) -> None:
         """Ensure that the entities in ``changes`` are checked by original labels and values."""
@@ -312,6 +316,8 @@ class CheckedWrites:
                 " all data is told where.",
                 code=error.code,
             )
+        if isinstance(error, GraphTypeError):
+            return GraphTypeError(error.redacted)
         if type(error) is not ConstraintError:  # the other kinds show no value
             return error
         taken = _TAKEN.match(error.message)

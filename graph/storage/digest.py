@@ -145,6 +145,7 @@ def _of_schema(schema: Schema) -> bytes:
     # as long as there are no other constraints.
     for rule in schema.required:
         out += _framed(rule.name, rule.kind, rule.entity, rule.label, rule.type, *rule.properties)
+        out += _framed("dependent") if rule.is_dependent else b""
     return bytes(out)
 
 

@@ -27,12 +27,24 @@ constraint  of all nodes with a label, or relationships of a type
 ``key``     both: each has all properties, and no two have the same values
 ``type``    the property, where there is one, is of a type (``property_types.py``)
 ==========  =============================================================================
+
+An *element type* of a graph type is the set of *dependent* constraints on one label or type. They
+have the kinds ``exists`` and ``type``, or one of these:
+
+======================  ==================================================================
+``implied``             each node also has the label in the field ``type``
+``source``, ``target``  that end of each relationship has the label in the field ``type``
+``declared``            requires nothing, and only names a label, type or key
+======================  ==================================================================
+
+A schema with the constraint ``CLOSED_SCHEMA`` allows only the labels, types and keys that its other
+constraints name. Users see that constraint as the option ``closedSchema``, and it is never listed.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, MutableMapping, Sequence
 from copy import copy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
@@ -46,9 +58,13 @@ if TYPE_CHECKING:
 
 __all__ = [
     "ANY_TYPE",
+    "CLOSED",
+    "CLOSED_SCHEMA",
+    "DECLARED",
     "EVERY",
     "EXISTS",
     "FULLTEXT",
+    "IMPLIED",
     "KEY",
     "LABEL",
     "LOOKUP",
@@ -58,6 +74,8 @@ __all__ = [
     "RANGE",
     "RELATIONSHIP",
     "SEARCHED",
+    "SOURCE",
+    "TARGET",
     "TEXT",
     "TTL",
     "TYPE",
@@ -77,6 +95,7 @@ NODE, RELATIONSHIP = "node", "relationship"
 LABEL, LOOKUP, RANGE, TEXT, POINT = "label", "lookup", "range", "text", "point"
 VECTOR, FULLTEXT, TTL = "vector", "fulltext", "ttl"
 UNIQUE, EXISTS, KEY, TYPE = "unique", "exists", "key", "type"
+IMPLIED, SOURCE, TARGET, DECLARED, CLOSED = "implied", "source", "target", "declared", "closed"
 # Indexes that only procedures and SEARCH use; the planner never chooses them.
 SEARCHED = (VECTOR, FULLTEXT)
 WITH_OPTIONS = (*SEARCHED, TTL)
@@ -124,6 +143,7 @@ class ConstraintSpec:
     name: str | None = None
     entity: str = NODE
     type: str = ""
+    is_dependent: bool = False
 
     def resolved_name(self) -> str:
         kind = "" if self.kind == UNIQUE else self.kind
@@ -181,6 +201,29 @@ class ConstraintInfo:
     label: str
     properties: tuple[str, ...]
     type: str = ""
+    is_dependent: bool = False  # it is a part of an element type
+
+    @property
+    def spec(self) -> ConstraintSpec:
+        return ConstraintSpec(
+            self.label,
+            self.properties,
+            self.kind,
+            self.name,
+            self.entity,
+            self.type,
+            self.is_dependent,
+        )
+
+    @property
+    def enforced_label(self) -> str:
+        """The label that the constraint requires of a node; empty for other kinds."""
+        return self.type if self.kind in (IMPLIED, SOURCE, TARGET) else ""
+
+    @property
+    def is_on_values(self) -> bool:
+        """Whether the values of its properties can break the constraint."""
+        return self.kind in (UNIQUE, EXISTS, KEY, TYPE)
 
     @property
     def top_keys(self) -> tuple[str, ...]:
@@ -189,6 +232,20 @@ class ConstraintInfo:
     @property
     def indexed(self) -> bool:
         return self.kind in (UNIQUE, KEY)
+
+
+CLOSED_SCHEMA = ConstraintInfo("\x01closed", CLOSED, NODE, "", ())
+
+
+class Declaration(NamedTuple):
+    """A summary of the constraints on one label or relationship type."""
+
+    exists: bool  # some constraint names the label or type
+    keys: frozenset[str]
+    label_rules: tuple[ConstraintInfo, ...]
+
+
+_UNDECLARED = Declaration(False, frozenset(), ())
 
 
 def shown(rule: IndexInfo | ConstraintInfo | IndexSpec | ConstraintSpec) -> str:
@@ -226,13 +283,15 @@ class Schema:
     ``vectors`` has the vector indexes, and ``stand_ins`` the indexes that were left without entries
     because this root is never searched. ``count`` is the number of names. ``key`` is equal
     for schemas with the same indexes. ``has_required`` says that some constraint looks at one
-    entity alone, and so may be broken half-way through a transaction.
+    entity alone, and so may be broken half-way through a transaction. ``enforcing`` has the
+    constraints that require a label, by that label.
     """
 
     __slots__ = (
         "__weakref__",
         "_by_form",
         "_by_key",
+        "_declarations",
         "_described",
         "_last_place",
         "_required_count",
@@ -241,9 +300,12 @@ class Schema:
         "by_type",
         "constraints",
         "count",
+        "dependent_count",
+        "enforcing",
         "guarded",
         "has_required",
         "indexes",
+        "is_closed",
         "key",
         "stand_ins",
         "vectors",
@@ -267,7 +329,10 @@ class Schema:
         self.vectors: tuple[Index, ...] = ()
         self.guarded = Guarded({}, {}, {}, {})
         self.count, self.key, self.has_required = 0, 0, False
-        self._last_place = self._required_count = 0
+        self._last_place = self._required_count = self.dependent_count = 0
+        self.enforcing: MutableMapping[str, tuple[ConstraintInfo, ...]] = {}
+        self.is_closed = False
+        self._declarations: dict[tuple[str, str], Declaration] = {}  # a cache
         # If a constraint covers an index, the constraint's own index serves both.
         ranked = sorted((indexes or {}).values(), key=lambda index: index.unique)
         self._by_form: MutableMapping[_Form, Index] = {_form(one.info): one for one in ranked}
@@ -283,6 +348,7 @@ class Schema:
         twin._by_key, twin._by_form = forked(self._by_key), forked(self._by_form)
         twin._described, twin._rules = forked(self._described), forked(self._rules)
         twin.guarded = Guarded(*map(forked, self.guarded))
+        twin.enforcing, twin._declarations = forked(self.enforcing), {}
         return twin
 
     def _add_index(self, index: Index) -> None:
@@ -349,6 +415,13 @@ class Schema:
         self.count += change * (rule.name not in self.indexes)
         self._required_count += change * (rule.kind != UNIQUE)
         self.has_required = self._required_count > 0
+        self.dependent_count += change * rule.is_dependent
+        if rule.kind == CLOSED:
+            self.is_closed = change > 0
+        if rule.enforced_label:
+            (_append if change > 0 else _remove)(self.enforcing, rule.type, rule)
+        if not rule.is_on_values:
+            return
         names, keys = self.guarded[:2] if rule.entity == NODE else self.guarded[2:]
         for counts, name in ((names, rule.label), *((keys, key) for key in rule.properties)):
             counts[name] = counts.get(name, 0) + change
@@ -373,6 +446,31 @@ class Schema:
     def required(self) -> list[ConstraintInfo]:
         """The constraints that are checked per entity: all except plain uniqueness."""
         return [rule for rule in self.constraints.values() if rule.kind != UNIQUE]
+
+    @property
+    def has_graph_type(self) -> bool:
+        """Whether the schema has element types or is closed, which releases before 0.7 lack."""
+        return self.is_closed or self.dependent_count > 0
+
+    def element_type(self, entity: str, label: str) -> list[ConstraintInfo]:
+        """The dependent constraints on a label or type."""
+        return [rule for _, rule in self._rules.get((entity, label), ()) if rule.is_dependent]
+
+    def declaration(self, entity: str, label: str) -> Declaration:
+        found = self._declarations.get((entity, label))
+        if found is None:
+            rules = self.rules_on([(entity, label)])
+            if not rules and not (entity == NODE and label in self.enforcing):
+                return _UNDECLARED
+            keys = frozenset(key for rule in rules for key in rule.properties)
+            label_rules = tuple(rule for rule in rules if rule.enforced_label)
+            found = self._declarations[entity, label] = Declaration(True, keys, label_rules)
+        return found
+
+    def declared_names(self, entity: str) -> set[str]:
+        """The labels, or the relationship types, that constraints name."""
+        names = {name for kind, name in self._rules if kind == entity and name}
+        return names.union(self.enforcing) if entity == NODE else names
 
     def described(self, entity: str, label: str) -> Sequence[IndexInfo]:
         """The indexes whose first label or type is ``label``, in order of creation."""
@@ -483,6 +581,11 @@ class Schema:
         schema = self._without(self.indexes[name]) if constraint.indexed else self._forked()
         schema._remove_constraint(constraint)
         return schema
+
+    def without_dependent(self, names: Container[str]) -> Schema:
+        """Return a schema without these dependent constraints, which is built in one pass."""
+        kept = {name: rule for name, rule in self.constraints.items() if name not in names}
+        return Schema(self.indexes, kept)
 
     def _without(self, index: Index) -> Schema:
         info = index.info

@@ -27,6 +27,8 @@ Version 4 adds labels and options of vector and full-text indexes, and is writte
 Version 5 has the change log in CHANGES, if there is one: where it stands, and then its segments.
 Version 6 has the graph catalog in PROJECTIONS, and is written if that is not empty.
 Version 7 has TRIGGERS, a section for each, and is written if there is one.
+Version 8 is written for a graph type, whose constraints have a sixth text in META. Older releases
+therefore also refuse the description of such a stored root.
 
 An image is the same graph whatever its bytes: two servers may write different images of equal
 roots. ``digest.py`` compares roots.
@@ -46,7 +48,13 @@ import numpy.typing as npt
 import zstandard
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.limits import CATALOG_NAMES_MAX, ID_MAX, INDEXES_MAX, SNAPSHOT_SECTION_BYTES_MAX
+from rayft.graph.limits import (
+    CATALOG_NAMES_MAX,
+    DEPENDENT_CONSTRAINTS_MAX,
+    ID_MAX,
+    INDEXES_MAX,
+    SNAPSHOT_SECTION_BYTES_MAX,
+)
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
@@ -66,6 +74,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
 from rayft.graph.storage.schema import (
+    CLOSED,
     LABEL,
     NODE,
     ORDERED,
@@ -83,11 +92,12 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["VERSION", "describe", "described", "read_snapshot", "write_snapshot"]
 
-VERSION = 7
+VERSION = 8
 
-_READABLE = (1, 2, 3, 4, 5, 6, VERSION)
+_READABLE = (1, 2, 3, 4, 5, 6, 7, VERSION)
 # Stored roots (``stored/roots.py``) have the META section of this version.
 _DESCRIPTION_VERSION = 6
+_DEPENDENT = "dependent"
 _MAGIC = b"RAYFTGRF"
 _HEADER = struct.Struct("<8sHH")
 _SECTION = struct.Struct("<BBII")
@@ -151,8 +161,10 @@ def _framed(tag: _Tag, raw: bytes, *, goes_on: bool) -> bytes:
 
 def _version(root: Root) -> int:
     """The oldest version of the image format that can represent a root."""
-    if root.triggers.by_name:
+    if root.schema.has_graph_type:
         return VERSION
+    if root.triggers.by_name:
+        return 7
     if root.projections.entries:
         return 6
     if root.changes != ChangeLog():
@@ -296,7 +308,8 @@ def _meta(root: Root, version: int) -> bytes:
     if version >= 3:
         out += struct.pack("<I", len(root.schema.constraints))
         for rule in root.schema.constraints.values():
-            _put_texts(out, (rule.name, rule.kind, rule.entity, rule.label, rule.type))
+            role = [_DEPENDENT] if rule.is_dependent else [CLOSED] if rule.kind == CLOSED else []
+            _put_texts(out, (rule.name, rule.kind, rule.entity, rule.label, rule.type, *role))
             _put_texts(out, rule.properties)
     return bytes(out)
 
@@ -503,12 +516,12 @@ class _SnapshotLoader:
             ]
             return
         count = reader.u32()
-        if count > INDEXES_MAX:
-            raise CorruptionError(f"{count} constraints are more than {INDEXES_MAX}")
+        if count > (most := INDEXES_MAX + DEPENDENT_CONSTRAINTS_MAX):
+            raise CorruptionError(f"{count} constraints are more than {most}")
         for _ in range(count):
-            name, kind, entity, label, wanted = _get_texts(reader)
+            name, kind, entity, label, wanted, *role = _get_texts(reader)
             properties = tuple(_get_texts(reader))
-            rule = ConstraintInfo(name, kind, entity, label, properties, wanted)
+            rule = ConstraintInfo(name, kind, entity, label, properties, wanted, _DEPENDENT in role)
             self.constraints.append(rule)
 
     def _bitmap(self, members: Bitmap, reader: ByteReader) -> None:

@@ -48,7 +48,17 @@ from rayft.graph.storage.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.projections import CatalogChange
-from rayft.graph.storage.schema import LOOKUP, TTL, ConstraintSpec, IndexSpec
+from rayft.graph.storage.schema import (
+    CLOSED,
+    IMPLIED,
+    LOOKUP,
+    SOURCE,
+    TARGET,
+    TTL,
+    TYPE,
+    ConstraintSpec,
+    IndexSpec,
+)
 from rayft.graph.storage.triggers import Alter, Define, Drop, Pause, TriggerChange
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.float_lists import FloatLists, float_lists
@@ -284,6 +294,12 @@ class WriteSet:
         return not _SCHEMA_TYPES.issuperset(map(type, self.steps))
 
     @property
+    def defines_graph_type(self) -> bool:
+        """Whether the write set adds to an element type, or closes the schema."""
+        specs = (step.spec for step in self.steps if type(step) is CreateConstraint)
+        return any(spec.is_dependent or spec.kind == CLOSED for spec in specs)
+
+    @property
     def defines_triggers(self) -> bool:
         """Whether the write set changes which triggers fire, or how they run."""
         return any(isinstance(change, Define | Drop | Pause | Alter) for change in self.triggers)
@@ -439,7 +455,9 @@ class WriteSet:
         self._append_schema(DropIndex(name, if_exists), (name,))
 
     def create_constraint(self, spec: ConstraintSpec, if_not_exists: bool = False) -> None:
-        names = (spec.label, *spec.properties, spec.resolved_name())
+        labels = [] if spec.kind == CLOSED else [spec.label]
+        labels += [spec.type] if spec.kind in (IMPLIED, SOURCE, TARGET) else []
+        names = (*labels, *spec.properties, spec.resolved_name())
         self._append_schema(CreateConstraint(spec, if_not_exists), names)
 
     def drop_constraint(self, name: str, if_exists: bool = False) -> None:
@@ -529,7 +547,7 @@ def names_in(steps: list[Step]) -> tuple[list[str], list[str], list[str]]:
 
 def _is_for_nested(step: Step) -> bool:
     if isinstance(step, CreateConstraint):
-        return MAP in step.spec.type
+        return step.spec.kind == TYPE and MAP in step.spec.type
     return isinstance(step, CreateIndex) and any(map(is_path, step.spec.properties))
 
 

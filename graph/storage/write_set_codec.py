@@ -152,10 +152,12 @@ _CHANGE_TYPES = {tag: kind for kind, tag in _CHANGE_TAGS.items()}
 _LATER_INDEX, _LATER_CONSTRAINT, _SEARCHED_INDEX = 13, 14, 15
 _CAPTURE, _LOG_SETTINGS, _CATALOG_CHANGE = 16, 17, 18
 _TRIGGER_CHANGE = 24
+_DEPENDENT_CONSTRAINT = 25
 _TYPES = {
     **{tag: kind for kind, tag in _TAGS.items()},
     _LATER_INDEX: CreateIndex,
     _LATER_CONSTRAINT: CreateConstraint,
+    _DEPENDENT_CONSTRAINT: CreateConstraint,
     _SEARCHED_INDEX: CreateIndex,
 }
 
@@ -294,7 +296,7 @@ def _tag(op: Operation) -> int:
     if isinstance(op, CreateIndex) and _needs_newer_tags(op.spec):
         return _LATER_INDEX
     if isinstance(op, CreateConstraint) and _needs_newer_tags(op.spec):
-        return _LATER_CONSTRAINT
+        return _DEPENDENT_CONSTRAINT if op.spec.is_dependent else _LATER_CONSTRAINT
     return _TAGS[type(op)]
 
 
@@ -572,9 +574,10 @@ def _read_schema_operation(reader: ByteReader, kind: type, tag: int) -> Operatio
         more, options = (reader.names(), reader.options()) if searched else ((), ())
         spec = IndexSpec(label, properties, index_kind, name, entity, more, options)
         return CreateIndex(spec, flag)
-    types = reader.name() if tag == _LATER_CONSTRAINT else ""
+    is_dependent = tag == _DEPENDENT_CONSTRAINT
+    types = reader.name() if is_dependent or tag == _LATER_CONSTRAINT else ""
     return CreateConstraint(
-        ConstraintSpec(label, properties, index_kind, name, entity, types), flag
+        ConstraintSpec(label, properties, index_kind, name, entity, types, is_dependent), flag
     )
 
 

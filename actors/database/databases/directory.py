@@ -77,6 +77,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     move_count: int = 0
     # The group that was given up with its graph. It awaits a restore until START DATABASE.
     lost_group: int = 0
+    closed_schema: bool = False  # a copy of its graph's ``Schema.is_closed``
 
     @property
     def is_branch(self) -> bool:
@@ -88,10 +89,21 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         return (self.name, *self.aliases)
 
     def stored_fields(self) -> tuple[Any, ...]:
-        """The fields to store. The fields about groups are omitted until they are used."""
-        if self.lost_group:
-            return structs.astuple(self)
-        return structs.astuple(self)[: -1 if self.group or self.move_count else -3]
+        """The fields to store. The last four are omitted until they are used."""
+        fields = structs.astuple(self)
+        if self.closed_schema:
+            return fields
+        return fields[: -1 if self.lost_group else -2 if self.group or self.move_count else -4]
+
+    def with_graph_fields_of(self, other: DatabaseRecord) -> DatabaseRecord:
+        """A copy with the fields of ``other`` that mirror the graph, and only its group knows."""
+        return structs.replace(
+            self,
+            uuid=other.uuid,
+            capture=other.capture,
+            ttl_runs=other.ttl_runs,
+            closed_schema=other.closed_schema,
+        )
 
 
 # The database that every cluster begins with, and the only one that formats 1 to 3 know.

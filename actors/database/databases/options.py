@@ -42,6 +42,7 @@ class DatabaseOptions:
     nested_properties: bool | UnsetType | None = UNSET  # here, None removes the option
     dialect: str | UnsetType | None = UNSET  # and here
     group: int | None = None
+    closed_schema: bool | None = None
 
 
 def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
@@ -63,6 +64,8 @@ def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
                 options = replace(options, fallback=bool(_switch("fallback", value)))
             case "nestedproperties":
                 options = replace(options, nested_properties=_switch("nestedProperties", value))
+            case "closedschema":
+                options = replace(options, closed_schema=bool(_switch("closedSchema", value)))
             case "dialect":
                 options = replace(options, dialect=_dialect(value))
             case "group":
@@ -79,7 +82,8 @@ def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
             case _:
                 raise _wrong(
                     f"There is no option {key[:100]}. A database has the options txLogEnrichment, "
-                    "memoryLimit, pastRetention, pastLimit, nestedProperties and dialect"
+                    "memoryLimit, pastRetention, pastLimit, nestedProperties, closedSchema and "
+                    "dialect"
                 )
     return options
 

@@ -630,14 +630,17 @@ class Databases:
         schedule, ttl_runs = ttl.schedule_of(root.schema), None
         if schedule is not None and not schedule.is_stopped:
             ttl_runs = schedule.period_seconds, schedule.first_run
-        self._describe(database, root.database, root.changes.mode, ttl_runs)
+        record = structs.replace(
+            database.record,
+            uuid=root.database,
+            capture=root.changes.mode,
+            ttl_runs=ttl_runs,
+            closed_schema=root.schema.is_closed,
+        )
+        self._update_record(database, record)
 
-    def _describe(
-        self, database: ServerDatabase, uuid: str, capture: str, ttl_runs: tuple[int, int] | None
-    ) -> None:
-        record = database.record
-        if uuid != record.uuid or capture != record.capture or ttl_runs != record.ttl_runs:
-            record = structs.replace(record, uuid=uuid, capture=capture, ttl_runs=ttl_runs)
+    def _update_record(self, database: ServerDatabase, record: DatabaseRecord) -> None:
+        if record != database.record:
             database.record = record
             self.directory = self.directory.changed(DirectoryChange((record,)))
 
@@ -669,7 +672,7 @@ class Databases:
 
     def take_over(self, database: ServerDatabase, other: ServerDatabase, pasts: Pasts) -> None:
         """Give a database the graphs and the past of ``other``, which has applied the same log."""
-        self._describe(database, other.record.uuid, other.record.capture, other.record.ttl_runs)
+        self._update_record(database, database.record.with_graph_fields_of(other.record))
         for own, theirs in ((database.base, other.base), (database, other)):
             if own is not None and theirs is not None:
                 own.take_graph_of(theirs)
@@ -735,10 +738,10 @@ class Databases:
         for record in change.stored:
             database = self._by_number.get(record.number)
             if not self.directory.holds(record):
-                stored.append(structs.replace(record, ttl_runs=None))
+                stored.append(structs.replace(record, ttl_runs=None, closed_schema=False))
                 continue
             if database is None:
-                database = self._add(structs.replace(record, ttl_runs=None))
+                database = self._add(structs.replace(record, ttl_runs=None, closed_schema=False))
                 if record.lost_group:  # a checkpoint may have its graph from an earlier stay
                     database.reset(database.record, Root.empty())
                 try:
@@ -746,9 +749,7 @@ class Databases:
                 except DamageError:
                     self.suspend(database)
             now = database.record  # a write may have been committed since the leader decided
-            database.record = structs.replace(
-                record, uuid=now.uuid, capture=now.capture, ttl_runs=now.ttl_runs
-            )
+            database.record = record.with_graph_fields_of(now)
             database._quota = None  # it has not heard of the writes while there was no limit
             stored.append(database.record)
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
@@ -799,6 +800,7 @@ class Databases:
                 database.view()
             # A leader also counts a batch that has changed nothing, which followers do not see.
             branch.parent.note_branch_ids(branch.view())
+            branch.record = structs.replace(branch.record, closed_schema=root.schema.is_closed)
 
     def _set_directory(self, directory: DatabaseDirectory, dropped: Iterable[int]) -> None:
         self.directory = directory

@@ -21,6 +21,7 @@ from rayft.graph.cypher.parser.triggers import (
 )
 from rayft.graph.cypher.syntax import Mode, commands
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.cypher.syntax.statements import GRAPH_TYPE
 from rayft.graph.engine import Prepared
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 
@@ -188,6 +189,11 @@ _SCHEMA: Final = {
     ("create", "constraint"): _P.CREATE_CONSTRAINT,
     ("drop", "constraint"): _P.DROP_CONSTRAINT,
 }
+_GRAPH_TYPE: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
+    **dict.fromkeys(("set", "alter"), (_P.CREATE_CONSTRAINT, _P.DROP_CONSTRAINT)),
+    **dict.fromkeys(("add", "close"), (_P.CREATE_CONSTRAINT,)),
+    **dict.fromkeys(("drop", "open"), (_P.DROP_CONSTRAINT,)),
+}
 _RIGHTS: Final[Mapping[Right, tuple[PrivilegeAction, ...]]] = {
     Right.READ: (),
     Right.WRITE: (_P.WRITE,),
@@ -213,7 +219,9 @@ _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     "db.createIndex": (_P.CREATE_INDEX,),
     "db.createNodeKey": (_P.CREATE_CONSTRAINT,),
     "db.createUniquePropertyConstraint": (_P.CREATE_CONSTRAINT,),
-    "db.constraints": (_P.SHOW_CONSTRAINT,),
+    **dict.fromkeys(
+        ("db.constraints", "db.schema.graphType", "@show current graph type"), (_P.SHOW_CONSTRAINT,)
+    ),
     **dict.fromkeys(
         (
             "db.indexes",
@@ -241,6 +249,8 @@ def rights_for(prepared: Prepared) -> tuple[Demand, ...]:
         return _KINDS["read"]
     if prepared.kind == "schema":
         command = prepared.schema_command
+        if command.target == GRAPH_TYPE:
+            return tuple((action, "") for action in _GRAPH_TYPE[command.action])
         if command.target == "ttl":
             return ((_P.TTL_MANAGEMENT, ""),)
         return ((_SCHEMA.get((command.action, command.target), Right.SCHEMA), ""),)

@@ -196,6 +196,7 @@ def decide_giving_up(change: GiveUpGroup, directory: DatabaseDirectory) -> Direc
             uuid=str(uuid5(UUID(change.uuid), str(record.number))),
             capture="OFF",
             ttl_runs=None,
+            closed_schema=False,
             online=False,
             group=heir,
             move_count=record.move_count + 1,

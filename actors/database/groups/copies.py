@@ -167,7 +167,9 @@ def _records(before: DatabaseDirectory, after: DatabaseDirectory) -> DirectoryCh
     """The databases that differ, ignoring branches and the fields private to their group."""
 
     def shared(record: DatabaseRecord | None) -> DatabaseRecord | None:
-        return record and structs.replace(record, uuid="", capture="", ttl_runs=None)
+        return record and structs.replace(
+            record, uuid="", capture="", ttl_runs=None, closed_schema=False
+        )
 
     def unshared_pages(one: DatabaseDirectory, other: DatabaseDirectory) -> list[Any]:
         common = set(map(id, other.pages()[1:]))

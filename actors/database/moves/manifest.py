@@ -24,9 +24,7 @@ class MoveManifest(Struct, frozen=True):
     def records_with(self, shared: DatabaseRecord) -> list[DatabaseRecord]:
         """The records, with names and settings from the target's possibly newer ``shared``."""
         own, *branches = self.records
-        records = [
-            structs.replace(shared, uuid=own.uuid, capture=own.capture, ttl_runs=own.ttl_runs)
-        ]
+        records = [shared.with_graph_fields_of(own)]
         for branch in branches:
             name = f"{shared.name}{SEPARATOR}{branch.name.partition(SEPARATOR)[2]}"
             records.append(structs.replace(branch, name=name, parent_names=shared.names))

@@ -575,7 +575,7 @@ class Replica:
         record = self.databases.directory.numbered(move.database)  # it may have been dropped
         if record is not None and stage in (MoveStage.LEFT, MoveStage.SERVING):
             record = structs.replace(
-                record, group=move.target, move_count=move.count, ttl_runs=None
+                record, group=move.target, move_count=move.count, ttl_runs=None, closed_schema=False
             )
             if (database := self.databases.get(move.database)) is not None:
                 self._leave(database, record)

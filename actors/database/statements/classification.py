@@ -58,7 +58,7 @@ _queries: dict[str, UseClauses | None] = {}
 _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
 # A prefilter: a lowercased query without a match neither changes the schema nor commits by itself.
 _MAY_NEED_ITS_OWN: Final = re.compile(
-    r"index|constraint|ttl|trigger|schema|transactions|periodic|drop|\\u"
+    r"index|constraint|ttl|trigger|schema|transactions|periodic|drop|alter|\\u"
 )
 _NAMES_DATABASE: Final = re.compile(r"apoc\.trigger\.(install|drop|dropAll|start|stop|show)")
 _SCHEMA_PROCEDURE: Final = re.compile(

@@ -56,9 +56,8 @@ class GroupState(Struct, frozen=True):
 
         def differs(record: DatabaseRecord) -> bool:
             other = joined.numbered(record.number)
-            if other is not None and not own.holds(record):  # only the holder knows these
-                fields = {name: getattr(other, name) for name in ("uuid", "capture", "ttl_runs")}
-                record = structs.replace(record, **fields)
+            if other is not None and not own.holds(record):
+                record = record.with_graph_fields_of(other)
             return record != other
 
         directory = own.with_records(filter(differs, own)).encode()

@@ -207,8 +207,8 @@ def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> Da
 
 def _with_own_fields(record: DatabaseRecord, held: DatabaseRecord) -> DatabaseRecord:
     """Copy ``record`` with the fields that only the database's own group knows."""
-    names = "uuid", "capture", "ttl_runs", "group", "move_count"
-    return structs.replace(record, **{name: getattr(held, name) for name in names})
+    record = record.with_graph_fields_of(held)
+    return structs.replace(record, group=held.group, move_count=held.move_count)
 
 
 def _manifest(parts: Mapping[int, GroupBackup], directory: DatabaseDirectory) -> Manifest:

@@ -94,6 +94,9 @@ _COUNTS: Final = frozenset({"OFFSET", "SKIP", "LIMIT"})
 _HOPS_FOLLOW: Final = frozenset(
     {"*", "..", "{", "{,", "ALLSHORTEST", "ANY", "BFS", "SHORTEST", "WSHORTEST"}
 )
+# The second and first words of statements that keep their literals. A trigger stores its statement
+# as it was written, and the numbers in a graph type are parts of types.
+_VERBATIM: Final = {"TRIGGER": "CREATE", "CURRENT": "ALTER"}
 _BOUNDS: Final = frozenset({"{", "bound"})
 _OPEN: Final = frozenset("([{")
 _CLOSE: Final = frozenset(")]}")
@@ -119,8 +122,8 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
         group = match.lastgroup
         if group == "word":
             before_word, before = before, _word(match["word"].upper(), before)
-            if before == "TRIGGER" and before_word == "CREATE":
-                return text, {}  # a trigger stores its statement as it was written
+            if before in _VERBATIM and before_word == _VERBATIM[before]:
+                return text, {}
             if depth == floor and _begins_part(before_word, before, text, match.end()):
                 called = before == "CALL"
                 lifts = _LIFTS_AFTER[before] and not (narrow and before == "WHERE")

@@ -46,6 +46,7 @@ from rayft.graph.cypher.parser.clauses.vector_writes import read_vector_write
 from rayft.graph.cypher.parser.commands.grammar import read_command, without_secrets
 from rayft.graph.cypher.parser.drop_graph import read_drop_graph
 from rayft.graph.cypher.parser.expressions import ExpressionParser
+from rayft.graph.cypher.parser.graph_types import read_graph_type_command
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, syntax_error, tokenize
 from rayft.graph.cypher.parser.options import read_options
 from rayft.graph.cypher.parser.schema import read_schema_command
@@ -148,6 +149,7 @@ class Parser(ExpressionParser):
             or read_drop_graph(self, mode)
             or read_schema_command(self, mode)
             or read_ttl_command(self, mode)
+            or read_graph_type_command(self, mode)
             or self._with_directives(mode)
         )
         if self.accept(";"):

@@ -56,7 +56,7 @@ from rayft.graph.errors import CypherSyntaxError
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
 
-__all__ = ["read_schema_command"]
+__all__ = ["read_options", "read_rule", "read_schema_command", "read_uniqueness"]
 
 # Kinds of index -> the providers that OPTIONS may name.
 _PROVIDERS: Final = {
@@ -198,7 +198,7 @@ def _create_index(parser: Parser, kind: str, mode: Mode) -> SchemaCommand:
         properties = (_property_of(parser, variable),) if one else _property_list(parser, variable)
         if kind in ("text", "point") and len(properties) > 1:
             parser.error(f"A {kind.upper()} index is on one property; make one for each", at=begin)
-    _options(parser, kind)
+    read_options(parser, kind)
     return SchemaCommand("create", "index", kind, name, label, properties, entity, if_exists, mode)
 
 
@@ -378,7 +378,7 @@ def _vector_config(parser: Parser) -> MapLiteral:
     return MapLiteral((("indexConfig", MapLiteral(config)),))
 
 
-def _options(parser: Parser, kind: str) -> None:
+def read_options(parser: Parser, kind: str) -> None:
     """Read and check the OPTIONS of an index, which have no effect here."""
     if not parser.accept_word("OPTIONS"):
         return
@@ -444,8 +444,8 @@ def _create_constraint(parser: Parser, mode: Mode) -> SchemaCommand:
     entity, variable, label = _entity(parser)
     if not (parser.accept("ASSERT") or parser.accept("REQUIRE")):
         parser.fail(verb)
-    kind, properties, types = _rule(parser, entity, variable)
-    _options(parser, "range")
+    kind, properties, types = read_rule(parser, entity, variable)
+    read_options(parser, "range")
     return SchemaCommand(
         "create",
         "constraint",
@@ -466,7 +466,7 @@ def _drop_constraint(parser: Parser, mode: Mode) -> SchemaCommand:
         parser.at += 1
         entity, variable, label = _entity(parser)
         parser.expect("ASSERT")
-        kind, properties, types = _rule(parser, entity, variable)
+        kind, properties, types = read_rule(parser, entity, variable)
         return SchemaCommand(
             "drop", "constraint", kind, None, label, properties, entity, mode=mode, type=types
         )
@@ -477,7 +477,7 @@ def _drop_constraint(parser: Parser, mode: Mode) -> SchemaCommand:
     )
 
 
-def _rule(
+def read_rule(
     parser: Parser, entity: str, variable: str
 ) -> tuple[str, tuple[str, ...], ValueType | None]:
     """Read what a constraint requires: its kind, its properties and, if any, its type."""
@@ -502,6 +502,11 @@ def _rule(
     if parser.accept("NOT"):
         parser.expect("NULL")
         return "exists", _one(parser, properties, begin), None
+    return read_uniqueness(parser, entity, "NOT NULL", "':: type'", "TYPED"), properties, None
+
+
+def read_uniqueness(parser: Parser, entity: str, *alternatives: str) -> str:
+    """Read ``[NODE | RELATIONSHIP] (UNIQUE | KEY)``, and return the kind of the constraint."""
     at = parser.at
     if parser.accept("NODE"):
         named = "node"
@@ -512,10 +517,10 @@ def _rule(
     if named != entity:
         parser.error(f"The constraint is on a {entity}, not on a {named}", at=at)
     if parser.accept("UNIQUE"):
-        return "unique", properties, None
+        return "unique"
     if not parser.accept_word("KEY"):
-        parser.fail("UNIQUE", "KEY", "NOT NULL", "':: type'", "TYPED")
-    return "key", properties, None
+        parser.fail("UNIQUE", "KEY", *alternatives)
+    return "key"
 
 
 def _one(parser: Parser, properties: tuple[str, ...], at: int) -> tuple[str, ...]:

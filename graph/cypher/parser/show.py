@@ -8,7 +8,7 @@
     SHOW [ALL | BUILT IN | USER DEFINED] FUNCTION[S] [EXECUTABLE [BY user]]  Neo4j
     SHOW PROCEDURE[S] [EXECUTABLE ...]    SHOW [ALL] DATABASE[S]             Neo4j
     SHOW [CURRENT] USER[S]                                                   Neo4j
-    SHOW SETTING[S] [name, ...]                                              Neo4j
+    SHOW SETTING[S] [name, ...]    SHOW CURRENT GRAPH TYPE                   Neo4j
     SHOW INDEX INFO, CONSTRAINT INFO, STORAGE INFO, RAFT INFO, VERSION       Memgraph
     SHOW SCHEMA INFO, NODE_LABELS INFO, EDGE_TYPES INFO, CONFIG, TRIGGERS    Memgraph
     SHOW SERVERS    SHOW INSTANCES    SHOW TRANSACTION OUTCOME    SHOW TTL   ours, and Memgraph's
@@ -56,6 +56,7 @@ _NAMES_FOLLOW: Final = [
 ]
 _SHOWN: Final = {
     "CONSTRAINT INFO": "constraint info",
+    "CURRENT GRAPH TYPE": "current graph type",
     "CURRENT USER": "current user",
     "DATABASE": "databases",
     "DATABASES": "databases",
@@ -97,6 +98,7 @@ _SHOWN: Final = {
 _CLAUSES: Final = frozenset(
     [
         "constraints",
+        "current graph type",
         "indexes",
         "procedures",
         "settings",

@@ -10,15 +10,12 @@ from __future__ import annotations
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from rayft.graph.storage.base.names import Names
+from rayft.graph.storage.base.names import Names, similar_names
 from rayft.graph.storage.reading.interface import GraphReads
 
 __all__ = ["nearest_name"]
 
-# At most one edit in three characters, where a swap of two neighbours is one edit.
-_DISTANCE_MAX: Final = 0.34
 _NAME_CHARS_MAX: Final = 64  # longer names take long to compare
-_CANDIDATES_MAX: Final = 3
 _REMEMBERED_MAX: Final = 256  # unknown names for each catalog
 
 _remembered: WeakKeyDictionary[Names, dict[str, list[str]]] = WeakKeyDictionary()
@@ -41,18 +38,7 @@ def _is_used(root: GraphReads, kind: str, name: str) -> bool:
 def _similar(names: Names, unknown: str) -> list[str]:
     remembered = _remembered.setdefault(names, {})
     if (found := remembered.get(unknown)) is None:
-        from rapidfuzz.distance import OSA
-        from rapidfuzz.process import extract
-
-        matches = extract(
-            unknown,
-            list(names.names),
-            scorer=OSA.normalized_distance,
-            processor=str.lower,
-            limit=_CANDIDATES_MAX,
-            score_cutoff=_DISTANCE_MAX,
-        )
         if len(remembered) >= _REMEMBERED_MAX:
             remembered.clear()
-        found = remembered[unknown] = [name for name, _, _ in matches]
+        found = remembered[unknown] = similar_names(unknown, names.names)
     return found

@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from rayft.graph.cypher.analysis.remarks import Remark, hinted, placed_tokens
+from rayft.graph.cypher.reports.impossible_patterns import impossible_patterns
 from rayft.graph.cypher.reports.nearest_names import nearest_name
 from rayft.graph.cypher.statements.prepared import Prepared
 from rayft.graph.cypher.syntax.literals import quoted_name
@@ -31,7 +32,7 @@ _IS_KNOWN: Final[dict[str, Callable[[GraphReads, str], int | None]]] = {
 def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification, ...]:
     """The notifications for a statement that ran on ``root``.
 
-    Call this only if ``prepared.shape.remarks`` is not empty.
+    Call this only if ``prepared.shape.remarks`` is not empty, or constraints require labels.
     """
     shape = prepared.shape
     left: list[Remark] = []
@@ -50,6 +51,9 @@ def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification
         found.append(_notification(remark, shape.text, prepared.text, meant))
     if len(left) < len(shape.remarks):
         shape.remarks = tuple(left)
+    if root.schema.enforcing:
+        impossible = impossible_patterns(shape, root)
+        found += [_notification(remark, shape.text, prepared.text, None) for remark in impossible]
     return tuple(found)
 
 
@@ -133,6 +137,14 @@ _WORDS: Final[dict[str, _Wording]] = {
         "unsatisfiable relationship type expression",
         "No relationship can pass the expression for its type.",
         "A relationship has exactly one type. Write A|B for relationships of either type.",
+    ),
+    "impossible": _Wording(
+        "Statement.UnsatisfiablePattern",
+        "SCHEMA",
+        "01000",
+        "unsatisfiable pattern",
+        "A pattern does not fit the graph type.",
+        "The labels of this pattern do not fit the graph type, which has {0}",
     ),
     "repeated": _Wording(
         "Statement.RepeatedRelationshipReference",

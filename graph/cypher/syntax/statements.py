@@ -12,6 +12,8 @@ from rayft.graph.cypher.syntax.types import ValueType
 
 # The kind that DROP ALL INDEXES and DROP ALL CONSTRAINTS have.
 EVERY: Final = "every"
+# The target of ALTER CURRENT GRAPH TYPE.
+GRAPH_TYPE: Final = "graph type"
 
 
 class Mode(Enum):
@@ -43,12 +45,41 @@ class Query:
 
 
 @dataclass(frozen=True, slots=True)
+class ElementType:
+    """A part of a graph type: ``(:label => :implied)`` or ``(:source)-[:label =>]->(:target)``."""
+
+    entity: str
+    label: str
+    implied: tuple[str, ...]
+    properties: tuple[tuple[str, ValueType], ...] | None  # None without braces
+    source: str = ""
+    target: str = ""
+
+    @property
+    def is_bare(self) -> bool:
+        """Whether only the identifying label or type is given."""
+        return self.properties is None and not (self.implied or self.source or self.target)
+
+
+@dataclass(frozen=True, slots=True)
+class GraphTypeBody:
+    """The contents of the braces of ALTER CURRENT GRAPH TYPE."""
+
+    elements: tuple[ElementType, ...] = ()
+    constraints: tuple[SchemaCommand, ...] = ()  # each as CREATE CONSTRAINT
+    dropped: tuple[str, ...] = ()  # the names of constraints
+    # The entity and name of each reference such as ``(:Person =>)``, which needs an element type.
+    referenced: tuple[tuple[str, str], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class SchemaCommand:
     """CREATE or DROP of an index or of a constraint, or a command for time to live.
 
     ``action``: ``create`` or ``drop``; ``target``: ``index`` or ``constraint``; ``kind``: as in
     ``graph.storage.schema``, or ``EVERY``. ``name`` may be given (Neo4j), also by a parameter, or
     label and properties (Memgraph), or both. The target ``ttl`` also has the action ``stop``.
+    The target ``GRAPH_TYPE`` has a ``body``, and the actions of ``parser/graph_types.py``.
     """
 
     action: str
@@ -66,6 +97,7 @@ class SchemaCommand:
     # Of vector and full-text indexes: labels or types besides ``label``, and the map after OPTIONS.
     more_labels: tuple[str, ...] = ()
     options: Expression | None = None
+    body: GraphTypeBody | None = None
 
 
 @dataclass(frozen=True, slots=True)

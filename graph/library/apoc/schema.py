@@ -105,7 +105,7 @@ def assert_schema(call: Call, indexes: Wanted, constraints: Wanted, drop: bool) 
     own = [info for info in root.indexes() if info.constraint is None]
     for unique, given, existing in (
         (False, _places(indexes), [info for info in own if info.kind not in (LABEL, LOOKUP)]),
-        (True, _places(constraints), root.constraints()),
+        (True, _places(constraints), [one for one in root.constraints() if not one.is_dependent]),
     ):
         for info in existing:
             place = (info.label, info.properties)

@@ -23,6 +23,8 @@ from rayft.graph.library.memgraph.schemas import SCHEMAS
 from rayft.graph.library.memgraph.searching import SEARCHING
 from rayft.graph.library.procedures.schema_commands import schema_write_set
 from rayft.graph.rights import Right
+from rayft.graph.storage.schema import CLOSED_SCHEMA
+from rayft.graph.storage.write_set import DropConstraint, WriteSet
 from rayft.graph.values.temporal.values import named_zone
 
 __all__ = ["HIDDEN", "MEMGRAPH_PROCEDURES"]
@@ -368,6 +370,8 @@ def parse_time(call: Call, text: str, unit: str, pattern: str, zone: str) -> Ite
 
 @HIDDEN.procedure("@drop schema()", "A step of DROP GRAPH.", writes=True, right=Right.SCHEMA)
 def drop_schema(call: Call) -> None:
+    if call.changes.root.schema.is_closed:
+        call.changes.apply(WriteSet([DropConstraint(CLOSED_SCHEMA.name, True)]))
     for target in ("constraint", "index"):
         command = SchemaCommand("drop", target, EVERY, None, None, ())
         call.changes.apply(schema_write_set(command, call.changes.root))

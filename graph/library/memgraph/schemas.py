@@ -132,9 +132,10 @@ def assert_schema(
     }
     root = call.changes.root
     own = [info for info in root.indexes() if info.constraint is None]
+    constraints = [info for info in root.constraints() if not info.is_dependent]
     there = [
         _SchemaRule(target, info.kind, info.label, info.properties)
-        for target, found in (("index", own), ("constraint", root.constraints()))
+        for target, found in (("index", own), ("constraint", constraints))
         for info in found
         if info.entity == NODE and info.kind in (LABEL, RANGE, EXISTS, UNIQUE)
     ]

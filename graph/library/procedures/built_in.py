@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures, Rows
+from rayft.graph.library.graph_types.inference import INFER_GRAPH_TYPE
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 
@@ -88,6 +89,7 @@ BUILT_IN: Procedures = {
             description="Keys of properties that some node or relationship has.",
         ),
         components("community"),
+        INFER_GRAPH_TYPE,
         Procedure(
             "db.ping",
             (),

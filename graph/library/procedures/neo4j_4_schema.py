@@ -54,6 +54,8 @@ def indexes(call: Call) -> Iterator[Any]:
 )
 def constraints(call: Call) -> Iterator[Any]:
     for rule in shown_constraints(call.root):
+        if rule["classification"] == "dependent":  # Neo4j 4 has no words for these
+            continue
         details = f"Constraint( id={rule['id']}, name='{rule['name']}', type='{rule['type']}' )"
         yield rule["name"], _description(rule), details
 

@@ -12,7 +12,7 @@ what is not there.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -41,7 +41,7 @@ from rayft.graph.storage.writes.schema_changes import index_in_the_way
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Chunk
 
-__all__ = ["schema_write_set"]
+__all__ = ["check_droppable", "constraint_of", "free_name", "schema_write_set", "stored_types"]
 
 
 def evaluated_options(command: SchemaCommand, context: Context) -> Any:
@@ -70,7 +70,8 @@ def schema_write_set(
     if command.action == "create":
         _create(command, root, write_set, options)
     elif command.kind == EVERY:
-        for constraint in root.constraints() if command.target == "constraint" else ():
+        constraints = root.constraints() if command.target == "constraint" else []
+        for constraint in sorted(constraints, key=lambda rule: not rule.is_dependent):
             write_set.drop_constraint(constraint.name, True)
         for index in root.indexes() if command.target == "index" else ():
             if index.constraint is None:
@@ -82,8 +83,29 @@ def schema_write_set(
     else:
         name = _name(command) or _name_among(command, root.constraints())
         if name and not (command.if_exists and name not in root.schema.constraints):
+            check_droppable(name, root.schema)
             write_set.drop_constraint(name, command.if_exists)
     return write_set
+
+
+def check_droppable(name: str, schema: Schema) -> None:
+    """Raise ``SchemaError`` if a constraint can only be dropped with its element type."""
+    rule = schema.constraints.get(name)
+    if rule is not None and rule.is_dependent:
+        raise SchemaError(
+            f"The constraint {name!r} belongs to the element type `{rule.label}`. Change that "
+            "with ALTER CURRENT GRAPH TYPE ALTER or DROP.",
+            code="Neo.DatabaseError.Schema.ConstraintDropFailed",
+        )
+
+
+def constraint_of(command: SchemaCommand) -> ConstraintSpec:
+    """The constraint that a CREATE CONSTRAINT describes."""
+    assert command.label is not None, "the grammar asks for a label"
+    types = "" if command.type is None else stored_types(command.type)
+    return ConstraintSpec(
+        command.label, command.properties, command.kind, _name(command), command.entity, types
+    )
 
 
 def _called(command: SchemaCommand, values: list[Any]) -> tuple[SchemaCommand, Any]:
@@ -131,20 +153,17 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
             chosen,
         )
         if index.name is None and index_in_the_way(schema, index) is None:
-            index = replace(index, name=_free_name(index, schema))
+            index = replace(index, name=free_name(index, schema))
         name = index.resolved_name()
         known = name in schema.indexes or name in schema.constraints
         if not (content and (known or index_in_the_way(schema, index))):
             # Another transaction may be first, so the log says it, too.
             write_set.create_index(index, content)
         return
-    types = "" if command.type is None else _types(command.type)
-    constraint = ConstraintSpec(
-        label, command.properties, command.kind, _name(command), command.entity, types
-    )
+    constraint = constraint_of(command)
     same = _same(constraint, root)
     if constraint.name is None and not same:
-        constraint = replace(constraint, name=_free_name(constraint, schema))
+        constraint = replace(constraint, name=free_name(constraint, schema))
     if content and (same or constraint.name in schema.constraints):
         return
     if constraint.kind in (UNIQUE, KEY):
@@ -164,7 +183,7 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
     write_set.create_constraint(constraint, content and alone)
 
 
-def _free_name(spec: IndexSpec | ConstraintSpec, schema: Schema) -> str:
+def free_name(spec: IndexSpec | ConstraintSpec, schema: Schema, taken: Container[str] = ()) -> str:
     """The name of something new that was given none.
 
     Names made of labels and keys may coincide, as those of ``:User(account_id)`` and
@@ -172,7 +191,7 @@ def _free_name(spec: IndexSpec | ConstraintSpec, schema: Schema) -> str:
     """
     usual = name = spec.resolved_name()
     number = 1
-    while name in schema.indexes or name in schema.constraints:
+    while name in schema.indexes or name in schema.constraints or name in taken:
         number += 1
         name = f"{usual}_{number}"
     return name
@@ -188,7 +207,7 @@ def _same(wanted: ConstraintSpec, root: GraphReads) -> bool:
     )
 
 
-def _types(wanted: ValueType) -> str:
+def stored_types(wanted: ValueType, *, with_vectors: bool = False) -> str:
     """The types of a constraint in the form that is stored."""
     names = []
     for one in wanted.alternatives:
@@ -199,12 +218,12 @@ def _types(wanted: ValueType) -> str:
                 code="Neo.ClientError.Statement.SyntaxError",
             )
         if one.element is None:
-            names.append(one.name)
+            names.append(str(one) if with_vectors else one.name)
         else:
             # A stored list holds no nulls, whether NOT NULL stands there or not.
             members = [str(member).removesuffix(" NOT NULL") for member in one.element.alternatives]
             names.append(f"LIST<{' | '.join(members)} NOT NULL>")
-    return joined_types(names)
+    return joined_types(names, with_vectors=with_vectors)
 
 
 def _index_name(command: SchemaCommand, root: GraphReads) -> str | None:

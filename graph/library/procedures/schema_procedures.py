@@ -122,7 +122,9 @@ def _shown_label(root: GraphReads, label: str) -> dict[str, Any]:
         for info in root.indexes_on(NODE, label)
         if info.constraint is None and info.properties
     ]
-    constraints = [f"{info.kind} ({', '.join(info.properties)})" for info in rules]
+    constraints = [
+        f"{info.kind} ({info.enforced_label or ', '.join(info.properties)})" for info in rules
+    ]
     return {"name": label, "indexes": indexes, "constraints": constraints}
 
 

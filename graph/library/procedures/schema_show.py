@@ -18,6 +18,11 @@ from rayft.graph.cypher.parser.show import CONSTRAINTS_25
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.cypher.syntax import server_tables
 from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.library.graph_types.specification import (
+    graph_type_statements,
+    requirement,
+    specification,
+)
 from rayft.graph.library.memgraph.searching import VECTOR_INFO, vector_indexes
 from rayft.graph.library.procedures.dump_database import dump_database
 from rayft.graph.library.procedures.show_functions import (
@@ -34,14 +39,18 @@ from rayft.graph.storage.base.nested_values import dotted, path_keys
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import (
+    DECLARED,
     EXISTS,
     FULLTEXT,
+    IMPLIED,
     KEY,
     LABEL,
     LOOKUP,
     NODE,
     POINT,
     SEARCHED,
+    SOURCE,
+    TARGET,
     TEXT,
     TYPE,
     UNIQUE,
@@ -143,6 +152,7 @@ SHOW_COLUMNS: dict[str, tuple[str, ...]] = {
         "isDeprecated",
     ),
     "config": ("name", "default_value", "current_value", "description"),
+    "current graph type": ("specification", "closed", "createStatements"),
     "ttl": TTL_COLUMNS,
     "triggers": triggers.COLUMNS,
     "schema info": ("schema",),
@@ -156,6 +166,7 @@ SHOWN_COLUMNS = {
     for what, count in {
         "indexes": 12,
         "constraints": 8,
+        "current graph type": 1,
         "procedures": 4,
         "settings": 5,
         "functions": 3,
@@ -180,6 +191,10 @@ _RULES = {
     KEY: ("NODE_KEY", "RELATIONSHIP_KEY"),
     EXISTS: ("NODE_PROPERTY_EXISTENCE", "RELATIONSHIP_PROPERTY_EXISTENCE"),
     TYPE: ("NODE_PROPERTY_TYPE", "RELATIONSHIP_PROPERTY_TYPE"),
+    IMPLIED: ("NODE_LABEL_EXISTENCE", ""),
+    SOURCE: ("", "RELATIONSHIP_SOURCE_LABEL"),
+    TARGET: ("", "RELATIONSHIP_TARGET_LABEL"),
+    DECLARED: ("NODE_DECLARATION", "RELATIONSHIP_DECLARATION"),
 }
 
 
@@ -194,6 +209,9 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         "constraints": lambda root: map(_constraint_row, _numbered(root.constraints())),
         CONSTRAINTS_25: lambda root: map(_constraint_row_25, _numbered(root.constraints())),
         "procedures": lambda root: [_procedure_row(listed[name]) for name in sorted(listed)],
+        "current graph type": lambda root: [
+            (specification(root.constraints()), root.schema.is_closed, graph_type_statements(root))
+        ],
         "functions": all_functions,
         "built in functions": built_in_functions,
         "user defined functions": user_defined_functions,
@@ -285,7 +303,8 @@ def _listed(root: GraphReads) -> list[Index]:
 
 def _dump(call: Call, arguments: Row) -> Iterator[Chunk]:
     root = call.root
-    schema = [_create_constraint(rule) for rule in root.constraints()]
+    schema = [_create_constraint(rule) for rule in root.constraints() if not rule.is_dependent]
+    schema += graph_type_statements(root)
     for index in _listed(root):
         if index.info.constraint is None:
             kind = index.info.kind.upper()
@@ -426,13 +445,13 @@ def _constraint_row(numbered: tuple[int, ConstraintInfo]) -> Row:
         _RULES[info.kind][info.entity != NODE],
         info.entity.upper(),
         [info.label],
-        list(info.properties),
+        list(info.properties) or None,
         info.name if info.indexed else None,
-        info.type or None,
+        info.type if info.kind == TYPE else None,
         options,
-        _create_constraint(info),
-        None,
-        "undesignated" if info.indexed else "independent",
+        None if info.is_dependent else _create_constraint(info),
+        info.enforced_label or None,
+        "undesignated" if info.indexed else "dependent" if info.is_dependent else "independent",
     )
 
 
@@ -447,11 +466,10 @@ def _constraint_row_25(numbered: tuple[int, ConstraintInfo]) -> Row:
 
 def _create_constraint(info: ConstraintInfo) -> str:
     pattern, names = _pattern(info)
-    asked = {UNIQUE: "IS UNIQUE", KEY: "IS KEY", EXISTS: "IS NOT NULL", TYPE: f"IS :: {info.type}"}
     properties = f"({', '.join(names)})"
     return (
         f"CREATE CONSTRAINT {quoted_name(info.name)} FOR {pattern} REQUIRE {properties} "
-        + (asked[info.kind])
+        + requirement(info)
     )
 
 

@@ -15,7 +15,27 @@ from rayft.graph.errors import LimitError
 from rayft.graph.limits import CATALOG_NAMES_MAX
 from rayft.graph.storage.base.forked_dict import COPIED_MAX, Layered, forked
 
-__all__ = ["Names"]
+__all__ = ["Names", "similar_names"]
+
+# At most one edit in three characters, where a swap of two neighbours is one edit.
+_DISTANCE_MAX = 0.34
+_SIMILAR_MAX = 3
+
+
+def similar_names(unknown: str, known: Iterable[str]) -> list[str]:
+    """The few known names of which ``unknown`` may be a misspelling, the nearest first."""
+    from rapidfuzz.distance import OSA
+    from rapidfuzz.process import extract
+
+    matches = extract(
+        unknown,
+        list(known),
+        scorer=OSA.normalized_distance,
+        processor=str.lower,
+        limit=_SIMILAR_MAX,
+        score_cutoff=_DISTANCE_MAX,
+    )
+    return [name for name, _, _ in matches]
 
 
 class _Appended(Sequence[str]):

@@ -14,10 +14,11 @@ from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.errors import SchemaError
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.number_vectors import COORDINATE_TYPES
 from rayft.graph.values.temporal.values import temporal_text
 from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["MAP", "first_of_other_type", "joined_types", "shown_value", "type_of"]
+__all__ = ["ANY_LIST", "MAP", "first_of_other_type", "joined_types", "shown_value", "type_of"]
 
 _SCALARS = (
     "BOOLEAN",
@@ -33,9 +34,9 @@ _SCALARS = (
     "POINT",
     "UUID",
 )
-_ANY_LIST = "LIST<ANY NOT NULL>"
+ANY_LIST = "LIST<ANY NOT NULL>"
 MAP = "MAP"
-_TYPES = (*_SCALARS, _ANY_LIST, *[f"LIST<{name} NOT NULL>" for name in _SCALARS], MAP)
+_TYPES = (*_SCALARS, ANY_LIST, *[f"LIST<{name} NOT NULL>" for name in _SCALARS], MAP)
 _BY_CLASS: dict[type, str] = {
     bool: "BOOLEAN",
     str: "STRING",
@@ -56,21 +57,22 @@ _BY_KIND = {
 }
 
 
-def joined_types(names: Iterable[str]) -> str:
-    """The canonical text of a union of property types.
+def joined_types(names: Iterable[str], *, with_vectors: bool = False) -> str:
+    """The canonical text of a union of property types. Only element types may have vectors.
 
     Raises:
         SchemaError: one of them is no type of a property, or there is none.
     """
     wanted = set(names)
-    unknown = sorted(wanted.difference(_TYPES))
+    vectors = sorted(name for name in wanted if with_vectors and name.startswith("VECTOR"))
+    unknown = sorted(wanted.difference(_TYPES, vectors))
     if unknown or not wanted:
         raise SchemaError(
             f"a property cannot be of type {', '.join(unknown) or 'nothing'}; it can be "
             f"{', '.join(_SCALARS)}, LIST<... NOT NULL> of one of these, or several joined by |",
             code="Neo.ClientError.Statement.SyntaxError",
         )
-    return " | ".join([name for name in _TYPES if name in wanted])
+    return " | ".join([name for name in _TYPES if name in wanted] + vectors)
 
 
 def type_of(value: Any) -> str:
@@ -87,8 +89,8 @@ def type_of(value: Any) -> str:
     if type(value) in (list, tuple):  # a duration is a tuple as well
         kinds = {type_of(member) for member in value}
         if len(kinds) == 1 and type(value[0]) in (list, tuple, type(None)):
-            return _ANY_LIST
-        return f"LIST<{kinds.pop()} NOT NULL>" if len(kinds) == 1 else _ANY_LIST
+            return ANY_LIST
+        return f"LIST<{kinds.pop()} NOT NULL>" if len(kinds) == 1 else ANY_LIST
     return type(value).__name__.upper()
 
 
@@ -123,6 +125,9 @@ def first_of_other_type(types: str, values: Vector) -> int | None:
 def _fits(allowed: frozenset[str], value: Any) -> bool:
     if type_of(value) in allowed:
         return True
+    if type(value) is NumberVector:
+        typed, length = f"VECTOR<{COORDINATE_TYPES[value.kind]} NOT NULL>", f"({len(value)})"
+        return not allowed.isdisjoint((typed, typed + length, "VECTOR" + length))
     if type(value) not in (list, tuple):
         return False
-    return _ANY_LIST in allowed or (not value and any(name.startswith("LIST") for name in allowed))
+    return ANY_LIST in allowed or (not value and any(name.startswith("LIST") for name in allowed))

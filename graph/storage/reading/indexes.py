@@ -32,6 +32,7 @@ from rayft.graph.storage.index.words import FulltextIndex, FulltextReader, all_t
 from rayft.graph.storage.reading.bulk import Reads
 from rayft.graph.storage.schema import (
     ANY_TYPE,
+    CLOSED,
     NODE,
     RANGE,
     SEARCHED,
@@ -62,8 +63,8 @@ class IndexReads(Reads):
         return [index.info for index in self.schema.indexes.values() if index.info.kind != TTL]
 
     def constraints(self) -> list[ConstraintInfo]:
-        """All constraints, in order of creation."""
-        return list(self.schema.constraints.values())
+        """All constraints but the mark of a closed schema, in order of creation."""
+        return [rule for rule in self.schema.constraints.values() if rule.kind != CLOSED]
 
     def indexes_on(self, entity: str, label: str) -> Sequence[IndexInfo]:
         """The indexes whose first label or type is ``label``, in order of creation."""

@@ -27,6 +27,7 @@ from rayft.graph.storage.index.ranges import complete, complete_keys
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, TYPE, UNIQUE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.write_set import Step
+from rayft.graph.storage.writes.graph_type_checks import check_graph_type
 from rayft.graph.storage.writes.outcome import ConstrainedEntities, outcome
 from rayft.graph.values.vector import IntArray, Vector
 
@@ -36,8 +37,10 @@ __all__ = ["Claims", "check_constraints", "check_required", "check_values", "cla
 Claims = dict[str, set[bytes]]
 
 
-def check_constraints(root: IndexReads, steps: Sequence[Step], partial: bool) -> Claims:
+def check_constraints(root: IndexReads, steps: list[Step], partial: bool) -> Claims:
     """Raise ``ConstraintError`` if the steps break a constraint. See ``Root.apply``."""
+    if not partial and (root.schema.is_closed or root.schema.enforcing):
+        check_graph_type(root, steps)  # first, since a misspelled key explains a missing one
     claims: Claims = {}
     for rows in outcome(root, steps):
         if rows.rule.indexed:
@@ -109,11 +112,13 @@ def _entity(rule: IndexInfo | ConstraintInfo, owner: int, verb: str = "") -> str
 # existence and type constraints
 
 
-def check_required(root: IndexReads, steps: Sequence[Step]) -> None:
-    """Raise ``RequiredPropertyError`` if an entity lacks a property or has one of a wrong type.
+def check_required(root: IndexReads, steps: list[Step]) -> None:
+    """Raise ``RequiredPropertyError`` if an entity breaks a constraint other than uniqueness.
 
     The root may have the steps already.
     """
+    if root.schema.is_closed or root.schema.enforcing:
+        check_graph_type(root, steps)
     for rows in outcome(root, steps):
         if rows.rule.kind != UNIQUE:
             _check_required(rows)
@@ -122,8 +127,15 @@ def check_required(root: IndexReads, steps: Sequence[Step]) -> None:
 def _check_required(rows: ConstrainedEntities) -> None:
     if not isinstance(rows.ids, list):
         check_values(rows.rule, rows.ids, rows.columns)
-    elif rows.rule.kind == TYPE or any(v is None for column in rows.columns for v in column):
+    elif not _plainly_fit(rows.rule, rows.columns):
         check_values(rows.rule, np.array(rows.ids), [*map(Vector.objects, rows.columns)])
+
+
+def _plainly_fit(rule: ConstraintInfo, columns: list[list[Any]]) -> bool:
+    """Whether a few values certainly keep a constraint, which is found without arrays."""
+    if rule.kind == TYPE:
+        return all(value is None or type_of(value) == rule.type for value in columns[0])
+    return not any(value is None for column in columns for value in column)
 
 
 def check_values(rule: ConstraintInfo, ids: IntArray, columns: list[Vector]) -> None:

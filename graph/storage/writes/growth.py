@@ -27,10 +27,9 @@ from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import (
     ANY_TYPE,
+    DECLARED,
     EXISTS,
     FULLTEXT,
-    LABEL,
-    LOOKUP,
     NODE,
     RELATIONSHIP,
     TYPE,
@@ -279,7 +278,8 @@ def _column_bytes(vector: Vector) -> int:
 
 
 def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
-    if spec.kind in (LABEL, LOOKUP, EXISTS, TYPE) or spec.resolved_name() in root.schema.indexes:
+    has_entries = spec.properties and spec.kind not in (EXISTS, TYPE, DECLARED)
+    if not has_entries or spec.resolved_name() in root.schema.indexes:
         return 1
     on_nodes = spec.entity == NODE
     labels = spec.labels if isinstance(spec, IndexSpec) else (spec.label,)

@@ -104,6 +104,8 @@ def _created(root: IndexReads, creations: list[Any]) -> Iterator[ConstrainedEnti
     """Yield the states of new entities from their creation steps; no later step changes them."""
     for step in creations:
         for rule in root.schema.rules_on(_names_of_new(step)):
+            if not rule.is_on_values:
+                continue
             if type(step) in ENTITY_CHANGES:
                 yield ConstrainedEntities(
                     rule, [step.id], [[step.properties.get(k)] for k in rule.properties]
@@ -134,7 +136,7 @@ def _column_set(root: IndexReads, step: Any) -> Iterator[ConstrainedEntities]:
         yield from _changed(root, [step])
         return
     rules = root.schema.rules_on(zip(repeat(entity), root.names_of(entity, step.ids)))
-    for rule in [rule for rule in rules if step.key in rule.top_keys]:
+    for rule in [rule for rule in rules if step.key in rule.top_keys and rule.is_on_values]:
         for start in range(0, len(step.ids), SLICE_KEYS):
             ids = step.ids[start : start + SLICE_KEYS]
             if len(rows := np.flatnonzero(root.members(rule, ids))):
@@ -173,6 +175,8 @@ def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[ConstrainedEnti
         elif ids is not None:
             deletions.append((entity, ids))
     for rule in root.schema.rules_on(names) if names else ():
+        if not rule.is_on_values:
+            continue
         members = labels[rule.entity, rule.label]
         for entity, ids in deletions:  # a deletion overrides any later write
             if entity == rule.entity:

@@ -25,7 +25,7 @@ from rayft.graph.errors import (
     RequiredPropertyError,
     SchemaError,
 )
-from rayft.graph.limits import INDEX_PROPERTIES_MAX, INDEXES_MAX
+from rayft.graph.limits import DEPENDENT_CONSTRAINTS_MAX, INDEX_PROPERTIES_MAX, INDEXES_MAX
 from rayft.graph.storage.base.forked_dict import forked
 from rayft.graph.storage.base.nested_values import is_path, top_keys_of
 from rayft.graph.storage.base.property_types import joined_types, shown_value
@@ -34,8 +34,11 @@ from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import (
+    CLOSED,
+    DECLARED,
     EXISTS,
     FULLTEXT,
+    IMPLIED,
     KEY,
     LABEL,
     LOOKUP,
@@ -43,6 +46,8 @@ from rayft.graph.storage.schema import (
     POINT,
     RANGE,
     RELATIONSHIP,
+    SOURCE,
+    TARGET,
     TEXT,
     TTL,
     TYPE,
@@ -64,6 +69,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
 )
 from rayft.graph.storage.writes.constraints import check_values
+from rayft.graph.storage.writes.element_types import check_compatible, check_stored_data
 from rayft.graph.storage.writes.index_upkeep import build_index, entries_of
 
 __all__ = ["apply_schema", "index_in_the_way"]
@@ -85,6 +91,8 @@ _CONSTRAINT_PROPERTIES = {
     KEY: (1, INDEX_PROPERTIES_MAX),
     EXISTS: (1, 1),
     TYPE: (1, 1),
+    DECLARED: (0, 1),
+    **dict.fromkeys((IMPLIED, SOURCE, TARGET, CLOSED), (0, 0)),
 }
 # Entities read at a time while a constraint is checked.
 _SCAN_ROWS = 16_384
@@ -99,7 +107,10 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
     draft = root.fork()  # takes the entries of new search indexes
     schema, ranges = root.schema, root.ranges
     names: dict[str, list[str]] = {NODE: [], RELATIONSHIP: [], "key": []}
-    for op in write_set.operations:
+    if dropped := _leading_dependent_drops(schema, write_set):
+        schema = schema.without_dependent(dropped)
+        counters.constraints_removed += len(dropped)
+    for op in write_set.operations[len(dropped) :]:
         if isinstance(op, CreateIndex):
             changed = _create_index(draft, schema, op)
             counters.indexes_added += changed is not schema
@@ -124,11 +135,26 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
         if isinstance(op, (CreateIndex, CreateConstraint)) and op.spec.label:
             names[op.spec.entity] += _labels(op.spec)
             names["key"] += top_keys_of(op.spec.properties)
+        if isinstance(op, CreateConstraint) and op.spec.kind in (IMPLIED, SOURCE, TARGET):
+            names[NODE].append(op.spec.type)
         if changed is not schema:
             ranges = _ranges_after(root, op, (schema, changed), ranges, write_set.is_checked)
         schema = changed
+    if schema.has_graph_type and not write_set.is_checked:
+        check_stored_data(root, schema, write_set)
     root.add_names(names[NODE], names[RELATIONSHIP], names["key"])
     root.schema, root.ranges, root.searches = schema, ranges, draft.searches
+
+
+def _leading_dependent_drops(schema: Schema, write_set: WriteSet) -> set[str]:
+    """The dependent constraints that the first steps drop. Single drops take quadratic time."""
+    names: set[str] = set()
+    for step in write_set.steps:
+        rule = schema.constraints.get(step.name) if isinstance(step, DropConstraint) else None
+        if rule is None or not rule.is_dependent or rule.name in names:
+            break
+        names.add(rule.name)
+    return names
 
 
 def _ranges_after(
@@ -226,12 +252,18 @@ def _create_constraint(
     spec = op.spec
     _check_spec("a constraint", spec, _CONSTRAINT_PROPERTIES)
     name = spec.resolved_name()
-    types = joined_types(spec.type.split(" | ")) if spec.kind == TYPE else ""
-    info = ConstraintInfo(name, spec.kind, spec.entity, spec.label, spec.properties, types)
+    types = spec.type if spec.is_dependent else ""
+    if spec.kind == TYPE:
+        types = joined_types(spec.type.split(" | "), with_vectors=spec.is_dependent)
+    info = ConstraintInfo(
+        name, spec.kind, spec.entity, spec.label, spec.properties, types, spec.is_dependent
+    )
+    if schema.dependent_count or spec.is_dependent:
+        check_compatible(schema, info)
     if _constraint_is_there(schema, info, op):
         return schema
-    _check_room(schema)
-    if spec.kind != UNIQUE and not is_checked:
+    _check_room(schema, is_dependent=spec.is_dependent)
+    if spec.kind not in (UNIQUE, CLOSED) and not (is_checked or spec.is_dependent):
         _check_data(root, info)
     if not info.indexed:
         return schema.with_constraint(info, None)
@@ -246,6 +278,7 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
         for other in schema.rules_on([(info.entity, info.label)])
         if other.properties == info.properties
         and (other.kind == info.kind or (other.indexed and info.indexed))
+        and (info.kind != IMPLIED or other.type == info.type)
     ]
     place = index_in_the_way(schema, op.spec) if info.indexed else None
     named = schema.indexes.get(info.name)
@@ -335,8 +368,14 @@ def _check_spec(
         )
 
 
-def _check_room(schema: Schema) -> None:
-    if schema.count >= INDEXES_MAX:
+def _check_room(schema: Schema, *, is_dependent: bool = False) -> None:
+    if is_dependent and schema.dependent_count >= DEPENDENT_CONSTRAINTS_MAX:
+        raise LimitError(
+            f"The element types of a graph can have {DEPENDENT_CONSTRAINTS_MAX} constraints: one "
+            "for each property type, NOT NULL and required label. Drop an element type.",
+            code="Neo.ClientError.General.LimitReached",
+        )
+    if not is_dependent and schema.count - schema.dependent_count >= INDEXES_MAX:
         raise LimitError(
             f"a graph can have {INDEXES_MAX} indexes and constraints; drop one that is not needed",
             code="Neo.ClientError.General.LimitReached",

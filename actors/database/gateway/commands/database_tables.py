@@ -198,6 +198,7 @@ def _options(record: DatabaseRecord, listing: DatabaseListing) -> dict[str, Any]
         "pastRetention": record.past_seconds,
         "pastLimit": record.past_bytes_max,
         "nestedProperties": record.nested_properties,
+        "closedSchema": record.closed_schema,
         "dialect": record.dialect,
         "lostGroup": record.lost_group,
         "fallback": listing.inherited and record.name == DEFAULT_DATABASE,

@@ -65,6 +65,8 @@ def _options(
         formats.require(formats.DIALECT_OPTION, 0, "The option dialect")  # it would be overlooked
     if options.group and leader and not view.has_format(leader, formats.GROUPS):
         formats.require(formats.GROUPS, 0, "The option group")
+    if options.closed_schema and leader and not view.has_format(leader, formats.GRAPH_TYPES):
+        formats.require(formats.GRAPH_TYPES, 0, "The option closedSchema")
     return options
 
 
@@ -72,30 +74,47 @@ def request_for(change: Change) -> requests.Request:
     return requests.ChangeDatabases(change=changes.encode_change(change))
 
 
+def _closing_request(database: str, closed: bool) -> requests.Request:
+    """Set the option closedSchema. It is a part of the graph, whose data must be checked."""
+    statement = requests.Statement(f"ALTER CURRENT GRAPH TYPE {'CLOSE' if closed else 'OPEN'}")
+    return requests.Begin(statement=statement, autocommit=True, database=database)
+
+
 async def apply_change(
     context: CommandContext,
     sent: list[requests.Request],
     on_error: Callable[[GraphError], None] | None = None,
     about: str | None = None,
+    if_changed: requests.Request | None = None,
 ) -> Table | None:
     """Send the leader a command's requests, now or at COMMIT; no rows if nothing has changed.
 
     ``on_error`` may let a refusal pass, or raise another error in its place. The requests go to the
-    first group, or to the group of the database that they are ``about``.
+    first group, or to the group of the database that they are ``about``. The request
+    ``if_changed`` follows them unless they have changed nothing.
     """
     replies: list[Reply] = []
 
     async def write(request: requests.Request) -> Reply:
-        name = request.database if isinstance(request, requests.ChangeLog) else about
+        is_for_graph = isinstance(request, requests.ChangeLog | requests.Begin)
+        name = request.database if is_for_graph else about
         caller = context.caller
         if isinstance(request, requests.ChangeDatabases) and caller.router.locator.has_groups:
             change = changes.decode_change(request.change)
             request = request_for(await with_facts_of_groups(caller, change))
         return await (caller.write(request) if name is None else caller.write_about(name, request))
 
+    def has_changed() -> bool:
+        pairs = zip(sent, replies, strict=False)
+        return any(
+            isinstance(request, requests.Begin) or not reply.body for request, reply in pairs
+        )
+
     async def send() -> int:
         try:
             replies.extend([await write(request) for request in sent])
+            if if_changed is not None and has_changed():
+                await write(if_changed)
         except GraphError as error:
             if on_error is None:
                 raise
@@ -104,7 +123,7 @@ async def apply_change(
 
     await context.apply(send)
     is_deferred = context.step.held is not None
-    return None if is_deferred or any(not reply.body for reply in replies) else ([], [])
+    return None if is_deferred or has_changed() else ([], [])
 
 
 async def _create(context: CommandContext, action: c.CreateDatabase) -> Table | None:
@@ -132,7 +151,10 @@ async def _create(context: CommandContext, action: c.CreateDatabase) -> Table | 
             raise GraphError(error.message, code=codes.UNSUPPORTED_COMMAND)
         raise error
 
-    return await apply_change(context, [request_for(change)], as_before_the_upgrade)
+    closing = _closing_request(change.name.lower(), True) if options.closed_schema else None
+    return await apply_change(
+        context, [request_for(change)], as_before_the_upgrade, if_changed=closing
+    )
 
 
 async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | None:
@@ -157,8 +179,12 @@ async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | No
         sent.append(requests.SetLanguage(version=action.language, database=name))
     if options.capture is not None:
         sent.append(_change_log_request({"mode": options.capture}, name))
-    if change != changes.AlterDatabase(name) or not sent:
+    if change != changes.AlterDatabase(name) or not (sent or options.closed_schema is not None):
         sent.insert(0, request_for(change))
+    if options.closed_schema is not None:
+        # The data may refuse it, so it comes first, unless the database is still read-only then.
+        place = len(sent) if action.read_only is False else 0
+        sent.insert(place, _closing_request(name, options.closed_schema))
 
     def unless_missing(error: GraphError) -> None:
         if not (action.if_exists and error.code == codes.DATABASE_NOT_FOUND):

@@ -39,6 +39,7 @@ from rayft.graph.errors import (
     ConnectedNodeError,
     ConstraintError,
     GraphError,
+    GraphTypeError,
     RequiredPropertyError,
 )
 from rayft.graph.storage.cdc.change_log import OFF
@@ -247,7 +248,7 @@ class Intake:
         except (RequiredPropertyError, ConnectedNodeError) as error:
             # The transaction itself is at fault. A relationship that another transaction attached
             # meanwhile would have raised a conflict instead.
-            self.entry.fail(context, error)
+            self._fail(context, error)
         except (ConflictError, ConstraintError) as error:
             self._overtaken(context, transaction, error)
         except Exception as error:
@@ -333,8 +334,17 @@ class Intake:
         self._succeed(context, Result((), iter(()), "w", None))
 
     def _fail(self, context: RequestContext, error: Exception) -> None:
+        if isinstance(error, GraphTypeError) and not self._sees_everything(context):
+            error = GraphTypeError(error.redacted)
         self._note_failure(context, error)
         self.entry.fail(context, error)
+
+    def _sees_everything(self, context: RequestContext) -> bool:
+        with suppress(GraphError):  # the user may have been dropped meanwhile
+            if context.transaction is not None:
+                restrictions = self.executor.context_of(context.transaction).limits.restrictions
+                return restrictions is None or not restrictions.hides
+        return False
 
     def _note_failure(self, context: RequestContext, error: Exception) -> bool:
         """Enter a trigger's failure for SHOW TRIGGERS. Returns whether a firing was given up."""

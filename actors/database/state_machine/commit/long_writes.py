@@ -151,7 +151,9 @@ class LongWrites:
         prepared = context.prepared
         assert prepared is not None, "the dispatcher has prepared it"
         if prepared.kind == "schema":
-            return prepared.schema_command.action == "create" and _is_large(context.database)
+            command, schema = prepared.schema_command, context.database.head.schema
+            reads_data = command.action == "create" or command.body is not None or schema.is_closed
+            return reads_data and _is_large(context.database)
         if prepared.shape.analysed.uses_gds:
             return True
         size = self._was_long.get(_plan_key(context)) if self._was_long else None

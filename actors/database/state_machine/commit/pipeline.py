@@ -16,6 +16,7 @@ apply them. Any other write comes with a fork that has it, or gets one here.
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import chain
 
 from rayft.actors.base import formats, limits
 from rayft.actors.database.databases.quota import check_names
@@ -39,6 +40,7 @@ from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import hashed
 from rayft.graph.storage.writes.constraints import Claims
+from rayft.graph.storage.writes.graph_type_checks import removes_labels
 from rayft.graph.storage.writes.packed_changes import is_packed, pack
 from rayft.graph.storage.writes.validate import check_outcome
 
@@ -219,6 +221,8 @@ class CommitPipeline:
         in_force = self._format
         if in_force < formats.TIME_TO_LIVE and writes_schedule(write_set):
             formats.require(formats.TIME_TO_LIVE, in_force, "Time to live")
+        if in_force < formats.GRAPH_TYPES and write_set.defines_graph_type:
+            formats.require(formats.GRAPH_TYPES, in_force, "A graph type")
         if in_force < formats.NESTED_PROPERTIES and write_set.holds_nested():
             formats.require(formats.NESTED_PROPERTIES, in_force, "Nested values")
         for change in write_set.triggers if in_force < formats.KEPT_TRIGGER_RUNS else ():
@@ -232,9 +236,12 @@ class CommitPipeline:
         """Check a small write's constraints, and return the unique keys that it takes.
 
         A write without a conflict touches no entity of the unapplied ones. So only a unique key can
-        make it invalid after them, if it is valid without them.
+        make it invalid after them, if it is valid without them, or a label that one of the writes
+        removes and a new relationship of another one requires.
         """
         (part,) = write.parts
+        if self.base.schema.enforcing and removes_labels(chain(self._steps, part.write_set.steps)):
+            self.newest()
         if self._unapplied and write.snapshot is not None:
             try:
                 claims = check_outcome(self.base, part.write_set, False)

@@ -60,6 +60,7 @@ from rayft.graph.restricted.view import restricted
 from rayft.graph.rights import Right
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.cdc.change_log import OFF
+from rayft.graph.storage.schema import CLOSED_SCHEMA
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
@@ -74,6 +75,11 @@ _SCHEMA_PRIVILEGES: Final = {
     w.CreateConstraint: _P.CREATE_CONSTRAINT,
     w.DropConstraint: _P.DROP_CONSTRAINT,
 }
+# The steps with which a merge suspends a closed schema. They need no privilege.
+_REOPENING: Final = (
+    w.DropConstraint(CLOSED_SCHEMA.name, False),
+    w.CreateConstraint(CLOSED_SCHEMA.spec, False),
+)
 
 
 class _MergeAttempt(NamedTuple):
@@ -297,7 +303,7 @@ class Branching:
             )
         prepared = PreparedMerge(ours, write_sets, list(map(conflict_keys, write_sets)))
         is_captured = ours.changes.mode != OFF  # a capture needs the head of its time
-        if is_captured and not planned.constraints:
+        if is_captured and not (planned.constraints or ours.schema.is_closed):
             return prepared
         merged = ours.fork()
         with _hidden_as_forbidden():
@@ -311,7 +317,8 @@ class Branching:
     def _authorize_schema(
         self, request: Request, parent: DatabaseRecord, write_sets: list[w.WriteSet]
     ) -> None:
-        kinds = {type(step) for write_set in write_sets for step in write_set.steps}
+        steps = (step for each in write_sets if each.has_schema for step in each.steps)
+        kinds = {type(step) for step in steps if step not in _REOPENING}
         for kind, action in _SCHEMA_PRIVILEGES.items():
             if kind in kinds:
                 self._executor.guard.authorize(request, parent, action)

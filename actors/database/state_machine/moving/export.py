@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec import msgpack, structs
 
+from rayft.actors.base import formats
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.moves.manifest import MoveManifest
 from rayft.actors.database.moves.protocol import Fetch, MoveAnswer, MoveStage
@@ -62,6 +63,7 @@ class Export:
         self.answer: MoveAnswer | None = None  # that piece; None while it is being made
         self.round_bytes = 0  # the size of the database's graph when the newest round began
         self._version = checkpoint_version(first.target_format)
+        self._target_format = first.target_format
         self._known = set(split_names(first.known))
         self._walked: set[bytes] = set()  # the blocks of stored graphs that were looked at
         self._round: Iterator[None] | None = None
@@ -100,6 +102,9 @@ class Export:
     def _write(self, roots: Roots, manifest: MoveManifest | None) -> Iterator[None]:
         tops = {}
         for number, root in roots.items():
+            is_older = self._target_format < formats.GRAPH_TYPES
+            if is_older and opened(root, unfilled_index).schema.has_graph_type:
+                formats.require(formats.GRAPH_TYPES, self._target_format, "A graph type")
             tops[number] = yield from self._write_root(root)
         if manifest is not None:
             listing = DirectoryWriter()

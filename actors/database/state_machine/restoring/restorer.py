@@ -275,7 +275,10 @@ class Restorer:
                     self._require(formats.BACKUP_MANIFESTS, "A backup with a manifest")
                 if gathered.is_newer_than(root_version(formats.CHECKPOINTS)):
                     self._require(formats.COMPACT_ROOTS, "The blocks of this backup")
-                has_packs = [gathered.branch(top, unfilled_index).has_packs for top in upload.tops]
+                branches = [gathered.branch(top, unfilled_index) for top in upload.tops]
+                if any(root.schema.has_graph_type for root in branches):
+                    self._require(formats.GRAPH_TYPES, "A backup with a graph type")
+                has_packs = [root.has_packs for root in branches]
                 if any(has_packs) or gathered.is_newer_than(root_version(formats.COMPACT_ROOTS)):
                     self._require(formats.PACKED_CHUNKS, "The blocks of this backup")
                 found: Root | Exception = gathered.graph(check)
@@ -306,6 +309,8 @@ class Restorer:
                 self._require(formats.TIME_TO_LIVE, "A backup with time to live")
             if not upload.asked.follows:  # a standby takes all that its source has
                 upload.database.check_size(found)
+            if found.schema.has_graph_type:
+                self._require(formats.GRAPH_TYPES, "A backup with a graph type")
             if found.triggers.by_name:
                 self._require(formats.TRIGGERS, "A backup with triggers")
         except Exception as error:

@@ -123,12 +123,6 @@ FOREIGN_FORMS: Final = (
         code=_UNSUPPORTED,
     ),
     *_refused(
-        "There are no graph types. CREATE CONSTRAINT can ask for properties, for their types, and "
-        "for keys.",
-        "ALTER|SHOW CURRENT GRAPH TYPE",
-        code=_UNSUPPORTED,
-    ),
-    *_refused(
         "Settings are flags of rayft, and SHOW SETTINGS shows them.",
         "SET|SHOW DATABASE SETTING|SETTINGS",
         "SET|RESET SESSION SETTING",

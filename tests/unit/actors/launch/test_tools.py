@@ -117,7 +117,7 @@ def test_only_yield_shows_the_kinds_of_notes(driver: neo4j.Driver) -> None:
             "Neo.ClientError.Statement.UnsupportedAdministrationCommand",
         ),
         (
-            "SHOW CURRENT GRAPH TYPE",
+            "SHOW TENANT PROFILES",
             "Neo.ClientError.Statement.UnsupportedAdministrationCommand",
         ),
         ("CREATE GLOBAL EDGE INDEX ON :(since)", "Neo.ClientError.Statement.ArgumentError"),

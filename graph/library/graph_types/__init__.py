@@ -1,0 +1,1 @@
+"""Graph types: their commands, their text, and their inference from data."""

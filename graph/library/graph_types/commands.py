@@ -1,0 +1,189 @@
+"""Translates ALTER CURRENT GRAPH TYPE into constraints to drop and to create.
+
+An element type is nothing but the *dependent* constraints on its label or type. A command writes
+only the difference to the present constraints, so the same SET a second time reads no data and
+rebuilds no index. The storage checks that the constraints fit together (``schema_changes.py``).
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Final
+
+from rayft.graph.cypher.syntax import SchemaCommand, ValueType
+from rayft.graph.cypher.syntax.statements import ElementType, GraphTypeBody
+from rayft.graph.errors import SchemaError
+from rayft.graph.library.graph_types.specification import ANY_VALUE, element_types
+from rayft.graph.library.procedures.schema_commands import (
+    check_droppable,
+    constraint_of,
+    free_name,
+    stored_types,
+)
+from rayft.graph.storage.base.names import similar_names
+from rayft.graph.storage.schema import (
+    CLOSED_SCHEMA,
+    DECLARED,
+    EXISTS,
+    IMPLIED,
+    NODE,
+    RELATIONSHIP,
+    SOURCE,
+    TARGET,
+    TYPE,
+    ConstraintInfo,
+    ConstraintSpec,
+    Schema,
+)
+from rayft.graph.storage.write_set import WriteSet
+
+__all__ = ["dependent_constraint", "graph_type_write_set"]
+
+_SYNTAX_ERROR: Final = "Neo.ClientError.Statement.SyntaxError"
+_NOT_FOUND: Final = "Neo.ClientError.Schema.ConstraintNotFound"
+_EXISTS: Final = "Neo.ClientError.Schema.ConstraintAlreadyExists"
+_DROP_FAILED: Final = "Neo.DatabaseError.Schema.ConstraintDropFailed"
+
+
+def graph_type_write_set(command: SchemaCommand, schema: Schema, allows_nested: bool) -> WriteSet:
+    """The write set of a command, which is empty if it changes nothing. Raises ``SchemaError``."""
+    write_set, action, body = WriteSet(allows_nested=allows_nested), command.action, command.body
+    assert body is not None, "the parser gives each such command a body"
+    if action == "close" and not schema.is_closed:
+        write_set.create_constraint(CLOSED_SCHEMA.spec, if_not_exists=True)
+    elif action == "open" and schema.is_closed:
+        write_set.drop_constraint(CLOSED_SCHEMA.name, if_exists=True)
+    elif action == "drop":
+        for name in _dropped_names(body, schema):
+            write_set.drop_constraint(name)
+    elif action in ("set", "add", "alter"):
+        _check_references(body, Schema() if action == "set" else schema)
+        wanted = [rule.spec for element in body.elements for rule in _constraints_of(element)]
+        wanted += map(constraint_of, body.constraints)
+        _write_difference(_replaced(action, body, schema), wanted, schema, write_set)
+    return write_set
+
+
+def dependent_constraint(
+    kind: str, entity: str, label: str, keys: tuple[str, ...] = (), type: str = ""
+) -> ConstraintInfo:
+    """A constraint of an element type. Two that exclude each other get the same name."""
+    identity = ascii((kind, entity, label, keys, type if kind == IMPLIED else ""))
+    name = f"constraint_{hashlib.sha256(identity.encode()).hexdigest()[:16]}"
+    return ConstraintInfo(name, kind, entity, label, keys, type, is_dependent=True)
+
+
+def _constraints_of(element: ElementType) -> list[ConstraintInfo]:
+    entity, label = element.entity, element.label
+    if element.is_bare:
+        raise SchemaError(
+            f"The element type `{label}` is empty. Give it a property or a required label. To "
+            "declare only its name, for a closed schema, write {} after =>.",
+            code=_SYNTAX_ERROR,
+        )
+    labels = [(IMPLIED, name) for name in element.implied]
+    labels += [end for end in ((SOURCE, element.source), (TARGET, element.target)) if end[1]]
+    found = [dependent_constraint(kind, entity, label, (), name) for kind, name in labels]
+    for key, wanted in element.properties or ():
+        for kind, types in _property_rules(key, wanted):
+            found.append(dependent_constraint(kind, entity, label, (key,), types))
+    return found or [dependent_constraint(DECLARED, entity, label)]
+
+
+def _property_rules(key: str, wanted: ValueType) -> Iterator[tuple[str, str]]:
+    """Yield the kind and the stored types of each constraint that a property's type stands for."""
+    is_required = wanted.alternatives[0].not_null
+    nullable = ValueType(tuple(replace(one, not_null=False) for one in wanted.alternatives))
+    if is_required:
+        yield EXISTS, ""
+    if str(nullable) not in ("ANY", ANY_VALUE):
+        yield TYPE, stored_types(nullable, with_vectors=True)
+    elif str(wanted) == ANY_VALUE:
+        yield DECLARED, ""
+    elif not is_required:
+        raise SchemaError(
+            f"The type ANY of `{key}` needs NOT NULL. To declare an optional property of any "
+            f"type, for a closed schema, write {ANY_VALUE}.",
+            code=_SYNTAX_ERROR,
+        )
+
+
+def _existing(schema: Schema, entity: str, label: str) -> list[ConstraintInfo]:
+    """The constraints of an element type that must exist."""
+    if found := schema.element_type(entity, label):
+        return found
+    known = [name for name in schema.declared_names(entity) if schema.element_type(entity, name)]
+    hint = "".join(f" Did you mean `{name}`?" for name in similar_names(label, sorted(known))[:1])
+    raise SchemaError(
+        f"The graph type has no {entity} element type `{label}`.{hint} SHOW CURRENT GRAPH TYPE "
+        "lists the element types, and ALTER CURRENT GRAPH TYPE ADD adds one.",
+        code=_NOT_FOUND,
+    )
+
+
+def _check_references(body: GraphTypeBody, kept: Schema) -> None:
+    defined = {(element.entity, element.label) for element in body.elements}
+    for subject in body.referenced:
+        if subject not in defined:
+            _existing(kept, *subject)
+
+
+def _replaced(action: str, body: GraphTypeBody, schema: Schema) -> list[ConstraintInfo]:
+    """The present constraints whose place the command's body takes."""
+    if action == "set":
+        return [rule for rule in schema.constraints.values() if rule != CLOSED_SCHEMA]
+    if action == "alter":
+        return [rule for one in body.elements for rule in _existing(schema, one.entity, one.label)]
+    for element in body.elements:
+        if schema.element_type(element.entity, element.label):
+            raise SchemaError(
+                f"The graph type already has the {element.entity} element type `{element.label}`. "
+                "To change it, use ALTER CURRENT GRAPH TYPE ALTER.",
+                code=_EXISTS,
+            )
+    return []
+
+
+def _write_difference(
+    replaced: list[ConstraintInfo], wanted: list[ConstraintSpec], schema: Schema, out: WriteSet
+) -> None:
+    obsolete = {replace(rule.spec, name=None): rule.name for rule in replaced}
+    names = {spec.name for spec in wanted if spec.name}
+    new = []
+    for spec in wanted:
+        name = obsolete.get(unnamed := replace(spec, name=None))
+        if name and (name == spec.name or (spec.name is None and name not in names)):
+            del obsolete[unnamed]
+        else:
+            new.append(spec)
+    for spec in sorted(obsolete, key=lambda one: not one.is_dependent):  # the faster order
+        out.drop_constraint(obsolete[spec])
+    for spec in new:
+        names.add(name := spec.name or free_name(spec, schema, names))
+        out.create_constraint(replace(spec, name=name))
+
+
+def _dropped_names(body: GraphTypeBody, schema: Schema) -> Iterable[str]:
+    dropped_types = {one.label for one in body.elements if one.entity == RELATIONSHIP}
+    names = []
+    for element in body.elements:
+        rules = _existing(schema, element.entity, element.label)
+        if not element.is_bare and set(rules) != set(_constraints_of(element)):
+            raise SchemaError(
+                f"The element type `{element.label}` has another definition: "
+                f"{element_types(rules)[0]}. Give all of that, or nothing after =>.",
+                code=_DROP_FAILED,
+            )
+        for user in schema.enforcing.get(element.label, ()) if element.entity == NODE else ():
+            if user.label not in dropped_types:
+                raise SchemaError(
+                    f"The node element type `{element.label}` is the {user.kind} of the "
+                    f"relationship element type `{user.label}`. Drop or alter that one, too.",
+                    code=_DROP_FAILED,
+                )
+        names += [rule.name for rule in rules]
+    for name in body.dropped:
+        check_droppable(name, schema)
+    return dict.fromkeys([*names, *body.dropped])

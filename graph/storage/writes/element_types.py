@@ -1,0 +1,114 @@
+"""Checks a change of the graph type: that its constraints fit together, and that the data fits.
+
+An element type has many constraints, so the data is read once for each label or type, after all
+operations of the write set.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Final
+
+from rayft.graph.errors import ConstraintError, RequiredPropertyError, SchemaError
+from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.schema import (
+    EXISTS,
+    IMPLIED,
+    NODE,
+    RELATIONSHIP,
+    TYPE,
+    ConstraintInfo,
+    Schema,
+)
+from rayft.graph.storage.write_set import CreateConstraint, DropConstraint, WriteSet
+from rayft.graph.storage.writes.constraints import check_values
+from rayft.graph.storage.writes.graph_type_checks import stored_violations
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["check_compatible", "check_stored_data"]
+
+_SCAN_ROWS: Final = 16_384
+
+
+def check_compatible(schema: Schema, new: ConstraintInfo) -> None:
+    """Raise ``SchemaError`` if a new constraint would make the graph type invalid."""
+    for other in () if new.indexed else schema.rules_on([(new.entity, new.label)]):
+        if not other.indexed and other.is_dependent != new.is_dependent:
+            independent = other if new.is_dependent else new
+            raise _invalid(
+                f"`{new.label}` cannot have both an element type and the constraint "
+                f"{independent.name!r}. Declare `{independent.properties[0]}` in the element type "
+                "instead."
+            )
+    if not new.is_dependent or new.entity != NODE:
+        return
+    if new.kind == IMPLIED and (new.type == new.label or schema.element_type(NODE, new.type)):
+        raise _both_roles(new)
+    for other in schema.enforcing.get(new.label, ()):
+        if other.kind == IMPLIED:
+            raise _both_roles(other)
+
+
+def _both_roles(rule: ConstraintInfo) -> SchemaError:
+    return _invalid(
+        f"The label `{rule.type}` cannot both identify an element type and be implied by "
+        f"`{rule.label}`. Use CONSTRAINT ... FOR to constrain the properties of an implied label."
+    )
+
+
+def _invalid(message: str) -> SchemaError:
+    return SchemaError(message, code="Neo.ClientError.Schema.ConstraintAlreadyExists")
+
+
+def check_stored_data(root: IndexReads, after: Schema, write_set: WriteSet) -> None:
+    """Raise ``ConstraintError`` unless the data fits the schema that a write set has made.
+
+    This covers new dependent constraints, and the names that a closed schema does not declare.
+    """
+    for (entity, name), rules in _affected(root.schema, after, write_set).items():
+        on_values = [rule for rule in rules if rule.kind in (EXISTS, TYPE)]
+        for ids in _pages(root, entity, name):
+            for found in stored_violations(root, after, entity, ids):
+                raise _refused(found.message(after))
+            try:
+                for rule in on_values:
+                    check_values(rule, ids, root.values_of(rule, ids))
+            except RequiredPropertyError as error:
+                raise _refused(error.message) from None
+
+
+def _affected(
+    before: Schema, after: Schema, write_set: WriteSet
+) -> dict[tuple[str, str | None], list[ConstraintInfo]]:
+    """The labels and types to scan, with their new constraints. None stands for all entities."""
+    found: dict[tuple[str, str | None], list[ConstraintInfo]] = defaultdict(list)
+    if after.is_closed and not before.is_closed:
+        found[NODE, None], found[RELATIONSHIP, None] = [], []
+    for step in write_set.steps:
+        if isinstance(step, CreateConstraint) and step.spec.is_dependent:
+            if rule := after.constraints.get(step.spec.resolved_name()):
+                found[rule.entity, rule.label].append(rule)
+        elif isinstance(step, DropConstraint) and after.is_closed:
+            rule = before.constraints.get(step.name)
+            for subject in ((rule.entity, rule.label), (NODE, rule.enforced_label)) if rule else ():
+                old, new = before.declaration(*subject), after.declaration(*subject)
+                if old.keys - new.keys or old.exists > new.exists:
+                    found.setdefault(subject, [])
+    return found
+
+
+def _pages(root: IndexReads, entity: str, name: str | None) -> Iterator[IntArray]:
+    scan = root.scan_nodes if entity == NODE else root.scan_relationships
+    start: int | None = 0
+    while start is not None:
+        ids, start = scan(name, start, _SCAN_ROWS)
+        if len(ids):
+            yield ids
+
+
+def _refused(reason: str) -> ConstraintError:
+    return ConstraintError(
+        f"Unable to change the graph type, because the data would not fit it: {reason}",
+        code="Neo.DatabaseError.Schema.ConstraintCreationFailed",
+    )

@@ -1,0 +1,373 @@
+"""Checks implied labels, the labels at the ends of relationships, and a closed schema.
+
+Like existence constraints, these hold when a transaction is complete. A check has two phases. The
+first one passes over the steps of a write set, and collects the *suspects*: the entities that a
+step does not show to be valid. The second one judges the suspects by their final states.
+
+Steps contain new states and no deltas, so the result is the same before and after the root applies
+them. Stored entities are checked as the suspects of a write set without steps.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+from itertools import compress, repeat
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from rayft.graph.errors import GraphTypeError
+from rayft.graph.storage import entity_changes as e
+from rayft.graph.storage import write_set as w
+from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.storage.base.names import similar_names
+from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.schema import (
+    CLOSED_SCHEMA,
+    NODE,
+    RELATIONSHIP,
+    SOURCE,
+    TARGET,
+    ConstraintInfo,
+    Schema,
+)
+from rayft.graph.storage.writes.joined import unjoined
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["TOOL_LABELS", "Violation", "check_graph_type", "removes_labels", "stored_violations"]
+
+# Imports and writes of Ray datasets record their progress in nodes that have one of these labels
+# alone. A script from a dump gives each node a label and a key while it runs.
+_PROGRESS_LABELS: Final = frozenset({"RayftImport", "RayftWrite"})
+_SCRIPT_LABEL, _SCRIPT_KEY = "RayftExport", "rayftExportId"
+TOOL_LABELS: Final = _PROGRESS_LABELS | {_SCRIPT_LABEL}
+
+# Up to this number of entities, reading one by one is faster than using arrays.
+_FEW_ROWS: Final = 16
+_NEW_NODES: Final = frozenset({e.NewNode, w.CreateNodes})
+_NEW_RELATIONSHIPS: Final = frozenset({e.NewRelationship, w.CreateRelationships})
+_ADDITIONS: Final = frozenset({e.LabelAdded, w.AddLabel})
+_REMOVALS: Final = frozenset({e.LabelRemoved, w.RemoveLabel})
+_SETTINGS: Final = {
+    e.NodeValue: NODE,
+    w.SetNodeProperty: NODE,
+    e.RelationshipValue: RELATIONSHIP,
+    w.SetRelationshipProperty: RELATIONSHIP,
+}
+_DELETIONS: Final = {
+    e.NodeDeleted: NODE,
+    w.DeleteNodes: NODE,
+    e.RelationshipDeleted: RELATIONSHIP,
+    w.DeleteRelationships: RELATIONSHIP,
+}
+
+# The labels of a node, or the type of a relationship.
+_Names = frozenset[str]
+
+
+class Violation(NamedTuple):
+    """An entity that breaks ``rule``. The last two fields are those of a closed schema."""
+
+    rule: ConstraintInfo
+    entity: str
+    id: int
+    names: _Names = frozenset()  # the undeclared label or type; with a key, all of the entity's
+    key: str = ""  # the undeclared key
+
+    def message(self, schema: Schema) -> str:
+        rule, subject = self.rule, f"{self.entity.capitalize()}({self.id})"
+        if rule.kind in (SOURCE, TARGET):
+            return (
+                f"{subject} with type `{rule.label}` requires its {rule.kind} node to have the "
+                f"label `{rule.type}`."
+            )
+        if rule is not CLOSED_SCHEMA:
+            return f"{subject} with label `{rule.label}` must have the label `{rule.type}`."
+        if not self.names:
+            return f"{subject} must have a label, because the schema is closed."
+        noun, names = "label" if self.entity == NODE else "type", sorted(self.names)
+        if self.key:
+            subject += f" with {noun} `{'`, `'.join(names)}`"
+            known = {key for name in names for key in schema.declaration(self.entity, name).keys}
+            noun, name, action = "property", self.key, "ALTER"
+        else:
+            known, name, action = schema.declared_names(self.entity), names[0], "ADD"
+        hint = "".join(f" Did you mean `{n}`?" for n in similar_names(name, sorted(known))[:1])
+        return (
+            f"{subject} has the {noun} `{name}`, which the closed schema does not declare.{hint} "
+            f"To declare it, use ALTER CURRENT GRAPH TYPE {action}."
+        )
+
+
+def removes_labels(steps: Iterable[w.Step]) -> bool:
+    return not _REMOVALS.isdisjoint(map(type, steps))
+
+
+def check_graph_type(root: IndexReads, steps: list[w.Step]) -> None:
+    """Raise ``GraphTypeError`` if the steps break a label constraint or a closed schema."""
+    check = _GraphTypeCheck(root, root.schema, unjoined(steps))
+    check.suspect_written()
+    for found in check.violations():
+        raise GraphTypeError(found.message(root.schema), redacted=check.redacted_message(found))
+
+
+def stored_violations(
+    root: IndexReads, schema: Schema, entity: str, ids: IntArray
+) -> Iterator[Violation]:
+    """Yield the violations of the label constraints and the closure of ``schema`` by ``ids``."""
+    check = _GraphTypeCheck(root, schema, [])
+    check.suspect_stored(entity, ids)
+    return check.violations()
+
+
+def _ids_of(step: Any) -> list[int]:
+    ids: list[int] = [step.id] if type(step) in e.ENTITY_CHANGES else step.ids.tolist()
+    return ids
+
+
+def _slices(ids: list[int]) -> Iterable[list[int]]:
+    """Split ids, so that other threads run between the slices."""
+    if len(ids) <= SLICE_KEYS:
+        return (ids,)
+    return (ids[start : start + SLICE_KEYS] for start in range(0, len(ids), SLICE_KEYS))
+
+
+class _FinalStates:
+    """Answers questions about entities after some steps. Its tables are built on demand."""
+
+    def __init__(self, root: IndexReads, steps: Sequence[Any]) -> None:
+        self._root, self._steps = root, steps
+        self._written_names: dict[str, dict[int, _Names]] = {}
+
+    def names(self, entity: str, ids: list[int]) -> list[_Names]:
+        """The labels or the type of each entity. Those of a deleted one are arbitrary."""
+        if entity not in self._written_names:
+            self._replay_names(entity)
+        written = self._written_names[entity]
+        if len(ids) <= _FEW_ROWS:
+            return [written[i] if i in written else self._stored_names(entity, i) for i in ids]
+        if entity == NODE:
+            places, sets = self._root.label_sets(np.array(ids))
+            codes, known = places.tolist(), dict(enumerate(map(frozenset, sets)))
+        else:
+            codes = self._root.relationship_types(np.array(ids)).tolist()
+            known = {code: self._type_named(code) for code in set(codes)}
+        stored = map(known.__getitem__, codes)
+        return [*map(written.get, ids, stored)] if written else [*stored]
+
+    def _stored_names(self, entity: str, id: int) -> _Names:
+        if entity == NODE:
+            return frozenset(self._root.labels_of(id))
+        row = self._root.table.get(id)
+        return self._type_named(-1 if row is None else row[0])
+
+    def _type_named(self, code: int) -> _Names:
+        return frozenset([self._root.type_name(code)] if code >= 0 else ())
+
+    def _replay_names(self, entity: str) -> None:
+        written = self._written_names[entity] = {}
+        for step in self._steps:
+            kind = type(step)
+            if kind in (_NEW_NODES if entity == NODE else _NEW_RELATIONSHIPS):
+                names = frozenset(step.labels if entity == NODE else [step.type])
+                for ids in _slices(_ids_of(step)):
+                    written.update(zip(ids, repeat(names)))
+            elif entity == NODE and (kind in _ADDITIONS or kind in _REMOVALS):
+                change = frozenset.union if kind in _ADDITIONS else frozenset.difference
+                for ids in _slices(_ids_of(step)):
+                    before = self.names(NODE, ids)
+                    after = {names: change(names, [step.label]) for names in set(before)}
+                    written.update(zip(ids, map(after.__getitem__, before), strict=True))
+
+    @cached_property
+    def deleted(self) -> dict[str, set[int]]:
+        found: dict[str, set[int]] = {NODE: set(), RELATIONSHIP: set()}
+        for step in self._steps:
+            if type(step) in _DELETIONS:
+                found[_DELETIONS[type(step)]].update(_ids_of(step))
+        return found
+
+    @cached_property
+    def _written_values(self) -> dict[tuple[str, str], list[tuple[w.Step, Any]]]:
+        found = defaultdict(list)
+        for step in self._steps:
+            kind = type(step)
+            if kind in _SETTINGS:
+                values = step.value if kind in e.ENTITY_CHANGES else step.values
+                found[_SETTINGS[kind], step.key].append((step, values))
+            for key, values in getattr(step, "properties", {}).items():
+                found[NODE if kind in _NEW_NODES else RELATIONSHIP, key].append((step, values))
+        return found
+
+    def written_nulls(self, entity: str, key: str) -> dict[int, bool]:
+        """Whether the last value is null, for each entity to which the steps write a key."""
+        found: dict[int, bool] = {}
+        for step, values in self._written_values.get((entity, key), ()):
+            nulls = values.null_mask().tolist() if isinstance(values, Vector) else [values is None]
+            found.update(zip(_ids_of(step), nulls, strict=True))
+        return found
+
+
+class _GraphTypeCheck:
+    """Collects suspects, and then judges them."""
+
+    def __init__(self, root: IndexReads, schema: Schema, steps: Sequence[Any]) -> None:
+        self._root, self._schema, self._steps = root, schema, steps
+        self._final = _FinalStates(root, steps)
+        self._removed: dict[str, list[int]] = defaultdict(list)  # nodes, by the label they lose
+        # The suspects: by kind of entity, by kind of entity and key, and (relationship, end).
+        self._names: dict[str, list[int]] = defaultdict(list)
+        self._keys: dict[tuple[str, str], list[int]] = defaultdict(list)
+        self._ends: dict[str, tuple[list[int], list[int]]] = {}  # by the constraint's name
+
+    # ----------------------------------------------------------------- suspects
+
+    def suspect_written(self) -> None:
+        schema = self._schema
+        for step in self._steps:
+            if type(step) in _REMOVALS and (schema.is_closed or step.label in schema.enforcing):
+                self._removed[step.label] += _ids_of(step)
+        for step in self._steps:
+            kind = type(step)
+            if kind in _SETTINGS:
+                if schema.is_closed:
+                    self._keys[_SETTINGS[kind], step.key] += _ids_of(step)
+            elif kind in _NEW_NODES:
+                self._suspect_new(NODE, frozenset(step.labels), step)
+            elif kind in _NEW_RELATIONSHIPS:
+                self._suspect_new(RELATIONSHIP, frozenset([step.type]), step)
+                self._suspect_new_ends(step)
+            elif kind in _ADDITIONS and self._name_violation(NODE, frozenset([step.label])):
+                self._names[NODE] += _ids_of(step)
+        for label, nodes in self._removed.items():
+            for ids in _slices(nodes):
+                self._suspect_removal(label, ids)
+
+    def _suspect_new(self, entity: str, names: _Names, step: Any) -> None:
+        if self._name_violation(entity, names):
+            self._names[entity] += _ids_of(step)
+        for key in step.properties if self._schema.is_closed else ():
+            if self._removed or not self._allows_key(entity, names, key):
+                self._keys[entity, key] += _ids_of(step)
+
+    def _suspect_new_ends(self, step: e.NewRelationship | w.CreateRelationships) -> None:
+        for rule in self._schema.declaration(RELATIONSHIP, step.type).label_rules:
+            if isinstance(step, e.NewRelationship):
+                relationships, nodes = self._ends.setdefault(rule.name, ([], []))
+                relationships.append(step.id)
+                nodes.append(step.source if rule.kind == SOURCE else step.target)
+            else:
+                ends = step.sources if rule.kind == SOURCE else step.targets
+                self._suspect_ends(rule, step.ids, ends)
+
+    def _suspect_ends(self, rule: ConstraintInfo, ids: IntArray, ends: IntArray) -> None:
+        if rule.type not in self._removed:
+            lacks = ~self._root.has_label(ends, rule.type)
+            ids, ends = ids[lacks], ends[lacks]
+        relationships, nodes = self._ends.setdefault(rule.name, ([], []))
+        relationships += ids.tolist()
+        nodes += ends.tolist()
+
+    def _suspect_removal(self, label: str, ids: list[int]) -> None:
+        """Suspect the nodes that lose a label, and their relationships that require it."""
+        self._names[NODE] += ids
+        nodes = np.array(ids)
+        nodes = nodes[self._root.nodes_alive(nodes)]
+        self._suspect_stored_keys(NODE, nodes)
+        rules = self._schema.enforcing.get(label, ())
+        for kind, direction in ((SOURCE, "out"), (TARGET, "in")):
+            if types := tuple(rule.label for rule in rules if rule.kind == kind):
+                self._suspect_stored_ends(self._root.expand(nodes, direction, types)[1])
+
+    def suspect_stored(self, entity: str, ids: IntArray) -> None:
+        if entity == NODE or self._schema.is_closed:
+            self._names[entity] += ids.tolist()
+        self._suspect_stored_keys(entity, ids)
+        if entity == RELATIONSHIP:
+            self._suspect_stored_ends(ids)
+
+    def _suspect_stored_keys(self, entity: str, ids: IntArray) -> None:
+        if self._schema.is_closed and len(ids):
+            for key, rows in self._root.keys_held(ids, of_nodes=entity == NODE):
+                self._keys[entity, key] += ids[rows].tolist()
+
+    def _suspect_stored_ends(self, ids: IntArray) -> None:
+        if not len(ids):
+            return
+        codes, sources, targets = self._root.table.ends(ids)
+        order = np.argsort(codes, kind="stable")
+        for rows in np.split(order, np.flatnonzero(np.diff(codes[order])) + 1):
+            name = self._root.type_name(codes.item(rows[0]))
+            for rule in self._schema.declaration(RELATIONSHIP, name).label_rules:
+                ends = sources if rule.kind == SOURCE else targets
+                self._suspect_ends(rule, ids[rows], ends[rows])
+
+    # ----------------------------------------------------------------- verdicts
+
+    def violations(self) -> Iterator[Violation]:
+        for finder in (self._wrong_names, self._wrong_keys, self._wrong_ends):
+            for found in finder():
+                if found.id not in self._final.deleted[found.entity]:
+                    yield found
+
+    def _wrong_names(self) -> Iterator[Violation]:
+        for entity, suspects in self._names.items():
+            for ids in _slices(suspects):
+                names = self._final.names(entity, ids)
+                wrong = {n: found for n in set(names) if (found := self._name_violation(entity, n))}
+                for id, own in zip(ids, names, strict=True) if wrong else ():
+                    if own in wrong:
+                        yield wrong[own]._replace(id=id)
+
+    def _wrong_keys(self) -> Iterator[Violation]:
+        for (entity, key), suspects in self._keys.items():
+            nulls = None
+            for ids in _slices(suspects):
+                names = self._final.names(entity, ids)
+                wrong = {own for own in set(names) if not self._allows_key(entity, own, key)}
+                if not wrong:
+                    continue
+                nulls = nulls or self._final.written_nulls(entity, key)
+                for id, own in zip(ids, names, strict=True):
+                    if own in wrong and not nulls.get(id):
+                        yield Violation(CLOSED_SCHEMA, entity, id, own, key)
+
+    def _wrong_ends(self) -> Iterator[Violation]:
+        for name, (relationships, nodes) in self._ends.items():
+            rule = self._schema.constraints[name]
+            for ids, ends in zip(_slices(relationships), _slices(nodes), strict=True):
+                lacks = [rule.type not in labels for labels in self._final.names(NODE, ends)]
+                for id in compress(ids, lacks):
+                    yield Violation(rule, RELATIONSHIP, id)
+
+    def _name_violation(self, entity: str, names: _Names) -> Violation | None:
+        """The violation, without an id, of any entity with these labels or this type."""
+        schema = self._schema
+        for name in sorted(names):
+            declaration = schema.declaration(entity, name)
+            if schema.is_closed and not declaration.exists and name not in TOOL_LABELS:
+                return Violation(CLOSED_SCHEMA, entity, -1, frozenset([name]))
+            for rule in declaration.label_rules if entity == NODE else ():
+                if rule.type not in names:
+                    return Violation(rule, entity, -1)
+        return Violation(CLOSED_SCHEMA, entity, -1) if schema.is_closed and not names else None
+
+    def _allows_key(self, entity: str, names: _Names, key: str) -> bool:
+        for name in names:
+            if key in self._schema.declaration(entity, name).keys:
+                return True
+        if _SCRIPT_LABEL in names:
+            return key == _SCRIPT_KEY
+        return bool(names) and names <= _PROGRESS_LABELS
+
+    def redacted_message(self, found: Violation) -> str:
+        """A message that has no name but those which the steps themselves have written."""
+        labels, types, keys = w.names_in(list(self._steps))
+        rule, name = found.rule, found.key or min(found.names, default="")
+        if rule is CLOSED_SCHEMA and name in (keys if found.key else labels + types):
+            return f"The closed schema does not declare `{name}` for this {found.entity}."
+        if rule.kind in (SOURCE, TARGET) and rule.label in types:
+            return f"The {rule.kind} node of a relationship `{rule.label}` lacks a required label."
+        return "A node lacks a label that the graph type requires of it."
