@@ -1,1 +1,1 @@
-"""Names and types of a parsed query: what is bound where, and what is refused."""
+"""Semantic analysis: checks the scopes and types of a parsed query."""

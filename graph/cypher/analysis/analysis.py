@@ -1,4 +1,4 @@
-"""Semantic analysis: what the grammar cannot say, checked before anything runs.
+"""Semantic analysis: checks the rules that the grammar cannot express.
 
 :func:`analyse` walks the clauses in order with a *scope*: the variables that exist, each with what
 is known of its value (``kinds.py``). A clause reads the scope, may add to it, and WITH
@@ -87,7 +87,7 @@ class Analysed:
     ``columns``: names of the result columns, in order (none for a statement that returns nothing,
     and for SHOW without YIELD, whose columns are fixed elsewhere). ``parameters``: names of all
     parameters used, those of lifted literals included. ``in_transactions``: it commits as it goes.
-    ``remarks``: what could be better; see ``remarks.py``.
+    ``remarks``: possible improvements; see ``remarks.py``.
     """
 
     statement: Statement
@@ -95,10 +95,10 @@ class Analysed:
     access: Access
     parameters: frozenset[str]
     in_transactions: bool = False
-    calls: frozenset[str] = frozenset()  # names of procedures, wherever in it
+    calls: frozenset[str] = frozenset()  # the procedures that it calls, at any depth
     remarks: tuple[Remark, ...] = ()
     uses_gds: bool = False  # it calls a procedure of ``gds``, or a function that reads the catalog
-    only_gds_writes: bool = False  # it writes, and by such calls alone
+    only_gds_writes: bool = False  # it writes, but only through calls of ``gds``
     functions: frozenset[str] = frozenset()  # those of libraries, such as ``apoc.text.join``
 
 
@@ -118,7 +118,7 @@ def analyse(
     :param procedures: signatures by name; ``None``: procedures are not checked.
     :param literals: what ``normalise`` has lifted out of the text; its types are checked as those
         of literals in their place would be.
-    :raises CypherSemanticError: the statement means nothing.
+    :raises CypherSemanticError: the statement is invalid.
     """
     analysis = _Analysis(text, functions, procedures, literals or {})
     if isinstance(statement, SchemaCommand):
@@ -173,7 +173,7 @@ class _Analysis(SubqueryAnalysis):
     # ------------------------------------------------------------------ queries
 
     def _union_before(self, part: SingleQuery) -> int:
-        """Where the word stands that joins a part to the one before it."""
+        """The position of the UNION keyword before a part."""
         begin = part.clauses[0].position
         return self.text.upper().rfind("UNION", 0, max(begin, 0))
 
@@ -283,7 +283,7 @@ class _Analysis(SubqueryAnalysis):
 
     def _unwind(self, clause: Unwind) -> None:
         kind = self.kind_of(clause.source, self.scope)
-        # A value that is no list is taken as a list of itself.
+        # A value that is not a list counts as a list with one element.
         each = element(kind) if is_one_of(kind, frozenset({"list"})) else kind
         self.bind(self.scope, clause.variable, each, clause.position)
 
@@ -412,7 +412,7 @@ class _Analysis(SubqueryAnalysis):
                 clause.position,
             )
         if kinds and inputs[-1] == SUBGRAPH and is_one_of(kinds[0], _MAP):
-            return  # all others may stand one place further on
+            return  # the other arguments may be shifted by one
         for argument, kind, (_, wanted) in zip(clause.arguments, kinds, inputs, strict=False):
             allowed = _NUMBER_FAMILIES.get(wanted, frozenset({family(wanted)}))
             if wanted == "map" and clause.name.startswith("apoc."):
@@ -491,7 +491,7 @@ class _Analysis(SubqueryAnalysis):
             self._expect(kind, _DELETABLE, expression.position)
 
     def _kind_of_entity(self, expression: syntax.Expression) -> str:
-        """The kind of what is deleted, which no property holds."""
+        """The kind of an expression to delete. A property can never hold an entity."""
         kind = self.kind_of(expression, self.scope)
         return STORED if self.is_stored(expression, self.scope) else kind
 

@@ -1,4 +1,4 @@
-"""What all parts of the analysis share: scopes, errors, parameters and procedures."""
+"""The shared state of the analysis: scopes, errors, parameters and procedures."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from rayft.graph.errors import CypherSemanticError
 
 __all__ = ["Base", "ProcedureSignature", "Scope"]
 
-# Entries that copying of scopes may write in one analysis. WITH * and subqueries copy what is in
-# scope, so a text of a megabyte could ask for billions; a query of a thousand clauses with a
+# The maximum number of scope entries that one analysis may copy. WITH * and subqueries copy what is
+# in scope, so a text of a megabyte could ask for billions; a query of a thousand clauses with a
 # hundred variables needs a hundred thousand.
 SCOPE_ENTRIES_MAX: Final = 5_000_000
 
@@ -76,7 +76,7 @@ class Base:
         raise CypherSemanticError(message, detail=detail, code=code)
 
     def place_of(self, name: str, position: int, after: str = "") -> int:
-        """Where the name stands next from ``position`` on, behind a keyword if one is given."""
+        """The offset of a name's next occurrence from ``position``, after an optional keyword."""
         keyword = rf"\b{after}\s+" if after else r"(?<!\w)"
         found = re.compile(f"(?i:{keyword})`?({re.escape(name)})(?!\\w)").search(
             self.text, position
@@ -84,7 +84,7 @@ class Base:
         return found.start(1) if found and position >= 0 else position
 
     def remark(self, kind: str, subject: str, position: int) -> None:
-        """Note something that is right and could be better; see ``remarks.py``."""
+        """Record a remark on valid code that could be improved; see ``remarks.py``."""
         if len(self.remarks) < REMARKS_MAX:
             key = (kind, subject, position)
             self.remarks.setdefault(key, Remark(kind, subject, position))

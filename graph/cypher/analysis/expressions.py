@@ -1,7 +1,7 @@
 """Checks of expressions: variables, kinds, calls, and where aggregates and patterns may stand.
 
-``kind_of`` walks an expression once. It refuses what can never be right and gives back what is
-known of the value. On the way it notes parameters and whether it met an aggregate.
+``kind_of`` walks an expression once. It refuses definite type errors, and returns the static kind
+of the value. On the way it notes parameters and whether it met an aggregate.
 
 Aggregates: ``aggregation`` says what an aggregate would be at this place: allowed, misplaced
 (WHERE, SET, the body of a comprehension ...) or nested in another. What may stand beside them is
@@ -55,12 +55,12 @@ _NOT_INDEXABLE: Final = frozenset(
     {"boolean", "duration", "float", "integer", "path", "point", "string", "temporal"}
 )
 _NOT_ADDED: Final = frozenset({"boolean", "map", "node", "relationship", "path", "point"})
-# Of these, what has a text, so that a string takes it.
+# Those of the kinds above that can be concatenated with a string.
 _WITH_TEXT: Final = frozenset({"boolean", "point"})
-# The kind of a property, in error messages, and what no property can hold.
+# The name of a property's kind in error messages, and the kinds that no property can hold.
 STORED: Final = "value of a property"
 _NOT_STORED: Final = frozenset({"node", "path", "relationship"})
-# What else some operators cannot take.
+# Further kinds that some operators refuse.
 _INSTANT: Final = frozenset({"temporal"})
 _TIMES: Final = {
     **dict.fromkeys("*/", _INSTANT),
@@ -85,7 +85,7 @@ _WITH_VARIABLE: Final = {
 
 
 class AggregateContext(Enum):
-    """What an aggregate would be at a place; the value completes "cannot be used"."""
+    """Whether an aggregate is allowed at a position. The value completes "cannot be used"."""
 
     ALLOWED = ""
     NESTED = "inside another aggregating function"
@@ -123,7 +123,7 @@ class ExpressionAnalysis(Base):
         """The kind of an expression in ``scope``.
 
         :param predicate: a boolean is expected here, so a bare pattern may stand here.
-        :raises CypherSemanticError: the expression means nothing.
+        :raises CypherSemanticError: the expression is invalid.
         """
         check = _CHECKS.get(type(expression))
         assert check is not None, f"no check for {type(expression).__name__}"
@@ -132,7 +132,7 @@ class ExpressionAnalysis(Base):
         return check(self, expression, scope)
 
     def condition(self, expression: Expression | None, scope: Scope) -> None:
-        """Check what WHERE filters by."""
+        """Check the predicate of a WHERE."""
         if expression is None:
             return
         kind = self.kind_of(expression, scope, True)
@@ -248,7 +248,7 @@ class ExpressionAnalysis(Base):
             self.names_of_labels(each.names, scope)
 
     def names_of_labels(self, names: Expression, scope: Scope) -> None:
-        """Check what stands in ``$(...)`` in the place of a label or type."""
+        """Check the expression of a dynamic label or type, ``$(...)``."""
         kind = self.kind_of(names, scope)
         if not is_one_of(kind, _NAMES) or not is_one_of(element(kind), _STRING):
             self.mismatch(names, kind, "String or List<String> for the name of a label or type")
@@ -286,7 +286,7 @@ class ExpressionAnalysis(Base):
         return "boolean"
 
     def _calculated(self, operator: str, *operands: tuple[Expression, str]) -> str:
-        """The kind of a result; ``operands``: the two of them, each with its kind."""
+        """The result kind of an arithmetic operation. ``operands`` has both, with their kinds."""
         (_, left), (_, right) = operands
         if operator == "+":
             if left != ANY and right != ANY:
@@ -314,7 +314,7 @@ class ExpressionAnalysis(Base):
         return _number_kind(operator, left, right)
 
     def _check_sum(self, operands: tuple[tuple[Expression, str], ...]) -> None:
-        """Refuse ``1 + true``: anything can be added to a list, and little to anything else."""
+        """Refuse a sum of incompatible kinds, such as ``1 + true``. A list accepts any kind."""
         kinds = [family(kind) for _, kind in operands]
         if not {"list", ANY, NULL}.isdisjoint(kinds):
             return
@@ -503,7 +503,7 @@ class ExpressionAnalysis(Base):
         return kind
 
     def _body(self, expression: Expression | None, scope: Scope, predicate: bool = False) -> str:
-        """The kind of what is evaluated for each element of a list."""
+        """The kind of an expression that is evaluated for each element of a list."""
         if expression is None:
             return ANY
         before = self.aggregation
@@ -518,7 +518,7 @@ class ExpressionAnalysis(Base):
         return kind
 
     def _source(self, expression: Expression, scope: Scope) -> str:
-        """The kind of the elements of a list that is gone through."""
+        """The element kind of the list over which an expression iterates."""
         kind = self.kind_of(expression, scope)
         if not is_one_of(kind, _LISTS):
             self.mismatch(expression, kind, "List")
@@ -610,7 +610,7 @@ class ExpressionAnalysis(Base):
     def mismatch(
         self, expression: Expression, kind: str, wanted: str, code: str | None = None
     ) -> None:
-        """Refuse a value whose kind can never be right."""
+        """Raise a type mismatch error."""
         self.fail(
             "InvalidArgumentType",
             f"Type mismatch: expected {wanted} but was {shown(kind)}",

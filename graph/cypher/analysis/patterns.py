@@ -42,16 +42,16 @@ from rayft.graph.cypher.syntax.trees import (
 
 __all__ = ["PatternAnalysis", "names_in"]
 
-# What the variables of a lambda hold, in their order.
+# The kinds of a path lambda's variables, in order.
 _KINDS: Final = ("relationship", "node", "path", ANY)
 _NO_WEIGHT: Final = frozenset({"boolean", "string", "list", "map", "node", "relationship", "path"})
 _UNKNOWN: Final = frozenset({ANY, NULL})
 
 
 class PatternAnalysis(ExpressionAnalysis):
-    """Checks patterns. What stands in them is checked by ``ExpressionAnalysis``."""
+    """Checks patterns. ``ExpressionAnalysis`` checks the expressions in them."""
 
-    # Of Cypher, if one was chosen. Without one, the rules of openCypher hold.
+    # The chosen version of Cypher. If it is empty, the rules of openCypher apply.
     version = ""
 
     # ------------------------------------------------------------------ MATCH
@@ -84,7 +84,7 @@ class PatternAnalysis(ExpressionAnalysis):
         self.check_selector(patterns, scope)
 
     def _check_mode(self, path: PathPattern) -> None:
-        """Where relationships may repeat, their number must have a limit."""
+        """Require an upper bound on the length of a path whose relationships may repeat."""
         for step in path.relationships:
             starred = isinstance(step, RelationshipPattern) and not step.quantified
             if starred and step.hops is not None and path.mode is not PathMode.WALK:
@@ -245,7 +245,7 @@ class PatternAnalysis(ExpressionAnalysis):
         for node in path.nodes:
             self.check_part(node, scope, clause)
         for step in path.singles:
-            # What is quantified was checked where its variable is one relationship.
+            # A quantified relationship was already checked in its inner scope.
             if not step.quantified:
                 self.check_part(step, scope, clause)
 
@@ -323,8 +323,7 @@ class PatternAnalysis(ExpressionAnalysis):
     ) -> None:
         """Check filter and weight of a relationship of the path.
 
-        They are evaluated while paths are looked for, so what the search itself binds is not
-        there yet.
+        They are evaluated during the search, so the variables that it binds are not in scope.
         """
         search, test = relationship.search, relationship.filter
         weight = None if search is None else search.weight

@@ -56,7 +56,7 @@ class ProjectionAnalysis(PatternAnalysis):
             # ``WITH *, 2 AS a`` replaces a.
             new = set() if _lets(clause) else {item.name for item in projection.items}
             if isinstance(clause, syntax.Return):
-                new.update(name for name in given if name[:1] == " ")  # the parser's own
+                new.update(name for name in given if name[:1] == " ")  # generated names
             columns.update(sorted((n, k) for n, k in self.merged(given).items() if n not in new))
             if projection.keys is not None and (left := columns.keys() - projection.keys):
                 self.fail(
@@ -117,7 +117,7 @@ class ProjectionAnalysis(PatternAnalysis):
     def _check_grouping(
         self, expression: Expression, keys: set[Expression], bound: frozenset[str], scope: Scope
     ) -> None:
-        """Check that what stands outside the aggregates of an item is one value per group.
+        """Check that the non-aggregated parts of an item have one value per group.
 
         :param keys: items that are plain variables or properties.
         :param bound: variables that the item itself binds (comprehensions).

@@ -1,11 +1,12 @@
-"""Remarks on a query that is right and could be better: where notifications come from.
+"""Remarks on valid queries that could be improved. They become notifications.
 
-Analysis makes *remarks* as it goes over the text, once for each shape of a statement. Some stand as
-they are (an old way of writing, a search without a bound). Others depend on the graph and are
-judged when the statement runs: whether a label, type or property key is known there, whether the
-index of a hint exists, whether the plan really multiplies what has nothing in common. Names are
-never forgotten, so one that has once been seen is not asked about again: a statement whose names
-are all known carries no remarks any more and costs nothing.
+The analysis makes remarks once for each shape of a statement. Some always apply, such as deprecated
+syntax or an unbounded search. Others depend on the graph, and are checked when the statement runs:
+whether a label, type or property key exists, whether a hinted index exists, and whether the plan
+has a Cartesian product.
+
+A graph never forgets a name, so a remark is dropped once its name exists. A statement whose names
+all exist has no further cost.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from rayft.graph.storage.base.nested_values import dotted
 
 __all__ = ["REMARKS_MAX", "Remark", "hinted", "old_alternatives", "placed_tokens"]
 
-# Of one statement: what a client can make grow.
+# The maximum number of remarks for one statement.
 REMARKS_MAX: Final = 100
 
 
@@ -32,7 +33,7 @@ class Remark(NamedTuple):
 
 
 def hinted(kind: str, label: str, keys: tuple[str, ...]) -> str:
-    """How an index is called in a remark on a hint."""
+    """The description of an index in a remark on a hint."""
     return f"{kind} index on :{label}({dotted(', '.join(keys))})"
 
 
@@ -52,7 +53,7 @@ def old_alternatives(text: str) -> Iterator[Remark]:
 
 
 def placed_tokens(text: str) -> Iterator[tuple[int, str]]:
-    """Where each token begins, and the token as written; comments are none."""
+    """The offset and text of each token, without comments."""
     for match in TOKEN_PATTERN.finditer(text):
         if match.lastgroup not in ("comment", "end"):
             assert match.lastgroup is not None

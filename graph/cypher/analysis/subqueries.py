@@ -46,7 +46,7 @@ class QueryPosition(Enum):
 
 
 def imported_names(part: SingleQuery) -> tuple[str, ...] | None:
-    """What a WITH at the beginning of a subquery imports; ``None`` if it is no importing one."""
+    """The variables that a subquery's leading WITH imports; ``None`` if it is no importing WITH."""
     first = part.clauses[0]
     if not isinstance(first, With) or first.where is not None:
         return None
@@ -61,15 +61,15 @@ def imported_names(part: SingleQuery) -> tuple[str, ...] | None:
 
 
 class SubqueryAnalysis(ProjectionAnalysis):
-    """Checks what holds a query or clauses of its own."""
+    """Checks the clauses and expressions that contain a query or other clauses."""
 
-    # Of the query being walked: its variables, those from around it, and its columns so far.
+    # The current query's variables, its imported variables, and its columns so far.
     scope: Scope
     imported: Scope
     columns: tuple[str, ...] = ()
     standalone = False
     place = QueryPosition.STATEMENT
-    # Inside an expression, where nothing may be changed.
+    # True inside an expression, where writes are forbidden.
     read_only = False
     writes = False
     in_transactions = False
@@ -87,7 +87,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
     def _inner(
         self, query: Query, imported: Scope, place: QueryPosition, around: Scope | None = None
     ) -> tuple[tuple[str, ...], Scope]:
-        """Check a query inside the one being walked: its columns, and what is known of them."""
+        """Check a nested query, and return its columns and their kinds."""
         saved = (self.scope, self.imported, self.columns, self.standalone, self.place)
         flags = (self.aggregation, self.aggregates, self.read_only, self._around)
         self.aggregation = AggregateContext.MISPLACED
@@ -154,7 +154,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
             self.bind(scope, clause.transactions.status, "map", clause.position)
 
     def begin_part(self, part: SingleQuery) -> tuple[Clause, ...]:
-        """The clauses of a part that are left when its importing WITH, if any, has been done."""
+        """Apply a part's importing WITH, if it has one, and return the remaining clauses."""
         around = self._around
         if self.place is not QueryPosition.CALL or around is None:
             return part.clauses
@@ -176,7 +176,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
         return part.clauses[1:]
 
     def _check_no_import(self, clause: With, around: Scope) -> None:
-        """A first WITH that does more than importing must not refer to what is outside."""
+        """Refuse outer variables in a leading WITH that does more than import them."""
         shape = clause.projection
         expressions = [item.expression for item in shape.items]
         expressions += [item.expression for item in shape.order_by]
@@ -241,9 +241,9 @@ class SubqueryAnalysis(ProjectionAnalysis):
     # ------------------------------------------------------------------ FOREACH
 
     def foreach(self, clause: Foreach) -> None:
-        """Check FOREACH; nothing of it is seen after it."""
+        """Check FOREACH. Its variables are not visible after it."""
         kind = self.kind_of(clause.source, self.scope)
-        # As for UNWIND, a value that is no list is taken as a list of itself.
+        # As for UNWIND, a value that is not a list counts as a list with one element.
         each = element(kind) if is_one_of(kind, _LIST) else kind
         scope = self.scope
         self.scope = self.merged(scope, {clause.variable: each})

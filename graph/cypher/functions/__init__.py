@@ -1,1 +1,1 @@
-"""Functions and aggregates of Cypher, a family a file."""
+"""Cypher's functions and aggregates, with one file for each family."""

@@ -54,7 +54,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "definition_of", "make_aggregate"]
 
-# What the key by which a list or map is ordered takes for each element.
+# The memory of a list's or map's sort key, per element.
 _KEY_BYTES = 64
 
 DESCRIPTIONS = """
@@ -111,7 +111,7 @@ class CountAggregate(Aggregate):
         return len(values)
 
 
-# The group of each of some dates or times. So many such pieces are kept at most.
+# A batch of dates or times with their group numbers, and the maximum number of batches kept.
 _Cells = tuple[IntArray, TemporalVector]
 _PIECES_MAX = 256
 
@@ -171,7 +171,7 @@ class ExtremeAggregate(Aggregate):
     def _keep_cells(
         self, state: ExtremeState, groups: IntArray, group_count: int, vector: Vector
     ) -> bool:
-        """Keep dates or times as cells, while all values are of their type. Few come as objects."""
+        """Keep dates or times as cells while all values have one type. A few may be objects."""
         kept = state.cells
         cells = pack(boxed(vector)) if kept and not isinstance(vector, TemporalVector) else vector
         if not isinstance(cells, TemporalVector) or not is_ordinary(cells):
@@ -262,7 +262,7 @@ class ExtremeAggregate(Aggregate):
         work = Work(None if state.budget is None else state.budget.check)
         for group, value in zip(groups.tolist(), values, strict=True):
             if value is state.values[group]:
-                continue  # rows often share a list, whose key takes long
+                continue  # rows often share a list, and its sort key is costly
             if state.budget is not None and type(value) in (list, dict):
                 state.budget.expect(_KEY_BYTES * check_size(value))
             key, best = order_key(value, work), keys[group]

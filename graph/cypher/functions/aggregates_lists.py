@@ -26,11 +26,11 @@ from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
 
 __all__ = ["CollectAggregate", "ListsState", "PercentileAggregate"]
 
-# A held value, once it is an object: pointer, list growth, a small object.
+# The estimated memory of a collected value: a pointer, list growth, and a small object.
 VALUE_BYTES = 48
-# Freeing so many maps holds the interpreter's lock for about 5 ms.
+# The number of objects freed in one batch. For maps, that holds the GIL for about 5 ms.
 _FREED_AT_ONCE = 32_768
-# So many pieces are joined if they are small, since each takes memory beside its values.
+# The number of small pieces that are merged into one, since each has a memory overhead.
 _SMALL_PIECES = 64
 
 
@@ -74,9 +74,9 @@ class ListsState(AggregateState):
 
 
 class _FreedInPieces:
-    """Frees the objects of some lists in pieces, between which other threads run.
+    """Frees the objects of some lists in batches, so that other threads can run in between.
 
-    That works for those of the lists that nothing else refers to any more.
+    This works only for lists that have no other reference.
     """
 
     __slots__ = ("_pieces", "_table")

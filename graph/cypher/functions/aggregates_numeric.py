@@ -59,7 +59,7 @@ _EXACT_FLOAT = 2**53
 
 
 class SumState(AggregateState):
-    """Sums of each group, integers and floats apart, since a float anywhere makes the sum one.
+    """Each group's sums of integers and of floats. A single float makes the result a Float.
 
     ``precise``: the rounding errors of ``floats`` are kept, and the sums do not overflow.
     """
@@ -104,7 +104,7 @@ class SumState(AggregateState):
     def add_weighted(
         self, groups: IntArray, group_count: int, vector: Vector, weights: IntArray, name: str
     ) -> None:
-        """Like ``add``, for values that each come as often as their weight says."""
+        """Like ``add``, but each value counts as often as its weight says."""
         self.counts = grown(self.counts, group_count)
         np.add.at(self.counts, groups, weights)
         if vector.kind is Kind.FLOAT:
@@ -264,7 +264,7 @@ class SumAggregate(Aggregate):
 def _sum(total: Any) -> Any:
     if type(total) is tuple:
         return arithmetic.exact_duration(*total)
-    # A sum beyond what an Integer can hold is a Float.
+    # A sum that overflows an Integer becomes a Float.
     return float(total) if type(total) is int and not INT_MIN <= total <= INT_MAX else total
 
 
@@ -436,7 +436,7 @@ class DeviationAggregate(Aggregate):
             total = old + counts
             delta = means - state.means[which]
             state.means[which] += delta * counts / total
-            # Without earlier values there is no distance: 0 times an infinite one is not 0.
+            # Skip groups without earlier values: 0 times an infinite distance is NaN.
             apart = np.where(old > 0, delta**2 * old * counts / total, 0.0)
             state.squares[which] += squares + apart
             state.counts[which] = total

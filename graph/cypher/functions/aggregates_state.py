@@ -1,4 +1,4 @@
-"""What all aggregates share: the interface, and arrays that grow with the number of groups."""
+"""The interface of all aggregates, and arrays that grow with the number of groups."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ __all__ = ["Aggregate", "AggregateState", "add_counts", "grown", "present"]
 
 
 class AggregateState:
-    """What one aggregate keeps during one run."""
+    """The state of one aggregate during one run."""
 
     __slots__ = ("budget", "charged")
 
@@ -31,7 +31,7 @@ class AggregateState:
             self.charged += size_bytes
 
     def charged_bytes(self) -> int:
-        """What was charged for values that are in the results."""
+        """The memory charged for values that are part of the results."""
         return self.charged
 
 

@@ -1,4 +1,4 @@
-"""Functions that tell whom a statement runs for, as in Memgraph."""
+"""Functions that return the current user and roles, as in Memgraph."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a built-in function is, and how a family of them is written down.
+"""The definition of a built-in function, and of a family of functions.
 
 A family is a module with ``FAMILY = Family()`` and functions added by decorator. An
 implementation takes Cypher values (references for nodes and relationships) and gives one; it is
@@ -52,7 +52,7 @@ class Function:
     min_args: int
     max_args: int | None
     implementation: Implementation
-    # The implementation sees nulls itself.
+    # The implementation handles null arguments itself.
     nulls: bool = False
     # The first argument of the implementation is the Context.
     needs_context: bool = False
@@ -66,7 +66,7 @@ class Function:
     has_state: bool = False
     # Its purpose is to fail for some rows, so it must see exactly the rows that it is written for.
     asserts: bool = False
-    # Of a user's function; those of the built-in ones are their family's.
+    # Set only for a user's function. A built-in function is described by its family.
     description: Description | None = None
 
 
@@ -83,7 +83,7 @@ class Family:
     def describe(
         self, category: str, text: str, *, replaced: Mapping[str, str] | None = None
     ) -> None:
-        """Add what SHOW FUNCTIONS says; for the form see ``descriptions``."""
+        """Add descriptions for SHOW FUNCTIONS, in the format of ``descriptions.py``."""
         self.descriptions += read_descriptions(category, text, replaced)
 
     def add(

@@ -1,8 +1,8 @@
-"""Functions that may need far more than their arguments take say so before they run.
+"""Memory estimates for functions that may need far more memory than their arguments.
 
-Most functions take time and memory in proportion to the memory of their arguments, so it is enough
-to look at the limits between calls. Others multiply their arguments, as ``replace`` does, or walk
-through parts that a value shares many times. Such a call is refused unless the statement has room.
+Most functions take time and memory in proportion to their arguments, so it is enough to check the
+limits between calls. Others multiply their arguments, as ``replace`` does, or visit shared parts of
+a value many times. Such a call is refused if it would exceed the statement's memory limit.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def demand_of(implementation: Callable[..., Any]) -> Demand | None:
 
 
 def admit(demand: Demand, arguments: Sequence[Any], context: Context) -> None:
-    """Raise ``LimitError`` unless the statement has room for a call."""
+    """Raise ``LimitError`` if a call would exceed the statement's memory limit."""
     try:
         size_bytes = demand(*arguments)
     except (TypeError, AttributeError):
@@ -46,6 +46,6 @@ def admit(demand: Demand, arguments: Sequence[Any], context: Context) -> None:
         context.budget.expect(size_bytes)
 
 
-# For a function that compares or hashes its arguments at all levels, and one that writes them out.
+# The demands of functions that compare or hash nested values, and of those that serialize them.
 walks = demands(lambda *values: ELEMENT_BYTES * sum(map(check_size, values)))
 prints = demands(lambda *values: ELEMENT_BYTES * sum([check_size(v, texts=True) for v in values]))

@@ -1,4 +1,4 @@
-"""What SHOW FUNCTIONS says of a function. Each family keeps a text beside its definitions::
+"""Descriptions for SHOW FUNCTIONS. Each family keeps a text beside its definitions::
 
     name(argument :: TYPE, optional = default :: TYPE) :: RESULT
         What it gives, in one or two lines.
@@ -16,7 +16,7 @@ from typing import Final
 
 __all__ = ["Description", "read_descriptions"]
 
-# What stands between two arguments: a comma, or the words of all(x IN list WHERE predicate).
+# The separator of two arguments: a comma, or the keywords of all(x IN list WHERE predicate).
 _BETWEEN: Final = re.compile(r", (?!\d)| IN | WHERE |(?<=VARIABLE) = | \| (?=\w+ ::)")
 
 
@@ -55,7 +55,7 @@ class Description:
 def read_descriptions(
     category: str, text: str, replaced: Mapping[str, str] | None = None
 ) -> list[Description]:
-    """The descriptions in a text; ``replaced`` leads from older names to those to use instead."""
+    """Parse the descriptions in a text. ``replaced`` maps deprecated names to their successors."""
     found: list[Description] = []
     for part in re.split(r"\n(?=\S)", text.strip()):
         signature, _, meaning = part.partition("\n")

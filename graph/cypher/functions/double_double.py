@@ -21,7 +21,7 @@ MAGNITUDE_MAX = 2.0**900
 
 
 def add_to_groups(sums: FloatArray, errors: FloatArray, groups: IntArray, data: FloatArray) -> None:
-    """Add values to the sums of their groups, and what rounding takes away to ``errors``.
+    """Add values to the sums of their groups, and the rounding errors to ``errors``.
 
     Each value is rounded to a grid on which its group adds up exactly, and the remainders are
     added apart (Rump, Ogita, Oishi 2008, algorithm 3.2).

@@ -32,9 +32,9 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["FAMILY"]
 
-# The keys of fewer entities are sooner read one by one.
+# Below this number of entities, reading their keys one by one is faster.
 _KEYS_ROWS_MIN = 32
-# So many whole entities are read between two looks at the deadline.
+# The number of whole entities that are read between two checks of the deadline.
 _ENTITIES_AT_ONCE = 1_024
 
 FAMILY = Family()
@@ -133,7 +133,7 @@ def _labels(context: Context, arguments: Sequence[Vector], length: int) -> Vecto
         return Vector.objects([list(names) for names in sets]).take(numbers)
     counts = np.fromiter(map(len, sets), np.int64, len(sets))
     names = list(chain.from_iterable(sets))
-    # Codes save work where nodes share their lists. Elsewhere they only take memory.
+    # Dictionary encoding pays only if many nodes share their labels.
     elements = _coded(names) if 2 * len(sets) <= length else Vector.objects(names, Kind.STRING)
     return ListVector(numbers, FlatLists(counts, elements))
 
@@ -273,7 +273,7 @@ def _end(arguments: Sequence[Vector], length: int, context: Context, end: int) -
 
 
 def _ends(context: Context, ids: IntArray, end: int) -> IntArray:
-    """The nodes where relationships begin (0) or end (1), those included that were deleted."""
+    """The start (0) or end (1) nodes of relationships, including deleted relationships."""
     nodes: IntArray = context.root.relationship_ends(ids)[end]
     deleted = context.deleted_relationships
     if deleted is not None:

@@ -1,5 +1,8 @@
-"""Functions that only the parser writes: what ``s"..."``, map comprehensions and ``IS BEFORE``
-mean, and the wider ``toString`` of Cypher 25, which ``CYPHER 25`` before a query asks for."""
+"""Internal functions, which only the parser and the planner call.
+
+They implement ``s"..."``, map comprehensions, ``IS BEFORE``, and the extended ``toString`` of
+Cypher 25.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +66,7 @@ def path_count(count: int | None) -> int:
 
 @FAMILY.add("@entries", 1)
 def entries(value: Any) -> list[list[Any]]:
-    """What ``{k: v IN value | ...}`` goes through: each key with its value."""
+    """The pairs of key and value over which ``{k: v IN value | ...}`` iterates."""
     if not isinstance(value, dict):
         raise wrong_type("a map comprehension", "a Map", value)
     return [[key, item] for key, item in value.items()]
@@ -71,7 +74,7 @@ def entries(value: Any) -> list[list[Any]]:
 
 @FAMILY.add("@map", 1)
 def map_of(pairs: Any) -> dict[str, Any]:
-    """The map of such entries; the last one of a key counts."""
+    """Build a map from pairs of key and value. The last pair for a key wins."""
     found: dict[str, Any] = {}
     for key, value in pairs:
         if not isinstance(key, str):

@@ -1,7 +1,7 @@
-"""The one way from the stages of a query to the functions of APOC, GDS and Memgraph.
+"""Lazy access to the function libraries of APOC, GDS and Memgraph.
 
-The libraries are built on the stages, and take long to import. So they are imported here, when a
-statement first names a function with a dot.
+The libraries depend on the query engine, and are slow to import. So they are imported here, when a
+statement first calls a function with a dot in its name.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class Declared(Protocol):
 
 
 class Libraries(NamedTuple):
-    """What the libraries add to the functions of the language."""
+    """The functions and aggregates that the libraries add to Cypher."""
 
     modules: Sequence[Declared]
     # The least and the greatest number of arguments of each aggregate.

@@ -1,6 +1,6 @@
-"""The forms for whole columns of the functions that take or make lists (``values/nested/``).
+"""Vectorized forms of the functions that take or make lists (``values/nested/``).
 
-Each gives None for wrong arguments and for too many elements, which go row by row.
+Each returns None for invalid arguments or too many elements. The caller then works row by row.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["element_at", "path_field", "ranges", "reversed_lists", "splits", "tails"]
 
-# The difference of two smaller integers fits 64 bits.
+# Below this bound, the difference of two integers fits 64 bits.
 _BOUND_MAX = 1 << 61
-# Strings of so many characters in all are split at once.
+# The maximum total length of the strings that are split in one batch.
 _SPLIT_CHARS_MAX = 1 << 21
-# What a part of a string takes beside its characters.
+# The memory overhead of each substring.
 _PART_BYTES = 64
 
 
@@ -38,7 +38,7 @@ def _lists(arguments: Sequence[Vector], length: int) -> ListVector | None:
 
 
 def element_at(position: int) -> VectorImplementation:
-    """``head`` for the position 0, and ``last`` for -1."""
+    """The vectorized ``head`` (position 0) or ``last`` (position -1)."""
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         lists = _lists(arguments, length)
@@ -48,7 +48,7 @@ def element_at(position: int) -> VectorImplementation:
 
 
 def path_field(place: int) -> VectorImplementation:
-    """``nodes`` for the place 0, and ``relationships`` for 1."""
+    """The vectorized ``nodes`` (field 0) or ``relationships`` (field 1)."""
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         paths = arguments[0]

@@ -1,5 +1,4 @@
-"""List functions. (``reverse`` serves strings too and stands there; conversions of whole lists
-stand beside the conversions.)"""
+"""List functions. ``reverse`` is in ``strings.py``, and list conversions are in ``scalar.py``."""
 
 from __future__ import annotations
 
@@ -44,7 +43,7 @@ range(start :: INTEGER, end :: INTEGER, step = 1 :: INTEGER) :: LIST<INTEGER>
 coll.distinct(list :: LIST<ANY>) :: LIST<ANY>
     The elements of a list, each once, in the order in which they first occur.
 coll.flatten(list :: LIST<ANY>, depth = 1 :: INTEGER) :: LIST<ANY>
-    The elements of a list and of the lists in it, so many levels deep.
+    The elements of a list and of the lists in it, down to the given depth.
 coll.indexOf(list :: LIST<ANY>, value :: ANY) :: INTEGER
     The place of the first element that equals a value, from 0 on; -1 if there is none.
 coll.insert(list :: LIST<ANY>, index :: INTEGER, value :: ANY) :: LIST<ANY>
@@ -62,7 +61,7 @@ tail(input :: LIST<ANY>) :: LIST<ANY>
 toSet(list :: LIST<ANY>) :: LIST<ANY>
     The elements of a list, each once, in the order in which they first occur.
 uniformSample(list :: LIST<ANY>, size :: INTEGER) :: LIST<ANY>
-    So many elements of a list, each drawn at random from all of them.
+    A random sample of the given size from a list, drawn with replacement.
 """,
 )
 
@@ -88,7 +87,7 @@ def tail(value: Any) -> list[Any]:
 
 @FAMILY.add("range", 2, 3, needs_context=True, vector=ranges)
 def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list[int]:
-    """Both ends included; Floats without their fractions. A step of 0 and arguments that are no
+    """The range includes both ends, and Floats are truncated. A step of 0 and arguments that are no
     numbers are argument errors (openCypher TCK, List11)."""
     for value in (start, end, step):
         if type(value) not in (int, float):
@@ -105,7 +104,7 @@ def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list
 @FAMILY.add("toSet coll.distinct", 1, vector=DISTINCT)
 @walks
 def to_set(value: Any) -> list[Any]:
-    """Elements are the same as for DISTINCT: 1 and 1.0 are, and null is itself."""
+    """Remove duplicates as DISTINCT does: 1 equals 1.0, and null equals null."""
     first: dict[Any, Any] = {}
     for item in expect_list("toSet", value):
         first.setdefault(group_key(item), item)
@@ -197,5 +196,5 @@ def uniform_sample(context: Context, value: Any, size: Any) -> list[Any] | None:
 def _check_length(context: Context, count: int) -> None:
     if count > LIST_ELEMENTS_MAX:
         raise too_large(f"A list may hold at most {LIST_ELEMENTS_MAX} elements.")
-    if count > LARGE_VALUE:  # the list itself is counted when it is there
+    if count > LARGE_VALUE:  # the list is charged once it is built
         context.budget.lend(count * (_BYTES_PER_ELEMENT - 8))

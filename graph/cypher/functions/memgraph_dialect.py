@@ -61,7 +61,7 @@ FAMILY.add("@memgraph_tobooleanlist", 1)(scalar.list_of("toBooleanList", to_bool
 
 @FAMILY.add("@memgraph_duration", 1)
 def balanced_duration(value: Any) -> Duration:
-    """A duration is one amount of time there, so 26 hours are a day and 2 hours."""
+    """A duration is a single amount of time in Memgraph, so 26 hours are a day and 2 hours."""
     given = duration(value)
     if given.months:  # which Memgraph does not have
         return given
@@ -72,7 +72,7 @@ def balanced_duration(value: Any) -> Duration:
 
 @FAMILY.add("@memgraph_span", 1)
 def span(value: Any) -> list[int] | None:
-    """What orders a duration: its days and the rest. Null if it has months, or is no duration."""
+    """A duration's sort key: its days and the rest. Null if it has months, or is no duration."""
     if not isinstance(value, Duration) or value.months:
         return None
     return list(divmod(scalar.nanos_of(value), NANOS_PER_DAY))
@@ -80,7 +80,7 @@ def span(value: Any) -> list[int] | None:
 
 @FAMILY.add("@memgraph_fields", 1)
 def fields(value: Any) -> Any:
-    """What ``value.microsecond`` reads: of a time, the microseconds within its millisecond."""
+    """The subject for ``value.microsecond``, which counts within the millisecond for a time."""
     if isinstance(value, Time | DateTime):
         return {"microsecond": value.nanosecond // 1_000 % 1_000}
     return value

@@ -40,7 +40,7 @@ floor(input :: FLOAT) :: FLOAT
 isNaN(input :: INTEGER | FLOAT) :: BOOLEAN
     Whether a number is NaN.
 round(value :: FLOAT, precision = 0 :: INTEGER | FLOAT, mode = HALF_UP :: STRING) :: FLOAT
-    A number rounded to so many decimals. Modes: UP, DOWN, CEILING, FLOOR, HALF_UP, HALF_DOWN,
+    A number rounded to a given precision. Modes: UP, DOWN, CEILING, FLOOR, HALF_UP, HALF_DOWN,
     HALF_EVEN.
 sign(input :: INTEGER | FLOAT) :: INTEGER
     -1, 0 or 1: whether a number is negative, zero or positive.
@@ -122,7 +122,7 @@ def absolute(value: Any) -> float:
 
 
 def _exact(function: Callable[[FloatArray], npt.NDArray[Any]], kind: Kind) -> VectorImplementation:
-    """A function that NumPy and C's library compute alike to the last digit, over a column."""
+    """Vectorize a function for which NumPy and the C library give identical results."""
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         column = arguments[0]
@@ -135,7 +135,7 @@ def _exact(function: Callable[[FloatArray], npt.NDArray[Any]], kind: Kind) -> Ve
 
 
 def _each(function: Callable[[float], float]) -> VectorImplementation:
-    """A function of C's library over a column, unless it refuses one of the numbers."""
+    """Apply a C library function to a column, unless it rejects one of the numbers."""
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         column = arguments[0]
@@ -184,7 +184,7 @@ _MODES = {
     "HALF_EVEN": decimal.ROUND_HALF_EVEN,
 }
 PRECISION_MAX = 400  # beyond it no digit of a double is left to round
-_DIGITS_KEPT = 15  # a decimal with so many digits comes back from its float
+_DIGITS_KEPT = 15  # the decimal digits that survive a round trip through a float
 
 
 def _rounded(numbers: Any) -> Any:
@@ -205,7 +205,10 @@ def _round_vector(context: Context, arguments: Sequence[Vector], length: int) ->
 
 
 def _rounded_to(scale: float, numbers: FloatArray) -> Any:
-    """A number's shortest digits reach a tie if the number reaches the float of that tie."""
+    """Round a column to a precision, as if each number were its shortest decimal form.
+
+    That form reaches a tie exactly if the number reaches the float nearest to the tie.
+    """
     lower = np.floor(np.abs(numbers) * scale)
     whole = lower + (np.abs(numbers) >= (lower + 0.5) / scale)
     return np.copysign(whole / scale, numbers) + 0.0
@@ -297,7 +300,7 @@ def _cotangent(angle: float) -> float:
     return 1 / tangent if tangent else math.copysign(math.inf, tangent)
 
 
-# Beyond this the quotient is 1 to the last digit, and later its parts are too large for a Float.
+# Beyond this argument, coth rounds to 1, and cosh and sinh eventually overflow.
 _COTH_IS_1 = 20.0
 
 

@@ -26,9 +26,9 @@ __all__ = ["DISTINCT", "GREATEST", "LEAST", "NUMBERS", "SORTED", "PlainLists"]
 
 NUMBERS = (Kind.INT, Kind.FLOAT)
 _ORDERED = (*NUMBERS, Kind.STRING)
-# At most so many elements become objects at a time.
+# The maximum number of elements that are converted to objects in one batch.
 _PIECE_ELEMENTS = CHUNK_ROWS
-# An element of a result, while the pieces are joined.
+# The memory of one result element while the batches are concatenated.
 _ELEMENT_BYTES = 16
 
 

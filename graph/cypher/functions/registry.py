@@ -34,7 +34,7 @@ from rayft.graph.cypher.syntax.trees import AGGREGATES, GQL_NAMES
 
 __all__ = ["FORMS", "arities", "descriptions", "find_function", "is_known", "known_names"]
 
-# Functions that are forms of their own: they do not evaluate all their arguments.
+# Special forms, which do not evaluate all their arguments.
 FORMS = frozenset({"coalesce", "exists"})
 
 
@@ -53,7 +53,7 @@ _MODULES = (
 )
 # Only the parser and the planner name these.
 _HIDDEN = hidden.FAMILY, memgraph_dialect.FAMILY, nested_updates.FAMILY
-# Forms are read by the parser, so no family has them.
+# The parser reads special forms, so they belong to no family.
 _FORMS = {
     "List": """
 reduce(accumulator :: VARIABLE = initial :: ANY, variable :: VARIABLE IN list :: \
@@ -140,7 +140,7 @@ def arities(libraries: bool = True) -> Mapping[str, tuple[int, int | None]]:
 
 @cache
 def descriptions() -> tuple[Description, ...]:
-    """What SHOW FUNCTIONS shows, by name."""
+    """The descriptions for SHOW FUNCTIONS, by name."""
     found = read_descriptions("Aggregating", aggregates.DESCRIPTIONS)
     for category, text in _FORMS.items():
         found += read_descriptions(category, text)

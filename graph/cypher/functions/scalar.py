@@ -125,9 +125,9 @@ isEmpty(input :: STRING | LIST<ANY> | MAP) :: BOOLEAN
 
 _DIGITS = r"\d+(?:_\d+)*"
 _DECIMAL = re.compile(rf"([+-]?(?:{_DIGITS}(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d{{1,9}})?)")
-# A letter for the type can stand behind a fraction or an exponent.
+# A type suffix may follow a fraction or an exponent.
 _WITH_TYPE = re.compile(r"([+-]?(?:\d*\.\d+(?:[eE][+-]?\d{1,9})?|\d+[eE][+-]?\d{1,9}))[dDfF]")
-# As Java reads a double: blanks around it, and a letter for the type behind it.
+# Java's syntax of a double, which allows surrounding blanks and a type suffix.
 _NUMBER = re.compile(rf"\s*{_DECIMAL.pattern}[dDfF]?\s*", re.ASCII)
 _LITERAL = re.compile(
     r"-?(0x[\da-fA-F]+(_[\da-fA-F]+)*|0o[0-7]+(_[0-7]+)*|[1-9]\d*(_\d+)+)", re.ASCII
@@ -146,7 +146,7 @@ def _to_integers(context: Context, arguments: Sequence[Vector], length: int) -> 
         return None
     if column.kind is Kind.INT:
         return column
-    # NaN, infinities and what does not fit are null or an error, one by one.
+    # NaN, infinities and values out of range are handled row by row.
     if not (np.abs(column.data) < 2.0**63).all():
         return None
     return Vector(Kind.INT, column.data.astype(np.int64), column.valid)
@@ -295,7 +295,7 @@ for _name, _convert in _CONVERSIONS.items():
 
 
 def sizes(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    """``size`` for strings and lists, and for maps and paths that have not been made."""
+    """The vectorized ``size``, for strings, lists, and maps and paths in columnar form."""
     (values,) = arguments
     if isinstance(values, PathVector):
         found = sizes(context, values.fields[1:], length)
@@ -390,7 +390,7 @@ def timestamp_in(unit_nanos: int, context: Context, *value: Any) -> int:
 
 
 def nanos_of(value: Any) -> int:
-    """The length of a duration, the time since midnight, or that since 1970; local times in UTC."""
+    """The nanoseconds of a duration, since midnight, or since 1970. Local times count as UTC."""
     if isinstance(value, DateTime):
         return epoch_nanos(value)
     if isinstance(value, Date):

@@ -70,7 +70,7 @@ def _vectors(name: str, *values: Any) -> list[list[float]]:
 
 
 def _scale(rows: FloatArray) -> FloatArray:
-    """For each row a power of two, divided by which its squares neither overflow nor vanish."""
+    """A power of two for each row, which scales it so that no square overflows or underflows."""
     scale: FloatArray = np.ldexp(0.5, np.frexp(np.abs(rows).max(axis=-1, keepdims=True))[1])
     return scale
 
@@ -98,7 +98,7 @@ def _one(measure: Callable[..., FloatArray], vectors: list[list[float]]) -> floa
 
 @FAMILY.add("gds.similarity.jaccard", 2, nulls=True)
 def jaccard(a: Any, b: Any) -> float:
-    """Intersection by union. A repeated value counts each time; two empty lists give 1."""
+    """Intersection over union. A repeated value counts each time; two empty lists give 1."""
     if a is None or b is None:
         return 0.0
     first, second = _bag("jaccard", a), _bag("jaccard", b)
@@ -108,7 +108,7 @@ def jaccard(a: Any, b: Any) -> float:
 
 @FAMILY.add("gds.similarity.overlap", 2, nulls=True)
 def overlap(a: Any, b: Any) -> float:
-    """The distinct common values by the length of the shorter list; an empty list gives 0."""
+    """The number of distinct common values over the shorter list's length; 0 for an empty list."""
     if a is None or b is None:
         return 0.0
     first, second = _bag("overlap", a), _bag("overlap", b)

@@ -49,7 +49,7 @@ _SYSTEMS = {
 
 @FAMILY.add("point", 1, needs_context=True, reads="key")
 def point_of(context: Context, value: Any) -> Point | None:
-    """A node or relationship stands for its properties."""
+    """Make a point from a map, or from the properties of a node or relationship."""
     is_entity = isinstance(value, (NodeRef, RelationshipRef))
     return point(properties_of(value, context) if is_entity else value)
 

@@ -112,9 +112,9 @@ def to_upper(value: Any) -> str:
 # The store can search its strings as these functions would convert them.
 CASES: dict[Callable[..., Any], Callable[[str], str]] = {to_lower: str.lower, to_upper: str.upper}
 
-# A string that is put together is measured whenever it has grown by so much.
+# While a string is built, its size is checked each time it has grown by this many characters.
 _CHECKED_CHARS = 1 << 18
-# What Java calls white space: neither U+0085 nor spaces that forbid a line break.
+# Java's white space, which excludes U+0085 and non-breaking spaces.
 _BLANKS = (
     "\t\n\v\f\r\x1c\x1d\x1e\x1f \u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2008\u2009\u200a"
     "\u2028\u2029\u205f\u3000"
@@ -127,8 +127,10 @@ def _characters(name: str, characters: Any) -> str:
 
 @FAMILY.add("trim", 1, 3, vector=_each(lambda text: text.strip(_BLANKS)))
 def trim(value: Any, character: Any = None, side: Any = "BOTH") -> str:
-    """``trim(s)`` cuts blanks; ``trim(side character FROM s)`` one character, which the parser
-    puts behind the string."""
+    """``trim(s)`` removes blanks, and ``trim(side character FROM s)`` a given character.
+
+    The parser passes that character after the string.
+    """
     text = expect_string("trim", value)
     if character is None:
         return text.strip(_BLANKS)
@@ -177,7 +179,7 @@ def index_of(value: Any, lookup: Any) -> int:
 
 @FAMILY.add("string.join", 2, needs_context=True)
 def join(context: Context, value: Any, delimiter: Any) -> str:
-    """Nulls in the list are left out."""
+    """Join a list of strings, skipping nulls."""
     between = expect_string("string.join", delimiter)
     parts = [
         expect_string("string.join", item)
@@ -257,7 +259,7 @@ def _sliced(part: Callable[..., slice]) -> VectorImplementation:
 
 @FAMILY.add("substring", 2, 3, vector=_sliced(lambda at, length=2**63: slice(at, at + length)))
 def substring(value: Any, start: Any, length: Any = 2**63) -> str:
-    """A start or length without its fraction, as for left and right: JavaScript sends floats."""
+    """Start and length are truncated, as for left and right, since JavaScript sends floats."""
     text = expect_string("substring", value)
     first = _not_negative("substring", "start", start)
     return text[first : first + _not_negative("substring", "length", length)]

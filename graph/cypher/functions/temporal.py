@@ -88,9 +88,9 @@ FAMILY.describe(
     "Temporal",
     """
 datetime.fromEpoch(seconds :: INTEGER | FLOAT, nanoseconds :: INTEGER | FLOAT) :: ZONED DATETIME
-    The moment so many seconds and nanoseconds after 1970-01-01T00:00Z.
+    The moment at the given seconds and nanoseconds after 1970-01-01T00:00Z.
 datetime.fromEpochMillis(milliseconds :: INTEGER | FLOAT) :: ZONED DATETIME
-    The moment so many milliseconds after 1970-01-01T00:00Z.
+    The moment at the given milliseconds after 1970-01-01T00:00Z.
 duration(input :: ANY, pattern = null :: STRING) :: DURATION
     A duration from text such as 'P1M2DT3H', from a map of fields, or from text of a pattern such as
     'h:mm'.
@@ -131,7 +131,7 @@ def _clock_of(value: Any, name: str) -> Time:
 
 
 def _offset_zone(value: Any) -> native.tzinfo | None:
-    """The zone of a value as a plain offset: a time of day has no date to know a name's by."""
+    """A value's zone as a fixed offset. A time of day has no date to resolve a zone name with."""
     seconds = None if isinstance(value, Date) else offset_seconds(value)
     return None if seconds is None else fixed_zone(seconds)
 
@@ -237,7 +237,7 @@ def _as_local(value: Any, name: str) -> DateTime:
 
 
 def _bases(fields: Fields, name: str) -> tuple[Date, Time | None, native.tzinfo | None]:
-    """(date with its fields applied, base time of day, zone that comes with the base)."""
+    """Return the date with its fields applied, the base time of day, and the base's zone."""
     whole = fields.get("datetime")
     date_base, time_base = fields.get("date", whole), fields.get("time", whole)
     date = date_from_fields(fields, None if date_base is None else _date_of(date_base, name))
@@ -332,7 +332,7 @@ _DATED = {
 
 
 def _from_cells(name: str, single: Callable[..., Any]) -> VectorImplementation | None:
-    """The form for typed cells of ``date(value)``, ``date.truncate(unit, value)`` and the like."""
+    """The vectorized ``date(value)``, ``date.truncate(unit, value)`` and similar functions."""
     result, _, truncates = name.partition(".")
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
@@ -429,7 +429,7 @@ def _truncated_clock(name: str, unit: str, clock: Time, fields: Fields) -> Time:
 def _truncated(
     name: str, unit: Any, value: Any, fields: Any, allowed: frozenset[str]
 ) -> tuple[Date, Time]:
-    """(date, local time of day) of a value cut to a unit, with fields applied."""
+    """Return a value's date and local time, truncated to a unit, with the fields applied."""
     unit = _unit(name, unit, fields)
     _check_fields(name, fields, allowed)
     clock = value.time() if isinstance(value, DateTime) else Time(0, 0, 0, 0)
@@ -441,7 +441,7 @@ def _truncated(
 
 
 def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """Decorator: a value that is not given is now, fields that are not given or null are none."""
+    """A decorator for defaults: the current time for the value, and no fields for null."""
 
     def note(implementation: Callable[..., Any]) -> Callable[..., Any]:
         def truncate(context: Context, unit: Any, value: Any = _NOTHING, fields: Any = None) -> Any:

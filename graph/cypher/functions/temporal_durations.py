@@ -45,7 +45,7 @@ from rayft.graph.values.vector import Vector
 
 __all__ = ["register"]
 
-# Months, days or seconds that one of each field makes.
+# The size of each field's unit in months, days or seconds.
 _MONTHS = {"years": 12, "quarters": 3, "months": 1}
 _DAYS = {"weeks": 7, "days": 1}
 _SECONDS: dict[str, Fraction | int] = {
@@ -96,7 +96,7 @@ def duration(value: Any, pattern: Any = _NOTHING) -> Duration:
 class _Moment(NamedTuple):
     """A temporal value whose missing date, time or zone is taken from the other operand.
 
-    ``known``: the instant, where it does not follow from the clock, which may show an hour twice.
+    ``known``: the instant, since a local time is ambiguous when the clocks go back.
     """
 
     date: Date
@@ -130,7 +130,7 @@ def _parts(value: Any, name: str) -> tuple[Date | None, int | None, native.tzinf
 
 
 def _pair(a: Any, b: Any, name: str) -> tuple[_Moment, _Moment, bool]:
-    """(first, second in the zone of the first, whether both had a date)."""
+    """Return both moments in the zone of the first, and whether both had a date."""
     a_date, a_ticks, a_zone = _parts(a, name)
     b_date, b_ticks, b_zone = _parts(b, name)
     dated = a_date is not None and b_date is not None
@@ -152,7 +152,7 @@ def _instant(value: Any) -> int | None:
 
 
 def _end_date(first: _Moment, second: _Moment) -> int:
-    """The ordinal of the second's date, less the day that its time of day leaves incomplete."""
+    """The ordinal of the second moment's date, without an incomplete last day."""
     start, end = first.date.to_ordinal(), second.date.to_ordinal()
     if end > start and second.ticks < first.ticks:
         return end - 1

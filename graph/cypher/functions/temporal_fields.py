@@ -1,4 +1,4 @@
-"""Maps of fields to dates and times of day.
+"""Builds dates and times of day from maps of fields.
 
 A date is given by one of four systems: calendar (year, month, day), week (year, week, dayOfWeek),
 quarter (year, quarter, dayOfQuarter), ordinal (year, ordinalDay). Missing fields come from a base
@@ -54,7 +54,7 @@ _RANGES = {
 
 
 def usual_names(fields: Mapping[str, Any]) -> dict[str, Any]:
-    """The fields by their usual spellings."""
+    """Normalize the spelling of the field names."""
     return {field_name(name): value for name, value in fields.items()}
 
 

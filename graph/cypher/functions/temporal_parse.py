@@ -34,7 +34,7 @@ __all__ = [
     "parse_zone",
 ]
 
-# No temporal text is longer; longer ones are refused before a pattern sees them.
+# Longer texts are never valid, and are refused before a regular expression runs.
 TEXT_CHARS_MAX = 200
 
 _DATE = (
@@ -104,7 +104,7 @@ def _match(pattern: re.Pattern[str], text: str, what: str) -> re.Match[str]:
     return found
 
 
-@lru_cache(maxsize=16_384)  # columns repeat their days
+@lru_cache(maxsize=16_384)  # a column often repeats its dates
 def _date(day: str) -> Date:
     fields: dict[str, int] = {}
     for name, text in _match(_DATE_TEXT, day, "Date").groupdict().items():
@@ -236,7 +236,7 @@ def parse_duration(text: str) -> Duration:
 
 
 def zone_of(value: Any) -> native.tzinfo:
-    """A zone given as an argument: a String, or (Memgraph's) the minutes that it is ahead."""
+    """Parse a zone argument: a String or, as in Memgraph, an offset in minutes."""
     if type(value) is int and abs(value) < 24 * 60:
         hours, minutes = divmod(abs(value), 60)
         value = f"{'-' if value < 0 else '+'}{hours:02}:{minutes:02}"

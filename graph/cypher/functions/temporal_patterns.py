@@ -140,7 +140,7 @@ _READERS: Final[dict[str, Callable[[Fields], Any]]] = {
 
 # ----------------------------------------------------------------------------- durations
 
-# Units by their letters, and how much each is of its group's smallest.
+# The size of each pattern letter's unit, in the smallest unit of its group.
 _MONTHS: Final = {"y": 12, "u": 12, "Y": 12, "q": 3, "Q": 3, "M": 1, "L": 1}
 _DAYS: Final = {"w": 7, "W": 7, "d": 1, "D": 1}
 _NANOS: Final = {
@@ -175,7 +175,7 @@ def _written(value: Duration, pattern: str) -> str:
     nanos = value.seconds * NANOS_PER_SECOND + value.nanoseconds
     fraction = nanos % NANOS_PER_SECOND
     amounts: dict[str, int] = {}
-    # Seconds are cut off below, since their fraction is never negative.
+    # Seconds are rounded down, since their fraction is never negative.
     for units, whole in (
         (_MONTHS, value.months),
         (_DAYS, value.days),

@@ -51,7 +51,7 @@ def random_bits(context: Context) -> int:
 
 @FAMILY.add("uuid.random", 0, needs_context=True, volatile=True)
 def random(context: Context) -> UUID:
-    """What the parser reads ``uuid()`` as, since all else that ``uuid`` does is no chance."""
+    """``uuid()`` without arguments. It is a separate function, since only this form is volatile."""
     millis = epoch_nanos(context.now) // 1_000_000
     # Version 7 (RFC 9562, section 5.7): the time takes the place of the first 48 bits.
     return UUID(int=random_bits(context) & ~(0xF << 76) & _LATER_BITS | millis << 80 | 0x7 << 76)

@@ -63,7 +63,7 @@ b :: VECTOR | LIST<INTEGER | FLOAT>) :: FLOAT
 
 FloatArray = npt.NDArray[np.float64]
 Measure = Callable[[FloatArray, FloatArray], FloatArray]
-# So many numbers stay in the processor's cache while a measure goes through them several times.
+# The numbers in one batch. They fit the CPU cache while a measure reads them several times.
 _MATRIX_NUMBERS = 65_536
 
 
@@ -100,9 +100,9 @@ def _matrix(vectors: list[Any]) -> FloatArray | None:
 
 
 def by_matrices(measure: Measure) -> VectorImplementation:
-    """The form for columns of a function of two vectors.
+    """Vectorize a function of two vectors.
 
-    It leaves wrong arguments, and results that are not finite, to the form for single values.
+    Invalid arguments and results that are not finite are left to the scalar implementation.
     """
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
@@ -193,7 +193,7 @@ def vector32(value: Any) -> list[float]:
 
 @FAMILY.add("vector", 3)
 def vector(numbers: Any, dimension: Any, coordinate_type: Any) -> NumberVector:
-    """Numbers are rounded or cut to the type; one that is out of its range is an error."""
+    """Make a vector. Numbers are rounded or truncated to its type, and must be in its range."""
     if isinstance(numbers, str):
         numbers = _read(numbers)
     values = expect_list("vector", numbers)
@@ -237,7 +237,7 @@ def _number(text: str) -> float:
         return float(text)
 
 
-# 4,096 numbers of the longest form, with blanks.
+# The maximum length of a vector's text: 4,096 numbers of the longest form, with blanks.
 _TEXT_CHARS_MAX = 131_072
 
 

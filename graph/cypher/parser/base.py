@@ -22,18 +22,18 @@ from rayft.graph.storage.base.nested_values import joined_path
 
 __all__ = ["CONSTANTS", "DEPTH_MAX", "NUMBER_NAMES", "Brackets", "TokenCursor"]
 
-# Words that are numbers where no variable has their name.
+# Words that mean a number, unless a variable has that name.
 NUMBER_NAMES: Final = {"INF": math.inf, "INFINITY": math.inf, "NAN": math.nan}
 
-# Levels of nesting of an expression and height of its tree. A level costs the parser three stack
-# frames; Python allows a thousand, of which the caller has used some.
+# The maximum nesting depth and tree height of an expression. A level costs the parser three stack
+# frames. Python allows a thousand, of which the caller has used some.
 DEPTH_MAX: Final = 200
 
 # Keywords that are values wherever an expression may stand.
 CONSTANTS: Final = frozenset({"FALSE", "NULL", "TRUE"})
-# Keywords of expressions that are no names before one of these.
+# These keywords are not read as names if the given symbol follows them.
 _CALLS: Final = {"ALL": "(", "CONTAINS": "(", "EXISTS": "({"}
-# What begins an operand, but for signs, which may as well stand between two of them.
+# Tokens that can begin an operand. Signs are left out, since they may also be binary operators.
 _OPERAND_BEGIN: Final = (
     NAMES | CONSTANTS | frozenset({"ALL", "BADNUMBER", "CASE", "EXISTS", "FLOAT", "INTEGER", "NOT"})
 ) | {"PARAMETER", "STRING", "(", "[", "{"}
@@ -76,7 +76,7 @@ class TokenCursor:
         self.ends = tokens.ends
         self.at = 0
         self.depth = 0
-        # Variables called like a number (INF, NAN), which hide it from there on.
+        # Declared variables named like a number (INF, NAN). They hide that number.
         self.number_names: set[str] = set()
         # Keywords that name a variable somewhere before: ``MATCH (order:Order) RETURN order``.
         self.keyword_names: set[str] = set()
@@ -100,11 +100,11 @@ class TokenCursor:
         return False
 
     def distinct(self) -> bool:
-        """Step over DISTINCT if it is next and no variable."""
+        """Consume DISTINCT if it is next and does not name a variable."""
         return not self.names_variable(self.at) and self.accept("DISTINCT")
 
     def expect(self, kind: str, meant: str = "") -> None:
-        """Step over a token of this kind, which must be next; ``meant``: as for ``fail``."""
+        """Consume the next token, which must have this kind. See ``fail`` for ``meant``."""
         if self.kinds[self.at] != kind:
             self.fail(_shown(kind), meant=meant)
         self.at += 1
@@ -152,7 +152,7 @@ class TokenCursor:
         return not (kind in ("DISTINCT", "NOT") and self.begins_operand(at + 1))
 
     def begins_operand(self, at: int) -> bool:
-        """Whether an operand can begin at a token that may as well go on with what is before."""
+        """Whether an operand can begin at a token that could also continue an expression."""
         kind = self.kinds[at]
         return kind in _OPERAND_BEGIN or kind in self.keyword_names
 
@@ -182,7 +182,7 @@ class TokenCursor:
         )
 
     def record_variable(self, variable: str) -> str:
-        """The name of a variable that is declared here: see ``keyword_names``."""
+        """Record a declared variable (see ``keyword_names``), and return its name."""
         word = variable.upper()
         if word in RESERVED:
             self.keyword_names.add(word)
@@ -211,7 +211,7 @@ class TokenCursor:
     # ------------------------------------------------------------------ nesting
 
     def deeper(self, levels: int = 1) -> None:
-        """Count ``levels`` of nesting; the caller takes them off again when it is done."""
+        """Add ``levels`` to the nesting depth. The caller subtracts them when it is done."""
         self.depth += levels
         if self.depth > DEPTH_MAX:
             self.too_deep(self.starts[self.at])
@@ -230,7 +230,7 @@ class TokenCursor:
     def fail(self, *expected: str, meant: str = "") -> NoReturn:
         """Raise a syntax error, because the next token is none of the ``expected`` ones.
 
-        ``meant``: what was probably meant, as it is written.
+        ``meant`` is a correction for the message to suggest.
         """
         hint = f" (did you mean {meant}?)" if meant else remedy(self.values[self.at])
         message = f"{self._found()}: expected {_either(expected)}{hint}"

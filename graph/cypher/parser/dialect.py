@@ -33,7 +33,7 @@ _SHOWN: Final = {"indexes": "index info", "constraints": "constraint info"}
 
 
 def call_meaning(call: FunctionCall) -> FunctionCall:
-    """The call that Memgraph means. With arguments that it would refuse, that is Neo4j's."""
+    """Give a call Memgraph's meaning, unless Memgraph would refuse its arguments."""
     name, count = call.name, len(call.arguments)
     if name in MEMGRAPH_NAMES and not call.distinct and count in (1, name != "timestamp"):
         return replace(call, name=MEMGRAPH_NAMES[name])
@@ -54,7 +54,7 @@ def _with_whole_clock(fields: Expression) -> Expression:
 
 
 def property_meaning(read: Property) -> Property:
-    """``time.microsecond`` counts within the millisecond there, and within the second here."""
+    """In Memgraph, ``time.microsecond`` counts within the millisecond, not within the second."""
     if read.key != "microsecond":
         return read
     return replace(read, subject=FunctionCall(_FIELDS, (read.subject,), position=read.position))

@@ -26,9 +26,9 @@ _REMEDIES: Final = {
     "SELECT": "use MATCH ... RETURN",
     "UPDATE": "use MATCH ... SET",
 }
-# Longer words are no slips of the keys, and would take long to compare.
+# Longer words get no suggestion, since comparing them would be slow.
 _WORD_CHARS_MAX: Final = 20
-# Any short word is near to another one.
+# Shorter words get no suggestion, since they resemble too many others.
 _WORD_CHARS_MIN: Final = 4
 
 
@@ -40,7 +40,7 @@ def nearest(word: str, known: Iterable[str]) -> str | None:
 
 
 def remedy(written: str) -> str:
-    """What to write instead of an unexpected token, as the end of a message; often nothing."""
+    """A suggestion for an unexpected token, to end a message with; empty if there is none."""
     word = written.upper()
     known = _REMEDIES.get(word)
     if known is not None:

@@ -1,7 +1,7 @@
 """A graph as Cypher statements that create it, for DUMP DATABASE and for files.
 
-Nodes get a label and a number for as long as the script runs, by which relationships find them. The
-statements come as they are complete, so memory does not grow with the graph.
+Nodes get a temporary label and number, by which relationships find them. Each statement is yielded
+as soon as it is complete, so memory does not grow with the graph.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from rayft.graph.errors import LimitError
 
 __all__ = ["GraphScript"]
 
-ROWS_MAX: Final = 500  # of one statement
+ROWS_MAX: Final = 500  # the rows of one generated statement
 CHARS_MAX: Final = TEXT_CHARS_MAX // 4
-# Of all statements that are being filled.
+# The maximum number of buffered rows, over all unfinished statements.
 _WAITING_ROWS_MAX: Final = 20_000
 _WAITING_CHARS_MAX: Final = 8 * CHARS_MAX
 _REMOVED_ROWS: Final = 10_000

@@ -116,7 +116,7 @@ TOKEN_PATTERN: Final = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 
-# Underscores part digits: 1_000_000, 0xFF_FF; one may stand behind a prefix, as in 0x_FF.
+# Underscores may separate digits (1_000_000, 0xFF_FF), or follow a prefix (0x_FF).
 _MISPLACED_UNDERSCORE: Final = re.compile(
     r"(?<![0-9a-fA-F])(?<!^0[xXoO])_|_(?![0-9a-fA-F])|_[eE][+-]?\d+$"
 )
@@ -126,8 +126,8 @@ INTERPOLATE: Final = "@interpolate"
 _PLAIN: Final = re.compile(r"(?:[^\\{}'\"]++|\\.)*+", re.DOTALL)
 _BRACE: Final = re.compile(r"\\(.)", re.DOTALL)
 
-# A character written as ``\\u0041`` outside strings, quoted names and comments. What is not closed
-# goes on to the end, so each character is looked at once.
+# Matches an escape such as ``\\u0041`` outside strings, quoted names and comments. An unclosed
+# string or comment extends to the end, so each character is read once.
 _ESCAPED_OUTSIDE: Final = re.compile(
     r"""'(?:[^'\\]++|\\.)*+'?+|"(?:[^"\\]++|\\.)*+"?+|`[^`]*+`?+|//[^\n\r]*+
       |/\*(?>(?:[^*]++|\*(?!/))*)|\\u(?P<code>(?![dD][89a-fA-F])[0-9a-fA-F]{4})""",
@@ -185,7 +185,7 @@ def tokenize(text: str) -> Tokens:
     position: int | None = 0
     while position is not None:
         position = _read(tokens, position, opened)
-    # Two of them, so that the parser may look two tokens ahead of any token but the end.
+    # Two EOF tokens let the parser look two tokens ahead without a bounds check.
     for _ in range(2):
         tokens.add("EOF", "", len(text), len(text))
     return tokens
@@ -208,8 +208,10 @@ class _OpenString:
 
 
 def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | None:
-    """Read tokens from an offset up to the end, or to where a part of ``opened`` ends; from there
-    reading must go on."""
+    """Read tokens from an offset to the end of the text, or of an expression in ``opened``.
+
+    In the second case, the caller continues from there.
+    """
     text = tokens.text
     add_kind = tokens.kinds.append
     add_value = tokens.values.append
@@ -294,9 +296,9 @@ def _plain_part(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
 
 
 def number_kind(value: str) -> str:
-    """``INTEGER``, ``FLOAT`` or, for what only begins like a number, ``BADNUMBER``."""
+    """Classify a number token as ``INTEGER``, ``FLOAT``, or ``BADNUMBER`` if it is malformed."""
     if value.isdecimal() and value.isascii():
-        # Numbers such as 0777 were octal once, so nobody can know what is meant.
+        # A number such as 0777 is ambiguous, because older versions read it as octal.
         return "INTEGER" if value[0] != "0" or value == "0" else "BADNUMBER"
     if not value.isascii():
         return "BADNUMBER"

@@ -1,4 +1,4 @@
-"""What may stand before a query: ``CYPHER 5 runtime=slotted``.
+"""Query options, such as ``CYPHER 5 runtime=slotted``.
 
 The version chooses what differs between Cypher 5 and 25, and ``runtime=parallel`` divides a read.
 The other options choose between Neo4j's planners and runtimes. They change nothing here, but a

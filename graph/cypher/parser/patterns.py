@@ -61,20 +61,20 @@ __all__ = ["LABEL_BEGIN", "NODE_INSIDE", "SHORTEST_VALUE", "PatternParser"]
 
 LABEL: Final = "a label"
 TYPE: Final = "a relationship type"
-# After a name these cannot continue a label expression, so the bar before the name has separated.
+# If one of these follows ``| name``, that bar is a comprehension's separator, not a label operator.
 _NO_LABEL_BEFORE: Final = frozenset({".", ":", "(", "[", "{", "=", "IN", "IS"})
 LABEL_BEGIN: Final = ANY_NAMES | {"!", "%", "(", "$", "PARAMETER"}
 Hops = tuple[int | None, int | None]
 _WEIGHTED: Final = {"WSHORTEST": "lightest", "ALLSHORTEST": "all lightest"}
-# What Kuzu has behind the asterisk.
+# Kuzu's keywords that may follow the asterisk.
 _OF_KUZU: Final = {
     "SHORTEST": "MATCH p = ANY SHORTEST (a)-[:R]->{1,5}(b)",
     "ALL": "MATCH p = ALL SHORTEST (a)-[:R]->{1,5}(b)",
     "TRAIL": "MATCH p = TRAIL (a)-[:R]->{1,5}(b)",
     "ACYCLIC": "MATCH p = ACYCLIC (a)-[:R]->{1,5}(b)",
 }
-_PATHS_MAX: Final = 2**31 - 1  # of *KSHORTEST without a number
-# What stands in a node or a relationship pattern behind its variable.
+_PATHS_MAX: Final = 2**31 - 1  # the default limit of *KSHORTEST
+# Tokens that can follow the variable of a node or relationship pattern.
 NODE_INSIDE: Final = frozenset([")", ":", "{", "IS", "PARAMETER", "WHERE"])
 _RELATIONSHIP_INSIDE: Final = NODE_INSIDE - {")"} | {"]", "*"}
 _DIRECTIONS: Final = {
@@ -93,7 +93,7 @@ Steps = list[RelationshipPattern | QuantifiedPath]
 
 
 def _at_most(condition: Lambda | None, hops: Parameter | None) -> Lambda | None:
-    """A relationship's filter, which also ends each path after so many ``hops``."""
+    """Extend a relationship's filter so that it limits each path to ``hops`` relationships."""
     if hops is None:
         return condition
     given, place = condition.variables if condition else (), hops.position
@@ -106,9 +106,9 @@ def _at_most(condition: Lambda | None, hops: Parameter | None) -> Lambda | None:
 
 
 class PatternParser(TokenCursor):
-    """Reads patterns. What stands in them is read by ``ExpressionParser``."""
+    """Reads patterns. ``ExpressionParser`` reads the expressions in them."""
 
-    # Of the comprehension whose WHERE is being read: the token of the bar that ends it.
+    # While a comprehension's WHERE is read: the token of the bar that ends it.
     separator: int | None = None
     # The properties of a searched relationship, where they stand before its lambdas (Memgraph).
     _before_lambda: Expression | None = None
@@ -171,7 +171,7 @@ class PatternParser(TokenCursor):
         return text + self.tokens.text[at : self.ends[self.at - 1]]
 
     def label_list(self, clause: str) -> tuple[tuple[str, ...], tuple[Expression, ...]]:
-        """The labels of SET and REMOVE, colon or IS being next: names, and what gives names."""
+        """Read the labels of SET or REMOVE after a colon or IS, both static and dynamic ones."""
         begin = self.at
         names: dict[str, None] = {}
         dynamic: list[Expression] = []
@@ -311,7 +311,7 @@ class PatternParser(TokenCursor):
         return bounds, _at_most(self._lambda("a filter", 3), most), None
 
     def _bound_as_parameter(self) -> Parameter | None:
-        """Read the parameter of Memgraph's ``*..$n``. Behind a blank, it holds the properties."""
+        """Read the parameter of Memgraph's ``*..$n``. After a blank, it is the property map."""
         at = self.at
         if self.kinds[at] != "PARAMETER":
             return None
@@ -400,7 +400,7 @@ class PatternParser(TokenCursor):
     def _variable_before(self, inside: frozenset[str]) -> str | None:
         """Step over the variable of a node or relationship, if it has one.
 
-        :param inside: what may stand behind it; before anything else a keyword is misplaced.
+        :param inside: the tokens that may follow it. Before any other, a keyword is misplaced.
         """
         kind, follows = self.kinds[self.at], self.kinds[self.at + 1]
         if kind in RESERVED:

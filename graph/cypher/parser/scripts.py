@@ -21,7 +21,7 @@ from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
 __all__ = ["ScriptReader", "ScriptStatement", "split_script"]
 
 _QUOTES: Final = ("'", '"', "`")
-# Within a statement, only these characters can begin what ends it or hides its end.
+# Matches characters that can neither end a statement nor begin a string, quoted name or comment.
 _DULL: Final = re.compile(r"[^;'\"`/]++")
 _AUTO: Final = re.compile(r":auto\b", re.IGNORECASE)
 _LONG_CHARS: Final = 1 << 16
@@ -44,10 +44,10 @@ class ScriptReader:
 
     def __init__(self) -> None:
         self._text = ""
-        self._line = 1  # of the first character of ``_text``
-        self._begin = -1  # of the first token of the open statement; -1: none was read yet
-        self._position = 0  # up to where ``_text`` was read
-        self._enough = 0  # length from which on another try to end an open string is worth it
+        self._line = 1  # the line of the first character of ``_text``
+        self._begin = -1  # the offset of the open statement's first token; -1 before it
+        self._position = 0  # the offset up to which ``_text`` was read
+        self._enough = 0  # the length at which an unclosed string is scanned again
 
     @property
     def open_text(self) -> str:
@@ -94,7 +94,7 @@ class ScriptReader:
             if is_open:
                 if last:  # the rest is a statement that the database will complain of
                     self._begin = start if self._begin < 0 else self._begin
-                # A long string is not read again with each line, but when there is twice as much.
+                # An unclosed string is rescanned only when its length has doubled.
                 size = len(text) - start
                 self._enough = start + 2 * size if size > _LONG_CHARS else 0
                 position = start
@@ -124,7 +124,7 @@ class ScriptReader:
         self._begin = 0 if self._begin >= 0 else -1
         self._counted = (0, self._line)
 
-    _counted = (0, 1)  # an offset and its line, from where on lines are counted
+    _counted = (0, 1)  # the last offset whose line is known, and that line
 
     def _line_of(self, offset: int) -> int:
         before, line = self._counted
@@ -166,7 +166,7 @@ def _follows_s(text: str, start: int) -> bool:
 
 
 def _interpolated_end(text: str, start: int) -> int | None:
-    """Where ``s"... {expression} ..."`` ends, whose quote is at ``start``; None: not in here."""
+    """The end of the interpolated string whose quote is at ``start``; None if it is not closed."""
     quote, position = text[start], start + 1
     while position < len(text):
         character = text[position]

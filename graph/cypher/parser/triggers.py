@@ -28,7 +28,7 @@ __all__ = [
 ALTER_TRIGGER: Final = "@alter trigger"
 CREATE_TRIGGER: Final = "@create trigger"
 DROP_TRIGGER: Final = "@drop trigger"
-# What a statement demands when it lists triggers. There is no procedure of this name.
+# A pseudo-procedure, by which the right to list triggers is checked.
 LIST_TRIGGERS: Final = "@list triggers"
 _PROCEDURES: Final = {"ALTER": ALTER_TRIGGER, "CREATE": CREATE_TRIGGER, "DROP": DROP_TRIGGER}
 

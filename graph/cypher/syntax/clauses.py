@@ -55,9 +55,10 @@ class SortItem:
 
 @dataclass(frozen=True, slots=True)
 class Projection:
-    """What WITH and RETURN share. ``star``: ``*`` stands before the items.
+    """The body of a WITH or RETURN.
 
-    ``keys``: the variables that GROUP BY names, if ``*`` may mean no others.
+    ``star`` says that ``*`` precedes the items. ``keys`` are the variables of GROUP BY, if ``*``
+    must stand for no others.
     """
 
     items: tuple[ProjectionItem, ...]
@@ -69,7 +70,7 @@ class Projection:
     keys: frozenset[str] | None = None
 
 
-# The word of a WITH in place of a RETURN: its columns may hide variables from around a subquery.
+# Marks a WITH that replaces a RETURN. Its columns may hide variables from outside a subquery.
 REPLACING = "RETURN"
 
 

@@ -19,7 +19,7 @@ Text: TypeAlias = str | Parameter
 
 
 class Action:
-    """The base class of what a command asks for."""
+    """The base class of the actions that commands request."""
 
     __slots__ = ()
 
@@ -136,7 +136,7 @@ class ShowGroups(Action):
 
 @dataclass(frozen=True, slots=True)
 class CreateGroup(Action):
-    servers: tuple[int, ...] = ()  # none for the emptiest hosts
+    servers: tuple[int, ...] = ()  # if empty, the least loaded hosts are chosen
 
 
 @dataclass(frozen=True, slots=True)
@@ -303,7 +303,7 @@ class ChangePrivileges(Action):
     names: tuple[Text, ...] = ()  # labels, types, users, or patterns for procedures or functions
     keys: tuple[str, ...] = ()
     grantees: tuple[Text, ...] = ()
-    # What the grantees may be. Only Memgraph's forms are for users.
+    # Whether the grantees may be roles or users. Only Memgraph's forms allow users.
     to_roles: bool = True
     to_users: bool = False
     of_memgraph: bool = False  # then ``keys`` are its words for privileges or permissions
@@ -596,7 +596,7 @@ class RestorePart(Action):
 
 @dataclass(frozen=True, slots=True)
 class NoEffect(Action):
-    """A command of Memgraph that asks for what always holds here, and its answer."""
+    """A command of Memgraph that needs no action here, with its result."""
 
     columns: tuple[str, ...] = ()
     rows: tuple[tuple[Any, ...], ...] = ()

@@ -1,4 +1,4 @@
-"""Readings of a condition that both the planner and the compilers of expressions need."""
+"""Equivalent forms of conditions, shared by the planner and the expression compilers."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ GDS = "gds."
 VERSION = "2.13.0"
 # Both a procedure and an aggregating function.
 PROJECT = "gds.graph.project"
-# How the names of the functions begin that read or change the catalog, in lower case.
+# The lower-case prefixes of the functions that read or change the catalog.
 CATALOG_FUNCTIONS = ("gds.graph.", "gds.util.nodeproperty")
 # The ``detail`` of the error by which a server in read mode sends a statement to the leader.
 CHANGES_CATALOG = "ChangesCatalog"
@@ -36,12 +36,12 @@ PROGRESS_COLUMNS = (
 )
 
 _NAME_CHARS_MAX = 100
-# Names of older releases of the library, and what stands in their place.
+# Name parts from older GDS releases, each with its replacement.
 _RENAMED = (("alpha.", ""), ("beta.", ""), ("graph.create", "graph.project"))
 
 
 def missing_gds_name(name: str, known: Iterable[str]) -> str:
-    """The end of the message about a name in ``gds`` that is not known: it gives the nearest."""
+    """The end of the message for an unknown ``gds`` name, which suggests the nearest one."""
     names = {each.lower(): each for each in known if each.startswith(GDS)}
     wanted = name[:_NAME_CHARS_MAX].lower()
     for old, new in _RENAMED:

@@ -75,12 +75,12 @@ def is_list(kind: str) -> bool:
 
 
 def element(kind: str) -> str:
-    """The kind of the elements of a list of this kind; ``any`` of what is no known list."""
+    """The element kind of a list kind; ``any`` if the kind is not known to be a list."""
     return kind[len(_LIST) :] if kind.startswith(_LIST) else ANY
 
 
 def family(kind: str) -> str:
-    """The kind without what a list holds."""
+    """The kind without its element kind: ``list`` for every list."""
     return "list" if kind.startswith(_LIST) else kind
 
 
@@ -90,7 +90,7 @@ def is_one_of(kind: str, allowed: frozenset[str]) -> bool:
 
 
 def common(first: str, second: str) -> str:
-    """What is known of a value that has one of two kinds.
+    """The most specific kind that includes both kinds.
 
     >>> common("integer", "null"), common("integer", "string")
     ('integer', 'any')

@@ -1,4 +1,4 @@
-"""What can be said of a label expression without a graph.
+"""Static analysis of label expressions.
 
 The planner asks: which labels must a node have (to start from the rarest), of which must it have
 one (to start from their union), and which types may a relationship have (so that an expansion
@@ -75,9 +75,9 @@ def dynamic_terms(term: LabelTerm) -> Iterator[DynamicLabels]:
 
 
 def assigned(term: LabelTerm) -> tuple[tuple[str, ...], tuple[Expression, ...]] | None:
-    """Names, and expressions that give names, that a new node gets; ``None`` if that is not said.
+    """The static and dynamic labels that a term gives a new node; ``None`` if it is ambiguous.
 
-    ``A&$(names)`` says it, ``A|B``, ``!A``, ``%`` and ``$any(names)`` do not.
+    ``A&$(names)`` is definite. ``A|B``, ``!A``, ``%`` and ``$any(names)`` are ambiguous.
     """
     names: list[str] = []
     dynamic: list[Expression] = []
@@ -113,7 +113,7 @@ def alternatives(term: LabelTerm) -> tuple[tuple[str, ...], ...] | None:
 
 
 def allowed_types(term: LabelTerm) -> tuple[tuple[str, ...] | None, bool]:
-    """The types that a relationship may have (``None``: any), and whether that is all to be said.
+    """The types that a relationship may have (``None``: any), and whether they are exact.
 
     An empty tuple means that no relationship can pass.
     """
@@ -138,17 +138,17 @@ def allowed_types(term: LabelTerm) -> tuple[tuple[str, ...] | None, bool]:
 
 
 def has_one_type(term: LabelTerm) -> bool:
-    """Whether any single type satisfies the term, as ``A`` does ``A|B`` and none does ``A&B``."""
+    """Whether a single type can satisfy the term: true for ``A|B``, and false for ``A&B``."""
     names = {name for name, _ in mentioned(term)}
     return any(_holds(term, name) for name in (*names, None))
 
 
 def _holds(term: LabelTerm, type: str | None) -> bool:
-    """Whether a relationship of the type passes; ``None``: any that is not in the term."""
+    """Whether a type satisfies the term. ``None`` stands for any type that it does not name."""
     if isinstance(term, LabelName):
         return term.name == type
     if isinstance(term, NotLabel):
         return not _holds(term.operand, type)
     if isinstance(term, LabelJunction):
         return (any if term.operator == "|" else all)(_holds(each, type) for each in term.terms)
-    return True  # %, and names that only the data know
+    return True  # %, and dynamic names

@@ -1,4 +1,4 @@
-"""Label expressions: what stands after the colon where it is more than a list of names.
+"""Label expressions: terms after a colon that are more than a list of names.
 
 ``A|B&!C`` is a tree of terms. The same tree serves nodes, which have any number of labels, and
 relationships, which have exactly one type. Plain lists (``:A:B``, ``:A&B`` of a node, ``:R|S`` of a

@@ -54,7 +54,7 @@ _ESCAPES: Final = {
 
 
 def cypher_name(name: str) -> str:
-    """A label, type or property key as Cypher wants it: in backquotes if it must be."""
+    """A label, type or property key in Cypher's syntax, with backquotes only if necessary."""
     return name if _PLAIN_NAME.fullmatch(name) else quoted_name(name)
 
 
@@ -156,7 +156,7 @@ def _short(value: Any) -> str:
 
 
 def literal(value: Any) -> str:
-    """An expression that has this value, which can be a property."""
+    """The text of a Cypher expression that evaluates to this property value."""
     return _LITERAL.text(value)
 
 

@@ -19,10 +19,10 @@ class Direction(Enum):
 
 
 class PathMode(Enum):
-    """What may occur twice in a path.
+    """Says whether nodes or relationships may repeat in a path.
 
-    As a rule a MATCH uses no relationship twice, so ``TRAIL`` changes nothing, and ``WALK`` counts
-    with ``REPEATABLE ELEMENTS`` alone.
+    By default a MATCH uses no relationship twice. So ``TRAIL`` changes nothing, and ``WALK`` takes
+    effect only with ``REPEATABLE ELEMENTS``.
     """
 
     WALK = "WALK"  # relationships and nodes

@@ -34,7 +34,7 @@ NEVER_DENIED: Final = {
 
 
 class PrivilegeScope(Enum):
-    """What a privilege is granted on. The values are the words behind ON."""
+    """The scope on which a privilege is granted. The values are the words after ON."""
 
     DBMS = "DBMS"
     DATA = "ALL DATA"
@@ -43,7 +43,7 @@ class PrivilegeScope(Enum):
 
 
 class Qualifier(Enum):
-    """What a privilege may be narrowed to."""
+    """The kind of qualifier that may narrow a privilege."""
 
     NONE = auto()
     ELEMENTS = auto()  # NODES, RELATIONSHIPS or ELEMENTS behind the graph
@@ -236,7 +236,7 @@ DEFINITIONS: Final[Mapping[PrivilegeAction, PrivilegeDefinition]] = {
     _P.READ_CHANGES: _database("READ CHANGES"),
     _P.BACKUP: _database("BACKUP"),
     _P.BRANCH: _database("BRANCH"),
-    # These two write data, so they are not among ALL DATABASE PRIVILEGES, which do not allow that.
+    # These two write data, so ALL DATABASE PRIVILEGES does not include them.
     _P.TTL_MANAGEMENT: _database("TTL MANAGEMENT", _P.ALL_DBMS, "TTL"),
     _P.TRIGGER: _database("TRIGGER", _P.ALL_DBMS, "TRIGGERS"),
     _P.LOAD: PrivilegeDefinition(PrivilegeScope.DATA, "LOAD"),

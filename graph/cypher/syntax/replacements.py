@@ -1,4 +1,4 @@
-"""What to write for the functions and procedures of Memgraph, APOC and Kuzu that do not exist."""
+"""Suggested replacements for unsupported functions and procedures of Memgraph, APOC and Kuzu."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The columns of SHOW TRANSACTIONS and SHOW DATABASES, whose rows the engine does not know.
 
 Where such a command is a clause of a query, whoever runs the query gives its rows as a parameter
-(``parameter_of``): a list of maps by these columns. What a map lacks is null.
+(``parameter_of``): a list of maps by these columns. A missing key means null.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ SHOWN_COLUMNS: Final = {
         "constituents",
     ),
 }
-# What only YIELD gives.
+# The columns that are shown only with YIELD.
 MORE_COLUMNS: Final = {
-    # Neo4j knows these besides; all but statusDetails are null here.
+    # Further columns of Neo4j. All except statusDetails are null here.
     "transactions": (
         "cpuTime",
         "waitTime",
@@ -92,7 +92,7 @@ MORE_COLUMNS: Final = {
         "options",
     ),
 }
-# The column that names behind the command are compared with.
+# The column by which the names after the command select rows.
 CHOSEN_BY: Final = {"transactions": "transactionId", "databases": "name"}
 
 

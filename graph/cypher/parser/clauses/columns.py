@@ -1,7 +1,7 @@
-"""What ``RETURN *`` stands for, where a query is rewritten before its scopes are known.
+"""Expands ``RETURN *`` for rewrites that run before scopes are known.
 
-The names follow from the text alone, but for a procedure with ``YIELD *``: what that gives is known
-to the analysis only.
+The names follow from the text alone. The exception is a procedure with ``YIELD *``, whose columns
+only the analysis knows.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ __all__ = ["column_names", "with_named_columns"]
 def with_named_columns(query: Query, given: Iterable[str]) -> Query:
     """The query with the names of columns in place of ``RETURN *``.
 
-    ``given``: variables that each part finds. Raises ``CypherSyntaxError`` if there are none.
+    ``given``: the input variables of each part. Raises ``CypherSyntaxError`` if there are none.
     """
     return replace(query, parts=tuple(_named(part, given) for part in query.parts))
 

@@ -8,8 +8,8 @@
     QUERY MEMORY LIMIT 100 MB | UNLIMITED                                     behind it
 
 Hints and limits change nothing: the planner finds the indexes by itself, and the server's own
-limits hold. PERIODIC COMMIT commits after so many rows of the first clause, as ``CALL (*) { ... }
-IN TRANSACTIONS OF 1000 ROWS`` does.
+limits hold. PERIODIC COMMIT commits after the given number of rows of the first clause, as ``CALL
+(*) { ... } IN TRANSACTIONS OF 1000 ROWS`` does.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def read_memory_limit(parser: TokenCursor, of: str) -> None:
 
 
 def in_batches(parser: TokenCursor, query: Query, rows: Expression) -> Query:
-    """The query with a transaction for so many rows of its first clause."""
+    """Rewrite a query to commit after each batch of its first clause's rows."""
     if len(query.parts) > 1 or len(query.parts[0].clauses) < 2:
         parser.error("PERIODIC COMMIT needs a query of two clauses or more, without UNION")
     first, *rest = query.parts[0].clauses

@@ -5,8 +5,8 @@
     RETURN a.x + 1 AS y, count(*) AS c GROUP BY a.x ORDER BY a.x
         WITH a.x AS key, count(*) AS c RETURN key + 1 AS y, c ORDER BY key
 
-What has no aggregate groups anyway. So the projection stays as it is if its other columns are the
-keys, which is the usual case.
+Columns without an aggregate are grouping keys anyway. So the projection stays as it is if its other
+columns are the keys, which is the usual case.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _INCOMPLETE: Final = "GROUP BY must name everything in the projection that does 
 
 
 class GroupBy(NamedTuple):
-    """A parsed GROUP BY: the token ``at`` which its ``keys`` begin, which are None for ALL."""
+    """A parsed GROUP BY. ``at`` is the first token of its ``keys``, which are None for ALL."""
 
     at: int
     keys: list[Expression] | None
@@ -64,7 +64,7 @@ def grouped(
 def _after(
     parser: Parser, clause: _Projecting, columns: Mapping[Expression, Variable], at: int
 ) -> _Projecting:
-    """The clause over the columns that stand for some of its expressions."""
+    """Rewrite a clause to read precomputed columns in place of their expressions."""
     projection, known = clause.projection, {column.name for column in columns.values()}
     items = []
     for item in projection.items:

@@ -86,14 +86,14 @@ def read_load_csv(parser: Parser) -> CallProcedure | None:
 
 
 def place_in_file(parser: ExpressionParser, function: str, position: int) -> Expression:
-    """What ``linenumber()`` or ``file()`` means where it stands."""
+    """The expression for ``linenumber()`` or ``file()`` at the current position."""
     if function in parser.place:
         return Variable(PLACE_FUNCTIONS[function], position=position)
     return Literal(None, position=position)
 
 
 def with_place(parser: Parser, projection: Projection) -> Projection:
-    """The projection of a WITH, which passes on the place in the file."""
+    """Add the hidden columns for ``linenumber()`` and ``file()`` to a WITH's projection."""
     if not parser.place or projection.star:
         return projection
     expressions = (part for item in projection.items for part in walk(item.expression))

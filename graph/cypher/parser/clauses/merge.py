@@ -10,9 +10,9 @@ Two procedures that tools write graphs with are a MERGE each::
     CALL apoc.merge.relationship(start, type, {key: value}, onCreate, end, onMatch) YIELD rel
     MERGE (start)-[rel:$(type) {key: value}]->(end) ON CREATE SET ... ON MATCH SET ...
 
-That runs for all rows at once. It needs the map that identifies written out, and variables for the
-nodes; any other call is left to the procedure. Memgraph's merge.node and merge.relationship are the
-same.
+That runs for all rows at once. It needs the identifying properties as a map literal, and variables
+for the nodes; any other call is left to the procedure. Memgraph's merge.node and merge.relationship
+are the same.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def read_merge(call: CallProcedure) -> CallProcedure | Merge:
 
 
 def with_own_values(pattern: PathPattern) -> PathPattern:
-    """The pattern with ``1`` for ``a.x`` where it makes ``(a {x: 1})``."""
+    """Inline a pattern's own properties: after ``(a {x: 1})``, ``a.x`` becomes ``1``."""
     parts = (*pattern.nodes, *pattern.relationships)
     values: dict[Expression, Expression] = {
         Property(Variable(part.variable), key): value

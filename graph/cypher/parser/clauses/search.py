@@ -9,9 +9,9 @@ It is written as a call, whose rows MATCH and its WHERE then test::
     CALL `@search nodes`('plots', $v, 5, [['year', '>', 2000]], 0) YIELD node AS m, score AS s
     MATCH (m:Film)
 
-The WHERE inside the brackets chooses among all vectors, so it loses none of the five; what it may
-say is a comparison of a property with a value, or several joined by AND. A FULLTEXT INDEX has no
-such WHERE, and the call is that of ``db.index.fulltext.queryNodes``.
+The WHERE inside the brackets filters before the limit applies, so it loses none of the five. It may
+only have comparisons of a property with a value, joined by AND. A FULLTEXT INDEX has no such WHERE,
+and the call is that of ``db.index.fulltext.queryNodes``.
 
 With AMONG MATCHES in place of IN, the call gets the ids that the pattern matches, and ranks only
 those. Ids take far less memory than rows, so the pattern is matched again from the few best::
@@ -87,7 +87,7 @@ _FLIPPED: Final = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
 class _SearchedIndex(NamedTuple):
-    """An index, and what it is asked for. ``form`` is "vector", "lucene" or "text"."""
+    """An index with its search query. ``form`` is "vector", "lucene" or "text"."""
 
     name: Expression
     form: str
@@ -270,7 +270,7 @@ def _source(parser: Parser) -> _SearchedIndex:
 def _candidates(
     parser: Parser, match: Match, variable: str, score: str | None, at: int
 ) -> Expression:
-    """The list of the ids that match, by all conditions but those on the score."""
+    """A subquery for the ids that pass all conditions, except those on the score."""
     for node in descendants(match):
         # Each level would double the size of the statement.
         if isinstance(node, CallProcedure) and node.name in RANKED_SEARCHES.values():

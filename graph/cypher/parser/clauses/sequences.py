@@ -1,4 +1,4 @@
-"""What Cypher 25 adds to the order of a query, in terms of WITH and subqueries.
+"""Rewrites Cypher 25's NEXT and WHEN to WITH and subqueries.
 
 ::
 
@@ -47,7 +47,7 @@ from rayft.graph.cypher.syntax.trees import aggregates
 
 __all__ = ["as_clauses", "before_next", "chosen", "part_of"]
 
-# No client writes a name that begins with blanks. With the place in the text, nested ones differ.
+# Clients write no names with leading blanks. The text offset keeps nested ones distinct.
 _BRANCH: Final = "  branch {}"  # the number of the branch that runs
 _TABLE: Final = "  table {}"  # the rows before a UNION, each as a list
 _ROW: Final = "  row"
@@ -70,7 +70,7 @@ def before_next(query: Query, given: Sequence[str], position: int) -> tuple[Clau
 
 
 def as_clauses(query: Query, given: Sequence[str], position: int) -> tuple[Clause, ...]:
-    """A query as clauses that go on from a table with the columns ``given``."""
+    """Rewrite a query to clauses whose input has the columns ``given``."""
     if len(query.parts) == 1:
         return query.parts[0].clauses
     parts = [_aliased(part) for part in with_named_columns(query, given).parts]
@@ -113,7 +113,7 @@ def chosen(
     parts: list[SingleQuery] = []
     for number, query in zip(numbers, branches, strict=False):
         guard = With(_star(), Binary("=", branch, number, position=position), position=position)
-        # An aggregate gives a row even of nothing, so the guard must stand outside.
+        # An aggregate gives a row even for empty input, so the guard must stand outside.
         apart = len(query.parts) > 1 or _aggregates(query.parts[0])
         inner = _called(query, position) if apart else query.parts[0].clauses
         parts.append(SingleQuery((guard, *inner)))
@@ -138,7 +138,7 @@ def part_of(query: Query, given: Sequence[str], position: int) -> SingleQuery:
 def _called(query: Query, position: int) -> tuple[Clause, ...]:
     """``CALL (*) { query } RETURN ...`` with the query's columns, if it has any.
 
-    Inside they have names of their own, for they may be called like variables around the query.
+    Inside, the columns are renamed, since their names may clash with outer variables.
     """
     last = query.parts[0].clauses[-1]
     if not isinstance(last, Return):

@@ -1,7 +1,7 @@
 """The clause ``USE name``, which may begin a statement or any query inside it.
 
 The engine has one graph, and refuses a clause that names another database than the default one. A
-gateway must know the database before the statement leaves, so it has the clauses collected.
+gateway must know the database to route a statement, so it asks the parser to collect these clauses.
 """
 
 from __future__ import annotations

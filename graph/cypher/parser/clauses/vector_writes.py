@@ -5,7 +5,7 @@
     CALL db.create.setNodeVectorProperty(node, key, vector)
     SET node[key] = vector rounded to 32 bits a number
 
-So they run for all rows at once, and all that holds of SET holds of them. The older
+So they run for all rows at once, and they behave like SET. The older
 ``db.create.setVectorProperty`` gives the node back: ``WITH *, node AS name`` follows.
 """
 
@@ -31,18 +31,18 @@ if TYPE_CHECKING:
 __all__ = ["ROUNDED", "VECTOR_WRITES", "read_vector_write"]
 
 _OLDER = "db.create.setVectorProperty"
-# Name -> its arguments.
+# The arguments of each procedure.
 VECTOR_WRITES = {
     _OLDER: ("node", "key", "vector"),
     "db.create.setNodeVectorProperty": ("node", "key", "vector"),
     "db.create.setRelationshipVectorProperty": ("relationship", "key", "vector"),
 }
-# The function that rounds; nobody can write its name.
+# The internal function that rounds a vector to 32-bit floats.
 ROUNDED = "@vector32"
 
 
 def read_vector_write(parser: Parser, call: CallProcedure, begin: int) -> tuple[Clause, ...]:
-    """The clauses that a call means, or the call itself; ``begin``: the token of its name."""
+    """Rewrite a call to SET, or return it unchanged. ``begin`` is the token of its name."""
     names = VECTOR_WRITES.get(call.name)
     if names is None:
         return (call,)

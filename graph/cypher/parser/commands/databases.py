@@ -83,7 +83,7 @@ def _create(reader: CommandReader) -> Action:
 
 
 def _if_taken(reader: CommandReader) -> tuple[bool, bool]:
-    """Read IF NOT EXISTS; return whether the command says OR REPLACE, and whether it says that."""
+    """Read IF NOT EXISTS. Return whether the command has OR REPLACE, and IF NOT EXISTS."""
     replaces, if_not_exists = "REPLACE" in reader.keywords, reader.accept("IF NOT EXISTS")
     if replaces and if_not_exists:
         reader.error("OR REPLACE and IF NOT EXISTS exclude each other")
@@ -133,7 +133,7 @@ def _drop(reader: CommandReader) -> Action:
         reader.expect("ALIASES", "ALIAS")
     if reader.next_is("DUMP"):
         reader.error("There is no DUMP DATA: keep a copy with rayft backup, and then drop it")
-    _ = reader.accept("DESTROY DATA") or reader.accept("FORCE")  # both are what always happens
+    _ = reader.accept("DESTROY DATA") or reader.accept("FORCE")  # both are the default here
     _skip_wait(reader)
     return DropDatabase(name, if_exists, with_aliases)
 

@@ -53,7 +53,7 @@ _FORMS: Final[dict[Keywords, Form | None]] = {
 }
 _FORMS["SHOW", "USER", "DEFINED"] = None  # FUNCTIONS, which the engine shows
 _FIRST_WORDS: Final = frozenset(words[0] for words in _FORMS)
-# Enough for the longest form, and for CALL and a name of four parts, with a token behind each.
+# The lookahead in tokens. It covers the longest form, or CALL with a four-part name, plus one.
 _WORDS_MAX: Final = 10
 
 
@@ -119,7 +119,7 @@ class Opening(NamedTuple):
 
     @property
     def secret(self) -> bool:
-        """Whether the statement, right or wrong, may hold a password."""
+        """Whether the statement may hold a password, even if it is malformed."""
         form = _FORMS.get(_keywords(self.words))
         return form is not None and form.secret
 

@@ -90,7 +90,7 @@ def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
 
 
 def _words(reader: CommandReader) -> tuple[str, ...]:
-    """Read Memgraph's words for privileges or permissions, as far as they go."""
+    """Read a list of Memgraph's privileges or permissions."""
     if reader.accept("ALL PRIVILEGES"):
         return _CLAUSES
     if reader.accept("*"):

@@ -1,4 +1,4 @@
-"""What the grammars of all commands share: forms, and the steps that read their parts."""
+"""The parts that all command grammars share: ``Form``, and the reader of a command's tokens."""
 
 from __future__ import annotations
 
@@ -156,7 +156,7 @@ class CommandReader:
         return tuple(items)
 
     def selection(self, what: str) -> ShowCommand | None:
-        """Read YIELD, WHERE and RETURN, if they are next; errors call the rows ``SHOW what``."""
+        """Read an optional YIELD, WHERE and RETURN. Errors name the command as ``SHOW what``."""
         if not self.next_is(*_SELECTION):
             return None
         parser, begin = self.parser, self.parser.at
@@ -184,6 +184,6 @@ class CommandReader:
             raise CypherSyntaxError(message, detail=error.detail) from None
 
     def error(self, problem: str) -> NoReturn:
-        """Refuse the command; ``problem`` must not quote a secret one."""
+        """Raise a syntax error. ``problem`` must not quote a command that may hold a password."""
         usage = self._usage if self._usage.endswith(".") else f"{self._usage}."
         raise UnquotedError(f"{problem}. Write it as: {usage} Nothing was done.") from None

@@ -69,7 +69,7 @@ def _create(reader: CommandReader) -> Action:
 
 
 def _plain_password(reader: CommandReader) -> Text:
-    """Read a password of Memgraph's statements. A hash there must not become the password here."""
+    """Read a password in Memgraph's syntax. A password hash is refused."""
     password = reader.text()
     if isinstance(password, str) and _HASH_OF_MEMGRAPH.fullmatch(password):
         reader.error("Memgraph's hashes of passwords cannot be used, so give the password itself")

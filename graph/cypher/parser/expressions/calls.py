@@ -33,7 +33,7 @@ __all__ = ["read_call", "read_count"]
 
 # The sides that trim can name, and the functions that cut blanks there.
 _SIDES: Final = {"BOTH": "trim", "LEADING": "ltrim", "TRAILING": "rtrim"}
-# What can follow the name of a side; before anything else it is a variable.
+# Tokens that can follow BOTH, LEADING or TRAILING. Before any other, the word is a variable.
 _AFTER_SIDE: Final = NAMES | {"CASE", "FLOAT", "INTEGER", "NULL", "PARAMETER", "STRING"}
 # Bare words that functions take as their last argument.
 _LAST_WORDS: Final = {
@@ -41,7 +41,7 @@ _LAST_WORDS: Final = {
     "vector_distance": DISTANCES,
     "vector_norm": NORMS,
 }
-# Functions that take more after ``CYPHER 25``: see ``functions/hidden.py``.
+# Functions that accept more types under ``CYPHER 25``: see ``functions/hidden.py``.
 _WIDER: Final = frozenset({"tostring", "tostringlist", "tostringornull"})
 
 
@@ -52,7 +52,7 @@ def read_call(parser: ExpressionParser) -> Expression:
         parts.append(parser.any_name("a function name"))
     name = ".".join(parts).lower()
     parser.expect("(")
-    word = "" if name in parser.own_functions else name  # what it may mean to the parser
+    word = "" if name in parser.own_functions else name  # users' functions have no syntax
     if word == "trim" and parser.kinds[parser.at] != ")":
         return _trim(parser, position)
     if word == "allreduce":

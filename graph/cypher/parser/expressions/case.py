@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 __all__ = ["read_case"]
 
-# What a WHEN names: each a value to compare the subject with, or (true) a predicate of it.
+# The alternatives of a WHEN, each with a flag: true for a predicate, false for a value to compare.
 _Alternatives = list[tuple[Expression, bool]]
 
 

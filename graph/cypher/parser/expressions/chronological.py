@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 __all__ = ["chronological_relation"]
 
 _RELATIONS: Final = (("BEFORE",), ("AFTER",), ("SAME", "INSTANT"), ("SAME", "REPRESENTATION"))
-# What the other moment can begin with. Before anything else the words are labels.
+# Tokens that can begin the right operand. Before any other, the words are labels.
 _MOMENT: Final = {"(", "CASE", "FLOAT", "INTEGER", "NAME", "NULL", "PARAMETER", "STRING"}
 
 

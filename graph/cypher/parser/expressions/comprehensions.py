@@ -37,7 +37,7 @@ __all__ = ["all_reduce", "gathered", "makes_map", "map_comprehension"]
 
 
 def makes_map(parser: ExpressionParser, opens: int) -> bool:
-    """Whether the brace at token ``opens`` begins a map comprehension, and no map."""
+    """Whether the brace at token ``opens`` begins a map comprehension rather than a map literal."""
     kinds = parser.kinds
     if kinds[opens + 1] not in ANY_NAMES or opens not in parser.brackets.bar:
         return False

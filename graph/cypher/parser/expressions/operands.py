@@ -1,7 +1,7 @@
 """Operands: literals, variables, lists and maps, and the choice among all other kinds.
 
-Two tables at the end say what reads an operand: by its first token, and by the name of a
-call whose arguments are not all expressions (``any(x IN list WHERE ...)``).
+Two tables at the end choose the function that reads an operand: by its first token, and by the name
+of a call whose arguments are not all expressions (``any(x IN list WHERE ...)``).
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ from rayft.graph.cypher.syntax import (
 
 __all__ = ["ExpressionParser"]
 
-# What may follow a variable, and begins nothing that may follow a keyword.
+# Tokens that can follow a variable, but not a keyword.
 _AFTER_VARIABLE: Final = frozenset(
     {")", "+", ",", "/", "<", "<=", "<>", "=", "=~", ">", ">=", "]", "^", "|", "}", "EOF"}
     | {"AND", "AS", "CONTAINS", "ENDS", "IN", "IS", "OR", "STARTS", "XOR"}
@@ -68,7 +68,7 @@ class ExpressionParser(OperatorParser):
 
     # The version of Cypher that the text asks for, if it does.
     asked = ""
-    # Those of ``linenumber()`` and ``file()`` that a LOAD CSV before this place answers.
+    # Which of ``linenumber()`` and ``file()`` an earlier LOAD CSV provides here.
     place: tuple[str, ...] = ()
 
     @abstractmethod

@@ -61,26 +61,26 @@ _LEVELS: Final = {
 }
 # Normal forms of Unicode (UAX 15); the first is meant where none is named.
 NORMAL_FORMS: Final = ("NFC", "NFD", "NFKC", "NFKD")
-# Up to here a chain of operators is the left-deep tree that one expects to see in a plan.
+# A chain of up to this many terms stays a left-deep tree, as a plan's reader expects.
 _LEFT_DEEP_TERMS: Final = 16
 
-_FIELD_NAMES: dict[type[Any], tuple[str, ...]] = {}  # of the classes of the tree; no others
+_FIELD_NAMES: dict[type[Any], tuple[str, ...]] = {}  # a cache, only for syntax classes
 
 
 class OperatorParser(PatternParser):
     """Reads operators. Their operands are read by ``ExpressionParser``."""
 
-    # Levels that operators have added to trees, beside nesting, since the last whole expression.
+    # The tree height that operators have added, beyond nesting, in the current expression.
     wraps = 0
     deepest = 0
-    # The colon that parts key and value in a map comprehension.
+    # The token of the colon between key and value in a map comprehension.
     colon = -1
-    # The nesting at which the clause being read stands: clauses may stand inside clauses.
+    # The nesting depth of the current clause, which may stand inside another clause.
     floor = 0
 
     @abstractmethod
     def operand(self) -> Expression:
-        """Read what stands between two binary operators."""
+        """Read one operand of a binary operator."""
 
     def expression(self) -> Expression:
         """Read a whole expression.
@@ -133,7 +133,7 @@ class OperatorParser(PatternParser):
         return left
 
     def _wrapped(self, links: int = 1) -> None:
-        """Count a level that an operator adds; ``links`` is how many its chain has so far."""
+        """Count the tree level that an operator adds. ``links`` is its chain's length so far."""
         self.wraps += 1
         if links > DEPTH_MAX:
             self.too_deep(self.starts[self.at])
@@ -318,7 +318,7 @@ def _field_names(kind: type[Any]) -> tuple[str, ...]:
 
 
 def height(tree: Any) -> int:
-    """How many expressions stand inside one another in ``tree`` at most; needs no stack itself."""
+    """The maximum depth of nested expressions in ``tree``, computed without recursion."""
     highest = 0
     pending: list[tuple[Any, int]] = [(tree, 0)]
     while pending:

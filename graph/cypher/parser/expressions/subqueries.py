@@ -39,7 +39,7 @@ _CLAUSE_BEGIN: Final = frozenset(
     {"CALL", "CREATE", "DELETE", "DETACH", "FOREACH", "MATCH", "MERGE", "{"}
     | {"OPTIONAL", "REMOVE", "RETURN", "SET", "UNWIND", "USE", "WHEN", "WITH"}
 )
-# These begin a clause unless they are a name, which one of the symbols would follow.
+# These words begin a clause, unless a following symbol shows that they are names.
 _CLAUSE_OR_NAME: Final = frozenset({"FILTER", "FOR", "INSERT", "LET", "SHOW"})
 _BEHIND_NAMES: Final = frozenset({"=", ",", ":", "}"})
 # A query inside an expression takes up to a dozen stack frames before the next expression.
