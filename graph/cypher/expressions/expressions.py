@@ -40,7 +40,7 @@ from rayft.graph.cypher.expressions.collections import (
 )
 from rayft.graph.cypher.expressions.comparison import CompareNode, StringPredicateNode
 from rayft.graph.cypher.expressions.element_ids import NumbersAsked
-from rayft.graph.cypher.expressions.fallback import FallbackNode, decisive_types
+from rayft.graph.cypher.expressions.fallback import FallbackNode
 from rayft.graph.cypher.expressions.labels import MatchesLabelsNode
 from rayft.graph.cypher.expressions.lambdas import (
     ComprehensionNode,
@@ -324,12 +324,7 @@ def _case(expression: syntax.Case, scope: Scope) -> Compiled:
 
 
 def _fallback(expression: syntax.Fallback, scope: Scope) -> Compiled:
-    return FallbackNode(
-        compile_expression(expression.value, scope),
-        compile_expression(expression.otherwise, scope),
-        variables_in(expression.value),
-        decisive_types(expression.value),
-    )
+    return FallbackNode(expression, lambda part: compile_expression(part, scope))
 
 
 def _lambda_names(expression: syntax.Expression) -> frozenset[str]:

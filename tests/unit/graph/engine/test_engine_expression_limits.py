@@ -17,6 +17,7 @@ from random import Random
 import pytest
 from engine_support import Graph
 
+from rayft.graph.cypher.binder.clauses import bind
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.codegen.run import FIRST_STEPS
 from rayft.graph.cypher.expressions.calls import CallNode
@@ -24,6 +25,7 @@ from rayft.graph.cypher.expressions.expressions import _COMPILERS
 from rayft.graph.cypher.functions.registry import descriptions
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.syntax.trees import walk
+from rayft.graph.cypher.syntax.variables import descendants
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.values.vector import Vector
@@ -112,6 +114,15 @@ OPERATORS = [
     "allReduce(s = 0, x IN a | s + 1, s >= 0)",
     "CASE a WHEN b THEN a ELSE b END",
     "CASE a WHEN > b THEN 1 END",
+]
+# The WHERE of these projections reads the new ``a``, or its own column if that fails.
+REDEFINING = [
+    f"{item} AS y, {value} AS a, i WHERE {item} IS NULL OR i > 0 WITH y"
+    for item, value in (
+        ("size(a)", "[i, a][0]"),
+        ("[x IN a WHERE x = i]", "CASE i % 2 WHEN 0 THEN i ELSE a END"),
+        ("[x IN a | 1 / x]", "a + [i % 2]"),
+    )
 ]
 # These have a syntax of their own. Those that take values are among the operators.
 FORMS = {"all", "allReduce", "any", "none", "single", "reduce", "exists", "file", "linenumber"}
@@ -241,7 +252,9 @@ def escapes(subject, lines_max):
 
 
 each_subject = pytest.mark.parametrize(
-    "subject", [*OPERATORS, *descriptions()], ids=lambda each: getattr(each, "name", each)[:40]
+    "subject",
+    [*OPERATORS, *REDEFINING, *descriptions()],
+    ids=lambda each: getattr(each, "name", each)[:40],
 )
 
 
@@ -265,8 +278,10 @@ def test_generated_code_keeps_the_limits(subject, monkeypatch):
 def test_every_kind_of_expression_is_tried():
     items = parse("RETURN " + ", ".join(OPERATORS)).parts[0].clauses[0].projection.items
     tried = {type(node) for item in items for node in walk(item.expression)}
-    # No text parses to a Fallback: the binder makes it of two other expressions.
-    assert {kind.__name__ for kind in set(_COMPILERS) - tried} == {"Fallback"}
+    for subject in REDEFINING:
+        bound = bind(parse(f"WITH $a AS a, $i AS i WITH {subject} RETURN y").parts[0], {})
+        tried.update(map(type, descendants(bound.clauses)))
+    assert not set(_COMPILERS) - tried
 
 
 @pytest.mark.parametrize(
