@@ -18,12 +18,14 @@ from rayft.graph.cypher.syntax.variables import Names, free_variables
 __all__ = [
     "PROJECTIONS",
     "SCANS",
+    "IndexScan",
     "Scan",
     "argument_names",
     "assigned_by",
     "bound_by",
     "columns_of",
     "extended",
+    "member_of",
     "narrowed",
     "read_for",
     "subject_of",
@@ -32,9 +34,9 @@ __all__ = [
 ]
 
 # The steps that find nodes or relationships without following one.
-_IndexScan = p.IndexArea | p.IndexIn | p.IndexRange | p.IndexSearch | p.IndexSeek
+IndexScan = p.IndexArea | p.IndexIn | p.IndexRange | p.IndexSearch | p.IndexSeek
 _NodeScan = p.AllNodesScan | p.DynamicLabelScan | p.NodeLabelScan
-Scan = _IndexScan | _NodeScan | p.AccessUnion | p.DynamicTypeScan | p.IdSeek | p.RelationshipScan
+Scan = IndexScan | _NodeScan | p.AccessUnion | p.DynamicTypeScan | p.IdSeek | p.RelationshipScan
 SCANS: tuple[type, ...] = get_args(Scan)
 # The steps that hand on no column of their input, unless they bind it again.
 PROJECTIONS = (p.Aggregation, p.Distinct, p.Project, p.Union)
@@ -46,10 +48,12 @@ _Between = p.BoundRelationship | p.Expand | p.Repeat | p.ShortestPath | p.Variab
 
 def _between(step: _Between, known: tuple[bool, bool], *bound: str | None) -> _Use:
     """The use of a step between two nodes, of which some are ``known`` before it."""
-    ends = [*zip((step.source, step.target), known, strict=True)]
-    given = [end for end, is_known in ends if is_known]
-    given += [step.variable] if isinstance(step, p.BoundRelationship) else step.distinct_from
-    return (*bound, *[end for end, is_known in ends if not is_known]), given
+    new = [*bound]
+    read: list[str | None]
+    read = [step.variable] if isinstance(step, p.BoundRelationship) else [*step.distinct_from]
+    (read if known[0] else new).append(step.source)
+    (read if known[1] else new).append(step.target)
+    return new, read
 
 
 def _created(step: p.Create | p.Merge) -> _Use:
@@ -142,7 +146,8 @@ def _names(names: Iterable[str | None]) -> Names:
 
 def bound_by(step: p.Plan) -> Names:
     """The columns that a step adds or replaces."""
-    return _names(_use(step)[0])
+    use = _COLUMNS.get(type(step))
+    return frozenset() if use is None else _names(use(step)[0])
 
 
 def assigned_by(step: p.Plan) -> Names:
@@ -214,7 +219,10 @@ def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
         return needed.intersection(step.names)
     if isinstance(step, p.Filter):
         return needed | free_variables(step.predicate).difference(p.STEP_COLUMNS)
-    if (narrow := narrowed(step, needed)) is None:
+    if isinstance(step, p.Project):
+        return free_variables(step.items).difference(p.STEP_COLUMNS)
+    # Narrowing an expansion does not change the columns that it reads.
+    if (narrow := step if isinstance(step, p.Expand) else narrowed(step, needed)) is None:
         return needed
     step = narrow
     bound, read = map(_names, _use(step))
@@ -268,12 +276,12 @@ def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
     if not isinstance(plan, (p.Project, p.Extend, p.Aggregation)):
         return None if name in assigned_by(plan) else value
     if isinstance(value, Property):
-        return _member(value_below(plan, value.subject), value.key)
+        return member_of(value_below(plan, value.subject), value.key)
     items = dict(plan.keys if isinstance(plan, p.Aggregation) else plan.items)
     return items.get(name, Variable(name) if isinstance(plan, p.Extend) else None)
 
 
-def _member(whole: Expression | None, key: str) -> Expression | None:
+def member_of(whole: Expression | None, key: str) -> Expression | None:
     """``whole.key`` without making a map, as for ``RETURN n {.at} AS n ORDER BY n.at``."""
     if whole is not None and (isinstance(whole, Variable) or subject_of(whole)):
         return Property(whole, key)
@@ -283,7 +291,7 @@ def _member(whole: Expression | None, key: str) -> Expression | None:
     if not isinstance(whole, MapProjection):
         return given[0] if len(given) == 1 else None
     if given and not any(given):
-        return _member(whole.subject, key)
+        return member_of(whole.subject, key)
     # The projection of null is null, whatever its items are.
     own = len(given) == 1 and isinstance(given[0], Property) and given[0].subject == whole.subject
     return given[0] if own else None

@@ -86,7 +86,7 @@ ROW_WISE = frozenset(node for _, row_wise, nodes in _NODES for node in nodes if 
 # The nodes whose expressions only accept or refuse rows.
 _CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
 _Call = s.FunctionCall | s.CallProcedure | p.ProcedureCall
-_CALLS = frozenset((s.FunctionCall, s.CallProcedure, p.ProcedureCall, p.WritingCall))
+_CALLS = (s.FunctionCall, s.CallProcedure, p.ProcedureCall)
 _READS_NOTHING = (
     s.Binary,
     s.Case,
@@ -161,7 +161,7 @@ def is_row_wise(node: p.Plan) -> bool:
 
 
 def _calls(tree: object) -> list[_Call]:
-    return [part for part in descendants(tree) if type(part) in _CALLS]
+    return [part for part in descendants(tree) if isinstance(part, _CALLS)]
 
 
 def _functions(tree: object) -> Iterator[Function]:

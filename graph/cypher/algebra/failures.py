@@ -28,7 +28,7 @@ from rayft.graph.cypher.algebra.types import (
 from rayft.graph.cypher.functions.signatures import signature_of
 from rayft.graph.cypher.syntax.kinds import BOOLEAN, ENTITIES, MAP, NULL, SIZE, is_list
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms
-from rayft.graph.cypher.syntax.variables import nodes_below
+from rayft.graph.cypher.syntax.trees import children
 
 __all__ = ["can_fail", "match_can_fail", "predicate_can_fail"]
 
@@ -81,7 +81,7 @@ class _Totality(NamedTuple):
             case s.MapProjection(subject) if not self._as(subject, *_WITH_KEYS):
                 return False
             case s.ListLiteral() | s.MapLiteral() | s.MapProjection():
-                return all(map(self.of, nodes_below(value)))
+                return all(map(self.of, children(value)))
         return self._of_test(value) or self._of_iteration(value)
 
     def of_predicate(self, test: s.Expression | None) -> bool:
@@ -149,4 +149,4 @@ class _Totality(NamedTuple):
     def _of_element(self, part: s.NodePattern | s.RelationshipPattern) -> bool:
         if part.test or not self.of_predicate(part.where):
             return False
-        return part.properties is None or self._of_compared(nodes_below(part.properties))
+        return part.properties is None or self._of_compared(children(part.properties))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.syntax.variables import descendants, rename_variables, rewrite
@@ -24,8 +24,9 @@ def inlined(tree: _Tree, values: Mapping[str, s.Expression]) -> _Tree | None:
     for node in descendants(tree) if values else ():
         if isinstance(node, s.Query):
             return None
-        is_element = isinstance(node, (s.NodePattern, s.RelationshipPattern))
-        if is_element and node.variable in values and node.variable not in names:
+        if not isinstance(node, (s.NodePattern, s.RelationshipPattern)):
+            continue
+        if node.variable in values and node.variable not in names:
             return None
     return replaced(rename_variables(tree, names) if names else tree, others)
 
@@ -33,4 +34,8 @@ def inlined(tree: _Tree, values: Mapping[str, s.Expression]) -> _Tree | None:
 def replaced(tree: _Tree, new: Mapping[_Part, object]) -> _Tree:
     """The tree with the values of ``new`` in place of all parts that equal its keys."""
     classes = {*map(type, new)}
-    return rewrite(tree, lambda n: new.get(n) if type(n) in classes else None) if new else tree
+
+    def replacement(node: object) -> object:
+        return new.get(cast(_Part, node)) if type(node) in classes else None
+
+    return rewrite(tree, replacement) if new else tree

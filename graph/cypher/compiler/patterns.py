@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
@@ -83,7 +82,7 @@ def _expand_ends(
     return operator, {**columns, plan.target: Kind.NODE}
 
 
-def _steps(compiler: Compiler, plan: Any, columns: Columns) -> Steps:
+def _steps(compiler: Compiler, plan: p.ShortestPath | p.VariableExpand, columns: Columns) -> Steps:
     """Compile the conditions on the relationships of a variable-length pattern."""
     return Steps(
         plan.types or None,

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import IndexScan
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators import (
     index_scans,
@@ -23,7 +22,9 @@ from rayft.graph.values.vector import Kind
 __all__ = ["METHODS"]
 
 
-def _nodes_scan(compiler: Compiler, plan: Any, outer: Columns) -> tuple[Operator, Columns]:
+def _nodes_scan(
+    compiler: Compiler, plan: p.AllNodesScan | p.NodeLabelScan, outer: Columns
+) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
     label = plan.label if isinstance(plan, p.NodeLabelScan) else None
     equal = None
@@ -62,7 +63,7 @@ def _dynamic_type(
     return operator, {**columns, plan.variable: Kind.RELATIONSHIP}
 
 
-def _members(plan: Any, *keys: str, kind: str = RANGE) -> IndexTarget:
+def _members(plan: IndexScan, *keys: str, kind: str = RANGE) -> IndexTarget:
     return IndexTarget(plan.variable, plan.entity, plan.label, keys, kind, plan.timing)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial
+from functools import cache, partial
 from typing import TypeVar
 
 from rayft.graph.cypher.plan import Filter, Plan, SemiApply, Step, Timing, children
@@ -78,8 +78,14 @@ def is_recheck(step: Plan) -> bool:
 
 def own_parts(step: Plan) -> tuple[object, ...]:
     """The values of a step's fields that may hold expressions."""
-    plans = plan_fields(type(step))
-    return tuple([getattr(step, n) for n in TREE_FIELDS[type(step)] or () if n not in plans])
+    return tuple([getattr(step, name) for name in _expression_fields(type(step))])
+
+
+def _find_expression_fields(kind: type) -> tuple[str, ...]:
+    return tuple(name for name in TREE_FIELDS[kind] or () if name not in plan_fields(kind))
+
+
+_expression_fields: Callable[[type], tuple[str, ...]] = cache(_find_expression_fields)
 
 
 def with_inner_plans(step: _Node, change: Callable[[Plan], Plan]) -> _Node:
@@ -106,8 +112,11 @@ def with_children(plan: _Node, change: Callable[[Plan], Plan], skipped: int = 0)
 
 def bottom_up(plan: Plan, rule: Callable[[Plan], Plan]) -> Plan:
     """Apply a rule to every node, inputs first. It recurses only into inner plans."""
-    for step in chain_of(plan):
-        if len(plan_fields(type(step))) > isinstance(step, Step):
-            step = with_inner_plans(step, partial(bottom_up, rule=rule))
-        plan = rule(stacked((step,), plan) if isinstance(step, Step) else step)
+    leaf, steps = split_chain(plan)
+    inside = partial(bottom_up, rule=rule)
+    plan = rule(with_children(leaf, inside))
+    for step in steps:
+        if len(plan_fields(type(step))) > 1:
+            step = with_children(step, inside, skipped=1)
+        plan = rule(step if step.input is plan else with_fields(step, {"input": plan}))
     return plan

@@ -26,14 +26,13 @@ from rayft.graph.cypher.planner.probes import (
     not_measured,
 )
 from rayft.graph.cypher.runtime.procedure import Procedures
-from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables
+from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables, children
 from rayft.graph.cypher.syntax.variables import (
     Names,
     descendants,
     free_variables,
     has_pattern,
     mentioned,
-    nodes_below,
     rewrite,
     written_name,
 )
@@ -123,7 +122,7 @@ class Statistics:
     few_values: Callable[[str, str | None, str], bool]
     measure: Measure = not_measured
     # Gives the ``limited_sort_keys`` of the statement that is being planned.
-    sort_keys: Callable[[], frozenset[str]] = frozenset
+    sort_keys: Callable[[], frozenset[s.Property]] = frozenset
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.
     dangling: bool = False
 
@@ -344,4 +343,4 @@ def is_plain(expression: s.Expression, scope: Scope) -> bool:
         return False
     if isinstance(expression, (s.ListComprehension, s.Quantifier, s.Reduce)):
         return all(scope.get(name) is PLAIN for name in free_variables(expression))
-    return all(is_plain(part, scope) for part in nodes_below(expression))
+    return all(is_plain(part, scope) for part in children(expression))

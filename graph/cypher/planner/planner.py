@@ -10,10 +10,12 @@ engine plans again when that changes. Rewrites of whole physical plans are in ``
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache, partial
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.binder.clauses import BoundQuery, bind, may_delete
+from rayft.graph.cypher.planner.access_paths.sort_keys import limited_sort_keys
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     Planned,
@@ -48,13 +50,20 @@ def plan_query(query: s.Query, statistics: Statistics, procedures: Procedures) -
     context = context_of(first, statistics, procedures)
     parts = [context.plan_clauses(first.clauses, {}, {})]
     for branch in others:  # it has its own variables
-        context = replace(context, query=branch, labels={}, reached={})
+        own = _with_sort_keys(statistics, branch)
+        context = replace(context, statistics=own, query=branch, labels={}, reached={})
         parts.append(context.plan_clauses(branch.clauses, {}, {}))
     return united(parts, distinct=not all(query.union_all))
 
 
 def context_of(query: BoundQuery, statistics: Statistics, procedures: Procedures) -> PlannerContext:
+    """Create the context in which the clauses of a bound query are planned."""
+    statistics = _with_sort_keys(statistics, query)
     return PlannerContext(statistics, procedures, plan_pattern, plan_pipeline, query)
+
+
+def _with_sort_keys(statistics: Statistics, query: BoundQuery) -> Statistics:
+    return replace(statistics, sort_keys=cache(partial(limited_sort_keys, query)))
 
 
 def plan_pipeline(

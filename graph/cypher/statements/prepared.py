@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cache, partial
 from typing import Any
 
@@ -26,7 +26,6 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
 from rayft.graph.cypher.plan.walk import walk
-from rayft.graph.cypher.planner.access_paths.sort_keys import limited_sort_keys
 from rayft.graph.cypher.planner.matching.step_errors import has_fallible_step
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.probes import (
@@ -206,8 +205,6 @@ class Shape:
         ignores_values = cache(partial(has_fallible_step, self.statement))
         statistics = statistics_of(root, lambda probe: None if ignores_values() else measure(probe))
         statistics = noting_counts(statistics, asked)
-        sort_keys = cache(partial(limited_sort_keys, self.statement))
-        statistics = replace(statistics, sort_keys=sort_keys)
         planned = plan_query(self.statement, statistics, self.procedures)
         plan = rewrite_plan(planned.plan, planned.fields, statistics)
         if len(asked) > 1:  # with one alone there is nothing to compare

@@ -25,13 +25,14 @@ def field_names(kind: type) -> tuple[str, ...] | None:
 
 
 def with_fields(node: _Node, changes: Mapping[str, object]) -> _Node:
-    """A dataclass with other values in fields that are chosen at run time; itself for none."""
+    """Copy a frozen dataclass with some fields changed. Its constructor is not called."""
     if not changes:
         return node
     # Rewrites copy many nodes, and ``dataclasses.replace`` inspects the class for each of them.
-    values = {name: getattr(node, name) for name in field_names(type(node)) or ()}
-    values.update(changes)
-    return type(node)(**values)
+    copy, assign = object.__new__(type(node)), object.__setattr__
+    for name in field_names(type(node)) or ():
+        assign(copy, name, changes[name] if name in changes else getattr(node, name))
+    return copy
 
 
 class _TreeFields(dict[type, tuple[str, ...] | None]):

@@ -10,11 +10,10 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any
 
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.syntax import Clause, Create, Expression, Merge
-from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS
+from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS, with_fields
 
 __all__ = [
     "AGGREGATES",
@@ -122,25 +121,26 @@ _PATTERNS = (
 )
 
 
-def _fields(cls: Any) -> tuple[str, ...]:
+def _fields(cls: type) -> tuple[str, ...]:
     """Fields that may hold expressions."""
     return TREE_FIELDS[cls] or ()
 
 
-def _expressions(value: Any) -> Iterator[Expression]:
+def _add_expressions(value: object, found: list[Expression]) -> None:
+    """Append the outermost expressions in the value of a field to ``found``."""
     if isinstance(value, Expression):
-        yield value
+        found.append(value)
     elif isinstance(value, tuple):
         for item in value:
-            yield from _expressions(item)
+            _add_expressions(item, found)
     elif isinstance(value, _PATTERNS):
         for name in _fields(type(value)):
-            yield from _expressions(getattr(value, name))
+            _add_expressions(getattr(value, name), found)
 
 
-def all_nodes(trees: Any) -> Iterator[Any]:
+def all_nodes(trees: object) -> Iterator[object]:
     """All nodes of a syntax tree, or of a tuple of them, parents first. Clauses are nodes, too."""
-    stack: list[Any] = [trees]
+    stack: list[object] = [trees]
     while stack:
         node = stack.pop()
         if isinstance(node, tuple | list | frozenset):
@@ -150,10 +150,12 @@ def all_nodes(trees: Any) -> Iterator[Any]:
             stack.extend(getattr(node, one.name) for one in dataclasses.fields(node))
 
 
-def children(expression: Expression) -> Iterator[Expression]:
+def children(expression: Expression) -> list[Expression]:
     """The direct sub-expressions, left to right; those inside patterns included."""
-    for name in _fields(type(expression)):
-        yield from _expressions(getattr(expression, name))
+    found: list[Expression] = []
+    for name in TREE_FIELDS[type(expression)] or ():
+        _add_expressions(getattr(expression, name), found)
+    return found
 
 
 def declared_anew(clause: Clause) -> set[str]:
@@ -197,21 +199,21 @@ def walk(expression: Expression) -> Iterator[Expression]:
     while stack:
         node = stack.pop()
         yield node
-        stack.extend(reversed(list(children(node))))
+        stack.extend(reversed(children(node)))
 
 
 def rebuild(expression: Expression, change: Callable[[Expression], Expression]) -> Expression:
     """The expression with ``change`` applied to each child; itself if nothing changed."""
-    changed: dict[str, Any] = {}
+    changed: dict[str, object] = {}
     for name in _fields(type(expression)):
         old = getattr(expression, name)
         new = _rebuilt(old, change)
         if new is not old:
             changed[name] = new
-    return dataclasses.replace(expression, **changed) if changed else expression
+    return with_fields(expression, changed)
 
 
-def _rebuilt(value: Any, change: Callable[[Expression], Expression]) -> Any:
+def _rebuilt(value: object, change: Callable[[Expression], Expression]) -> object:
     if isinstance(value, Expression):
         return change(value)
     if isinstance(value, tuple):
@@ -225,7 +227,7 @@ def _rebuilt(value: Any, change: Callable[[Expression], Expression]) -> Any:
             new = _rebuilt(old, change)
             if new is not old:
                 changed[name] = new
-        return dataclasses.replace(value, **changed) if changed else value
+        return with_fields(value, changed)
     return value
 
 

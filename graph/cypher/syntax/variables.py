@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar, cast
+from typing import TypeVar, cast
 
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -14,6 +14,7 @@ from rayft.graph.cypher.syntax import (
     ListComprehension,
     NodePattern,
     PathPattern,
+    Property,
     Quantifier,
     Reduce,
     RelationshipPattern,
@@ -44,11 +45,11 @@ __all__ = [
 
 Names = frozenset[str]
 
-_BINDING_TYPES = frozenset((Lambda, ListComprehension, Quantifier, Reduce))
+_BINDING_TYPES = (Lambda, ListComprehension, Quantifier, Reduce)
 _PATTERN_TYPES = frozenset(PATTERNS)
 # The nodes that name a variable in a field, and not by a ``Variable``.
 _PATTERN_PARTS = (NodePattern, PathPattern, RelationshipPattern)
-_NAMING_TYPES = frozenset((*_PATTERN_PARTS, RemoveLabels, SetLabels, SetProperties))
+_NAMING_TYPES = (*_PATTERN_PARTS, RemoveLabels, SetLabels, SetProperties)
 # A control character stands between a name and the number that makes it unique.
 _SEPARATOR = "\x1f"
 _SUFFIX = re.compile(rf"{_SEPARATOR}\d+")
@@ -71,35 +72,43 @@ def written_name(identity: str) -> str:
     return _SUFFIX.sub("", identity)
 
 
-def nodes_below(node: Any) -> list[Any]:
+def nodes_below(node: object) -> list[object]:
     """The nodes directly below a node or in a tuple, those in tuples within it included."""
-    found: list[Any] = []
+    found: list[object] = []
     _gather(node, found)
     return found
 
 
-def _gather(node: Any, found: list[Any]) -> None:
-    is_tuple = type(node) is tuple
-    for each in node if is_tuple else TREE_FIELDS[type(node)] or ():
-        if (value := each if is_tuple else getattr(node, each)) is None:
-            continue
-        if (kind := type(value)) is tuple:
-            if value:
+def _gather(node: object, found: list[object]) -> None:
+    """Append the children of a node or tuple to ``found``."""
+    if type(node) is tuple:
+        for value in node:
+            if TREE_FIELDS[type(value)] is not None:
+                found.append(value)
+            elif type(value) is tuple and value:
                 _gather(value, found)
-        elif TREE_FIELDS[kind] is not None:
+        return
+    for name in TREE_FIELDS[type(node)] or ():
+        if (value := getattr(node, name)) is None:
+            continue
+        if TREE_FIELDS[type(value)] is not None:
             found.append(value)
+        elif type(value) is tuple and value:
+            _gather(value, found)
 
 
-def descendants(tree: Any) -> list[Any]:
+def descendants(tree: object) -> list[object]:
     """A tree and all nodes in it, parents first."""
     found = [tree]
     for node in found:
-        if TREE_FIELDS[type(node)] != ():
+        if type(node) is Property:
+            found.append(node.subject)
+        elif TREE_FIELDS[type(node)] != ():
             _gather(node, found)
     return found
 
 
-def has_pattern(tree: Any) -> bool:
+def has_pattern(tree: object) -> bool:
     """Whether a pattern expression stands anywhere in the tree."""
     return not _PATTERN_TYPES.isdisjoint(map(type, descendants(tree)))
 
@@ -110,7 +119,7 @@ def mentioned(tree: object) -> Names:
     for node in descendants(tree):
         if type(node) is Variable:
             found.add(node.name)
-        elif type(node) in _NAMING_TYPES and node.variable is not None:
+        elif isinstance(node, _NAMING_TYPES) and node.variable is not None:
             found.add(node.variable)
     return frozenset(found)
 
@@ -130,7 +139,7 @@ def joined_by(operator: str, operands: list[Expression]) -> Expression:
     return operands[0]
 
 
-def free_variables(node: Any) -> frozenset[str]:
+def free_variables(node: object) -> frozenset[str]:
     """Variables that the tree reads, without those that it binds itself (``x IN list``).
 
     Variables inside a pattern count as free: the caller intersects with what is bound.
@@ -140,12 +149,18 @@ def free_variables(node: Any) -> frozenset[str]:
     found: set[str] = set()
     nodes = [node]
     for each in nodes:
-        if (kind := type(each)) is Variable:
+        if type(each) is Variable:
             found.add(each.name)
-        elif kind in _BINDING_TYPES:
+        elif type(each) is Property:
+            nodes.append(each.subject)
+        elif type(each) is Binary:
+            nodes += each.left, each.right
+        elif TREE_FIELDS[type(each)] == ():
+            continue
+        elif isinstance(each, _BINDING_TYPES):
             found |= _free_around(each)
-        elif TREE_FIELDS[kind] != ():
-            if (kind is NodePattern or kind is RelationshipPattern) and each.variable is not None:
+        else:
+            if isinstance(each, (NodePattern, RelationshipPattern)) and each.variable is not None:
                 found.add(each.variable)
             _gather(each, nodes)
     return frozenset(found)
@@ -163,7 +178,7 @@ def _free_around(node: Lambda | ListComprehension | Quantifier | Reduce) -> Name
     return free_variables(node.body) - set(node.variables)
 
 
-def with_children(tree: _Tree, change: Callable[[Any], object]) -> _Tree:
+def with_children(tree: _Tree, change: Callable[[object], object]) -> _Tree:
     """A node or tuple with each node directly below it changed; the same object if none differs."""
     if isinstance(tree, tuple):
         # A loop, since a comprehension would take a frame of the stack for each level of the tree.
@@ -189,7 +204,7 @@ def with_children(tree: _Tree, change: Callable[[Any], object]) -> _Tree:
     return with_fields(tree, changes) if changes else tree
 
 
-def rewrite(tree: _Tree, visit: Callable[[Any], object]) -> _Tree:
+def rewrite(tree: _Tree, visit: Callable[[object], object]) -> _Tree:
     """The tree with every (outermost) node for which ``visit`` gives one replaced by that."""
 
     def changed(node: object) -> object:

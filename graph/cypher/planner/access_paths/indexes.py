@@ -165,7 +165,8 @@ class _IndexCandidate(NamedTuple):
         if part.given:
             scan = wanted.index_range(p.Argument(), self.label, keys)
             path = self._path(scan, self._range_rows(part), *tests, implied=bounds)
-            if part.given != part.equal and keys[length] in self.statistics.sort_keys():
+            ranged = s.Property(s.Variable(wanted.variable), keys[length])
+            if part.given != part.equal and ranged in self.statistics.sort_keys():
                 rows_max = max(index.rows_of(length) * _LIMITED_SHARE, _RANGE_ROWS_MIN)
                 path = replace(path, rows=min(path.rows, rows_max), gives_order=True)
             yield path

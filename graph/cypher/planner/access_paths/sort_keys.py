@@ -1,21 +1,26 @@
-"""The property keys in whose order a statement needs only the first rows.
+"""Finds the properties by which a query sorts when it needs only the first rows.
 
 ``rules/index_order.py`` ends a range scan early for ``ORDER BY p.price LIMIT 10`` or
 ``min(p.price)``, but only if the pattern begins with that scan. So the planner must not take a
-wide range on such a key at its full size.
+wide range on such a property at its full size.
 """
 
 from __future__ import annotations
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import member_of
+from rayft.graph.cypher.binder.clauses import BoundQuery
 from rayft.graph.cypher.syntax.variables import descendants
 
 __all__ = ["limited_sort_keys"]
 
 
-def limited_sort_keys(query: s.Query) -> frozenset[str]:
-    """The keys of ``min`` and ``max``, and of each first sort value if the query has a LIMIT."""
-    parts = descendants(query)
+def limited_sort_keys(query: BoundQuery) -> frozenset[s.Property]:
+    """The arguments of ``min`` and ``max``, and each first sort key if the query has a LIMIT.
+
+    Aliases are resolved, so each result is also given in terms of the variable of its pattern.
+    """
+    parts = descendants(query.clauses)
     projections = [part for part in parts if isinstance(part, s.Projection)]
     values: list[s.Expression] = []
     for projection in projections:
@@ -25,6 +30,27 @@ def limited_sort_keys(query: s.Query) -> frozenset[str]:
             values += [call.arguments[0] for call in calls]
     if any(each.limit is not None for each in projections):
         values += [each.order_by[0].expression for each in projections if each.order_by]
-    names = {value.name for value in values if isinstance(value, s.Variable)}
-    values += [item.expression for each in projections for item in each.items if item.name in names]
-    return frozenset(value.key for value in values if isinstance(value, s.Property))
+    # The column of a UNION has a definition in each branch.
+    definitions: dict[str, list[s.Expression]] = {}
+    for projection in projections:
+        for item in projection.items:
+            definitions.setdefault(item.name, []).append(item.expression)
+    found: set[s.Expression] = set()
+    while values:
+        if (value := values.pop()) not in found:
+            found.add(value)
+            values += _resolved_once(value, definitions)
+    return frozenset(value for value in found if isinstance(value, s.Property))
+
+
+def _resolved_once(
+    value: s.Expression, definitions: dict[str, list[s.Expression]]
+) -> list[s.Expression]:
+    """Replace a variable, or the subject of a property, by each of its definitions."""
+    match value:
+        case s.Variable(name):
+            return definitions.get(name, [])
+        case s.Property(subject, key):
+            members = [member_of(whole, key) for whole in _resolved_once(subject, definitions)]
+            return [member for member in members if member is not None]
+    return []

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.effects import asserts, has_state, is_random
 from rayft.graph.cypher.syntax.trees import UPDATING
 from rayft.graph.cypher.syntax.variables import Names, all_of, descendants, mentioned
 
@@ -49,6 +50,16 @@ class LogicalOperator:
     def reads(self) -> Names:
         """The variables that the operator reads. Those that it binds may be included."""
         return mentioned(self)
+
+    @cached_property
+    def has_state(self) -> bool:
+        """Whether the result for a row depends on the rows that were evaluated before it."""
+        return has_state(self)
+
+    @cached_property
+    def needs_all_rows(self) -> bool:
+        """Whether the operator is volatile or has an assertion, and so should see every row."""
+        return is_random(self) or asserts(self)
 
     @property
     def has_effects(self) -> bool:

@@ -21,7 +21,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.effects import asserts, has_state, is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.failures import match_can_fail, predicate_can_fail
 from rayft.graph.cypher.algebra.types import (
     COMPARISONS,
@@ -92,9 +92,9 @@ def _append(done: _Plan, operator: LogicalOperator, types: Types) -> None:
     """Add an operator to a plan, after pushing its predicates into that plan."""
     kept: list[s.Expression] = []
     if isinstance(operator, Selection):
-        is_pinned = _needs_all_rows(operator)
+        is_pinned = operator.needs_all_rows
         for test in operator.predicates:
-            may_move = not is_pinned or (is_simple(test) and not has_state(operator))
+            may_move = not is_pinned or (is_simple(test) and not operator.has_state)
             if not (may_move and _push(done, _Stop(len(done) - 1, test, True, not kept), types)):
                 kept.append(test)
         kept = [test for test in kept if not _is_copy(test)]
@@ -103,7 +103,7 @@ def _append(done: _Plan, operator: LogicalOperator, types: Types) -> None:
         done[-1] = _with_ends_narrowed(done[-1], operator, types)
         for test in operator.predicates:
             is_early = operator.binds.isdisjoint(free_variables(test)) and is_simple(test)
-            may_move = is_early and not has_state(operator)
+            may_move = is_early and not operator.has_state
             if not (may_move and _push(done, _Stop(len(done) - 1, test, False, False), types)):
                 kept.append(test)
         is_same = len(kept) == len(operator.predicates)
@@ -114,12 +114,12 @@ def _append(done: _Plan, operator: LogicalOperator, types: Types) -> None:
 
 def _push(done: _Plan, start: _Stop, types: Types) -> bool:
     """Add a predicate to the earliest operator that takes it. Return whether it has moved."""
-    for at, test, is_near, same_rows in reversed([*_stops(done, start)]):
+    for at, test, is_near, same_rows in reversed([*_stops(done, start, types)]):
         target = done[at]
         if not isinstance(target, (DependentJoin, PatternJoin)):
             continue
         is_fallible = predicate_can_fail(test, types)
-        if is_fallible and not is_simple(test) and predicate_can_fail(test, types, by_row=True):
+        if is_fallible and _must_stay(test, types):
             continue
         is_copy = is_fallible and not same_rows
         if is_copy and (has_pattern(test) or not free_variables(test)):
@@ -141,14 +141,18 @@ def _push(done: _Plan, start: _Stop, types: Types) -> bool:
     return False
 
 
-def _stops(done: _Plan, start: _Stop) -> Iterator[_Stop]:
+def _stops(done: _Plan, start: _Stop, types: Types) -> Iterator[_Stop]:
     """Yield the places at which a predicate could be tested, from the latest to the earliest."""
     _, test, is_near, same_rows = start
     for at in range(start.at, max(start.at - _DISTANCE_MAX, -1), -1):
         operator = done[at]
         if operator.has_effects:
             return
-        if has_state(operator) if is_simple(test) else not is_near or _needs_all_rows(operator):
+        if operator.has_state if is_simple(test) else not is_near or operator.needs_all_rows:
+            return
+        # Only inlined constants could still make it movable. Looking for them beyond other
+        # selections would take quadratic time in a long chain of WITH ... WHERE.
+        if isinstance(operator, Selection) and _must_stay(test, types):
             return
         yield _Stop(at, test, is_near, same_rows)
         if (below := _below(operator, test)) is None:
@@ -158,12 +162,13 @@ def _stops(done: _Plan, start: _Stop) -> Iterator[_Stop]:
         is_near = is_near and isinstance(operator, (Ordering, Projecting, Selection))
 
 
+def _must_stay(test: s.Expression, types: Types) -> bool:
+    """Whether a predicate is not simple and can fail for some row, so that no join takes it."""
+    return not is_simple(test) and predicate_can_fail(test, types, by_row=True)
+
+
 def _is_copy(test: s.Expression) -> bool:
     return isinstance(test, s.Unary) and test.operator == "TRY"
-
-
-def _needs_all_rows(operator: LogicalOperator) -> bool:
-    return is_random(operator) or asserts(operator)
 
 
 def _below(operator: LogicalOperator, test: s.Expression) -> s.Expression | None:
