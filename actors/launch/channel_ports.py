@@ -14,14 +14,12 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from rayft.actors.base.config import PORT_MAX, Coordination, refuse_flag
-
-if TYPE_CHECKING:
-    from rayft.actors.launch.options import ServerPlan
+from rayft.actors.launch.server_plan import ServerPlan
 
 __all__ = ["PeerPorts", "channel_option", "channel_port", "with_channel_ports"]
 

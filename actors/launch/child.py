@@ -20,7 +20,7 @@ from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError
 
 from rayft.actors.base import limits
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.launch.options import ServerPlan
+from rayft.actors.launch.server_plan import ServerPlan
 
 __all__ = ["Child", "process_of"]
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from rayft.actors.base.config import PORT_MAX
 from rayft.actors.base.group_places import group_directory
 from rayft.actors.database.databases.catalog import Catalog
-from rayft.actors.launch.options import ServerPlan
+from rayft.actors.launch.server_plan import ServerPlan
 
 __all__ = ["group_plans"]
 

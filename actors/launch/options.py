@@ -76,12 +76,12 @@ from rayft.actors.launch.query_options import (
     query_options,
     read_query_options,
 )
+from rayft.actors.launch.server_plan import ServerPlan
 
 __all__ = [
     "BAD_CONFIGURATION_STATUS",
     "LaunchOptions",
     "LaunchPlan",
-    "ServerPlan",
     "check",
     "parse",
     "plan_launch",
@@ -155,24 +155,6 @@ class LaunchOptions:
             refuse_flag("--server_id", f"--server_id needs {file}", remedy)
         if self.coordination_config_file is not None and self.servers is not None:
             refuse_flag("--servers", f"{file} lists the servers", "leave one of the two out")
-
-
-@dataclass(frozen=True, slots=True)
-class ServerPlan:
-    """One server that this command starts."""
-
-    member: Member
-    directory: Path  # absolute, on the server's own host, and nobody else's
-    bolt_port: int
-    # It is no member of a new cluster: it waits until the log makes it a member, or has done so.
-    joins: bool = False
-    address: str = ""  # host:rpc_port that it tells the others; "" leaves what they know
-    process: int = 0  # the number of a gateway process
-    channel_port: int = 0  # where it listens for other hosts; 0: there are none
-    # Of a server in a further group: its number, its first voters, and who is to lead it.
-    group: int = 0
-    founders: tuple[int, ...] = ()
-    preferred_leaders: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

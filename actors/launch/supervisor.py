@@ -58,8 +58,9 @@ from rayft.actors.launch.child import Child, process_of
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.head_watch import HeadWatch
-from rayft.actors.launch.options import LaunchPlan, ServerPlan
+from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
+from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.platform.placement import on_node
 from rayft.actors.platform.process_memory import machine_bytes
 

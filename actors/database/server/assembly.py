@@ -410,7 +410,8 @@ class Assembly(Keeper):
             pause=around.pause,
             server_id=settings.server_id,
         )
-        self.upkeep = self.machine_thread.upkeep
+        assert isinstance(self.machine_thread.upkeep, Upkeep)
+        self.upkeep: Upkeep = self.machine_thread.upkeep
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
         self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
         self.log_thread = LogThread(self.wal, self.snapshots, mailbox, self.machine_thread.install)

@@ -10,7 +10,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom, Restart
@@ -49,9 +49,6 @@ from rayft.actors.raft.ready import (
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.stored.searches import has_unstored_searches
 from rayft.graph.storage.writes.index_upkeep import BUILDING
-
-if TYPE_CHECKING:
-    from rayft.actors.database.server.repair.upkeep import Upkeep
 
 __all__ = ["LogThread", "MachineThread", "start_thread"]
 
@@ -202,6 +199,29 @@ class LogThread:
         self._lane.submit(lambda: self._wal.compact(keep_from))
 
 
+class RepairHooks(Protocol):
+    """The calls from the state machine's thread to ``repair.repairing.Repairer``."""
+
+    def on_note(self, peer: int, note: RepairNote) -> None: ...
+
+    def on_unsavable(self, graph: int) -> None: ...
+
+    def holds_checkpoint(self, *, is_needed: bool) -> bool: ...
+
+
+class UpkeepHooks(Protocol):
+    """The calls from the state machine's thread to ``repair.upkeep.Upkeep``."""
+
+    @property
+    def repairer(self) -> RepairHooks: ...
+
+    def applied(self, entries: Sequence[Entry]) -> None: ...
+
+    def saved(self, index: int) -> None: ...
+
+    def restored(self, index: int) -> None: ...
+
+
 class MachineThread:
     """The state machine's thread, which also takes and installs snapshots.
 
@@ -217,7 +237,7 @@ class MachineThread:
         mailbox: Mailbox,
         on_failure: Callable[[BaseException], None],
         *,
-        new_upkeep: Callable[[MachineThread], Upkeep],
+        new_upkeep: Callable[[MachineThread], UpkeepHooks],
         threshold: int,
         snapshot_index: int,
         spawn: Callable[[str, Task], None] = start_thread,

@@ -24,13 +24,8 @@ from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
 
 from rayft.actors.base.thread_pool import ThreadPool
-from rayft.actors.tools.client.interruption import (
-    COMMITTED,
-    ENDING_SECONDS_MAX,
-    UNKNOWN,
-    WORK,
-    CancellableWork,
-)
+from rayft.actors.tools.client.cancellation import WORK, CancellableWork
+from rayft.actors.tools.client.interruption import COMMITTED, ENDING_SECONDS_MAX, UNKNOWN
 
 __all__ = ["Aside", "ConcurrencyLimit"]
 

@@ -11,24 +11,28 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 from weakref import WeakSet
 
-from rayft.actors.tools.client.interruption import WORK
-
-if TYPE_CHECKING:
-    from rayft.actors.tools.client.query_runner import TransactionSession
+from rayft.actors.tools.client.cancellation import WORK
 
 __all__ = ["Begun"]
 
 _Task = asyncio.Task[Any] | None
 
 
+class BegunTransaction(Protocol):
+    """An open transaction, as far as this module uses it."""
+
+    def abort(self) -> None:
+        """Roll the transaction back."""
+
+
 class _Owned:
     """The transactions of one owner, by database."""
 
     def __init__(self) -> None:
-        self.sessions: dict[str | None, TransactionSession] = {}
+        self.sessions: dict[str | None, BegunTransaction] = {}
 
     def roll_back(self) -> None:
         while self.sessions:
@@ -56,7 +60,7 @@ class Begun:
         self._all: WeakSet[_Owned] = WeakSet()
         self._lock = threading.Lock()
 
-    def callers(self) -> dict[str | None, TransactionSession]:
+    def callers(self) -> dict[str | None, BegunTransaction]:
         """The transactions of the calling thread or task by database, which it may change."""
         if self._process != os.getpid():
             self._reset()
@@ -69,7 +73,7 @@ class Begun:
                 return owned.sessions
         return {}
 
-    def add(self, database: str | None, session: TransactionSession) -> None:
+    def add(self, database: str | None, session: BegunTransaction) -> None:
         """Make the calling thread or task the owner of a transaction."""
         if sessions := self.callers():
             sessions[database] = session

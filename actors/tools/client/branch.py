@@ -1,24 +1,25 @@
-"""A handle to a branch: a writable copy of a database, which can be compared and merged."""
+"""The methods of a branch: a writable copy of a database, which can be compared and merged."""
 
 from __future__ import annotations
 
 import secrets
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from html import escape
-from typing import Any, Literal
+from typing import Any, Literal, Self, TypeVar, cast
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.databases.positions import split_position
+from rayft.actors.tools.client.asynchronous import Aside
 from rayft.actors.tools.client.errors import MergeConflictError, QueryError
-from rayft.actors.tools.client.handle import RETRY_SECONDS_MAX, Database
+from rayft.actors.tools.client.handle_protocol import RETRY_SECONDS_MAX, Handle
 from rayft.actors.tools.client.handle_result import Record, Result
 from rayft.actors.tools.client.query_runner import retry_pauses
 from rayft.bolt import status as codes
 
-__all__ = ["Branch", "create_branch", "open_branch"]
+__all__ = ["BranchMethods", "create_branch", "open_branch"]
 
 # An exception keeps its conflicts in memory, and two bulk loads may have millions.
 CONFLICTS_MAX = 10_000
@@ -26,14 +27,13 @@ _NAMED_MAX = 10  # branches that an error lists
 _EXPIRIES = "SHOW BRANCHES FROM $parent YIELD branch, expiresAt"
 
 
-class Branch(Database):
-    """A handle to a branch, as ``Database.branch`` returns it, with all methods of ``Database``.
+B = TypeVar("B", bound="BranchMethods")
 
-    The end of a ``with`` or ``async with`` block drops a branch of ``Database.branch``, with all
-    that was not merged. One of ``Database.open_branch`` stays. Ray's tasks receive a plain
-    ``Database`` that uses the branch, and never drop it.
-    """
 
+class BranchMethods:
+    """A base of ``Branch``."""
+
+    _aside: Aside
     _parent: str
     _branch: str
     _expires_at: datetime | None = None
@@ -55,7 +55,7 @@ class Branch(Database):
         The columns are ``change`` ("created", "changed" or "deleted"), ``entity``, ``id``,
         ``elementId``, ``before`` and ``after``. The last two are dictionaries, or None.
         """
-        return self.query("CALL rayft.branch.diff()", read=True)
+        return self._handle.query("CALL rayft.branch.diff()", read=True)
 
     def conflicts(self) -> list[Record]:
         """Return the conflicts that prevent a merge: up to 10,000 SHOW BRANCH CONFLICTS rows.
@@ -120,7 +120,7 @@ class Branch(Database):
         """Remove the branch as ``drop`` does, without blocking the event loop."""
         await self._aside.aside(self.drop)
 
-    def __enter__(self) -> Branch:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
@@ -129,22 +129,19 @@ class Branch(Database):
                 self.drop()
         except RayftError as failure:
             if error is None:
-                failure.add_note(f"The block has ended well, but {self.name} may still exist.")
+                failure.add_note(f"The block succeeded, but {self._handle.name} may still exist.")
                 raise
-            error.add_note(f"The branch {self.name} may still exist: {failure}")
+            error.add_note(f"The branch {self._handle.name} may still exist: {failure}")
 
-    async def __aenter__(self) -> Branch:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
         await self._aside.aside(lambda: self.__exit__(kind, error, trace))
 
-    def __repr__(self) -> str:
-        return f"{super().__repr__()[:-1]}; {self._end_text()}>"
-
-    def _repr_html_(self) -> str:
-        text = f"A branch of {self._parent}; {self._end_text()}"
-        return f"{super()._repr_html_()}<br>{escape(text)}"
+    @property
+    def _handle(self) -> Handle:
+        return cast("Handle", self)
 
     def _end_text(self) -> str:
         if self._expires_at is None:
@@ -159,7 +156,7 @@ class Branch(Database):
 
     def _command(self, statement: str, **more: Any) -> list[Record]:
         """Run a statement about this branch, with retries after errors such as a failover."""
-        system = self.use(SYSTEM_DATABASE)
+        system = self._handle.use(SYSTEM_DATABASE)
         pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
         while True:
             try:
@@ -171,8 +168,12 @@ class Branch(Database):
 
 
 def create_branch(
-    handle: Database, name: str | None, expires_in: float | timedelta | None, replace: bool
-) -> Branch:
+    handle: Handle,
+    new_branch: Callable[[str], B],
+    name: str | None,
+    expires_in: float | timedelta | None,
+    replace: bool,
+) -> B:
     """Create a branch of the handle's database, as ``Database.branch`` describes it."""
     if name is None:
         name = f"tmp-{secrets.token_hex(8)}"
@@ -180,7 +181,7 @@ def create_branch(
         raise TypeError(f"{name!r} is not the name of a branch; None makes a unique one")
     database, position = split_position(handle.name or "")
     parent = _real_name(handle.use(database or None))
-    branch = handle._sharing(Branch, f"{parent}@{name.lower()}")
+    branch = new_branch(f"{parent}@{name.lower()}")
     branch._parent, branch._branch = parent, name
     statement = f"CREATE {'OR REPLACE ' if replace else ''}BRANCH $branch FROM $parent"
     if position is not None:
@@ -201,13 +202,13 @@ def create_branch(
     return branch
 
 
-def open_branch(handle: Database, name: str) -> Branch:
+def open_branch(handle: Handle, new_branch: Callable[[str], B], name: str) -> B:
     """Find a branch that exists, as ``Database.open_branch`` describes it."""
     if not isinstance(name, str):
         raise TypeError(f"{name!r} is not the name of a branch")
     database, _, name = name.rpartition("@")
     parent = _real_name(handle.use(database or (handle.name or "").partition("@")[0] or None))
-    branch = handle._sharing(Branch, f"{parent}@{name.lower()}")
+    branch = new_branch(f"{parent}@{name.lower()}")
     branch._parent, branch._branch, branch._is_own = parent, name, False
     ends = dict(map(Record.values, branch._command(_EXPIRIES)))
     if name.lower() not in ends:
@@ -218,7 +219,7 @@ def open_branch(handle: Database, name: str) -> Branch:
     return branch
 
 
-def _real_name(handle: Database) -> str:
+def _real_name(handle: Handle) -> str:
     """Resolve an alias or the home database, which may mean another database by the merge."""
     which = "HOME DATABASE" if handle.name is None else "DATABASE $name"
     rows = handle.use(SYSTEM_DATABASE).query(f"SHOW {which} YIELD name", name=handle.name).all()

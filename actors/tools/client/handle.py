@@ -21,6 +21,7 @@ from __future__ import annotations
 import inspect
 import operator
 import os
+import secrets
 import time
 import warnings
 import weakref
@@ -43,8 +44,11 @@ from rayft.actors.tools.backup.remote_directory import system_of
 from rayft.actors.tools.backup.restoring import RestoreChoice, restore_backup
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.client.arrays.array_methods import ArrayMethods
+from rayft.actors.tools.client.arrays.sampler import SamplerMethods
+from rayft.actors.tools.client.arrays.selection import Names, Selection
 from rayft.actors.tools.client.asynchronous import Aside
 from rayft.actors.tools.client.bolt_connection import Endpoint
+from rayft.actors.tools.client.branch import BranchMethods, create_branch, open_branch
 from rayft.actors.tools.client.bulk.batch_writer import write_frame
 from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.actors.tools.client.bulk.progress import with_progress
@@ -55,23 +59,21 @@ from rayft.actors.tools.client.discovery import Place, secret_endpoint
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.feedback import with_feedback
 from rayft.actors.tools.client.graph_methods import GraphMethods
+from rayft.actors.tools.client.handle_protocol import RETRY_SECONDS_MAX
 from rayft.actors.tools.client.handle_result import Record, Result
 from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner, retry_pauses
 from rayft.actors.tools.client.refresh_methods import End, RefreshMethods
 from rayft.actors.tools.client.server_methods import ServerMethods
 from rayft.actors.tools.client.transaction import Transaction
 from rayft.actors.tools.data_frames.frame import Frame
+from rayft.actors.tools.data_frames.subgraphs import Features
 
 if TYPE_CHECKING:
     import networkx
     import ray.data
 
-    from rayft.actors.tools.client.branch import Branch
+__all__ = ["Branch", "Database", "Sampler", "Transaction", "checked_name"]
 
-__all__ = ["Database", "Transaction", "checked_name"]
-
-# How long a transaction is retried after retryable errors.
-RETRY_SECONDS_MAX = 30.0
 # How long a notebook waits for the size of a database that it shows.
 SHOWING_SECONDS_MAX = 3.0
 _SIZE = """
@@ -170,18 +172,53 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
                 it stays until it is dropped.
             replace: drop a branch that has this name already, instead of raising ``QueryError``.
         """
-        from rayft.actors.tools.client.branch import create_branch
-
-        return create_branch(self, name, expires_in, replace)
+        return create_branch(self, partial(self._sharing, Branch), name, expires_in, replace)
 
     def open_branch(self, name: str) -> Branch:
         """Return a handle to an existing branch of this handle's database, to diff or merge it.
 
         The end of a ``with`` block does not drop it. Raises ``QueryError`` if there is none.
         """
-        from rayft.actors.tools.client.branch import open_branch
+        return open_branch(self, partial(self._sharing, Branch), name)
 
-        return open_branch(self, name)
+    def sampler(
+        self,
+        labels: Names = None,
+        types: Names = None,
+        *,
+        features: Features = (),
+        edge_features: Features = (),
+        timeout: float | None = None,
+        freeze: bool = True,
+        expires_in: float | timedelta | None = 86_400,
+    ) -> Sampler:
+        """Return a sampler of neighbourhoods and random walks, for the graph as it is now.
+
+        ::
+
+            with db.sampler("Paper", "CITES", features="embedding") as sampler:
+                sample = sampler.sample(sampler.node_ids()[:512], [15, 10], seed=1)
+
+        Args:
+            labels, types, features, edge_features, timeout: as for ``subgraph``, for each call.
+            freeze: keep the present state in a branch until the sampler is closed. That needs the
+                privilege ``BRANCH``. With False, each call reads what this handle reads then.
+            expires_in: the seconds after which that branch drops itself, as for ``branch``.
+
+        Raises ``QueryError`` if the branch cannot be created.
+        """
+        name = f"sampler-{secrets.token_hex(8)}"
+        selection = Selection(labels, types, features, edge_features, timeout)
+        selection.warn_of_unknown_names(self._runner)
+        try:
+            branch = self.branch(name, expires_in=expires_in) if freeze else None
+        except QueryError as error:
+            error.add_note(
+                "A sampler keeps its state in a branch. With freeze=False it needs none, and each "
+                "call reads what the handle reads then."
+            )
+            raise
+        return Sampler._made(branch or self, selection, branch)
 
     @property
     def bookmark(self) -> int:
@@ -894,6 +931,23 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         """Remove a function as ``unregister`` does, without blocking the event loop."""
         await self._aside.aside(lambda: self.unregister(name))
 
+    async def asampler(
+        self,
+        labels: Names = None,
+        types: Names = None,
+        *,
+        features: Features = (),
+        edge_features: Features = (),
+        timeout: float | None = None,
+        freeze: bool = True,
+        expires_in: float | timedelta | None = 86_400,
+    ) -> Sampler:
+        """Return a sampler as ``sampler`` does, without blocking the event loop."""
+        work = partial(self.sampler, labels, types, features=features, edge_features=edge_features)
+        return await self._aside.aside(
+            lambda: work(timeout=timeout, freeze=freeze, expires_in=expires_in)
+        )
+
     async def aserve(self, port: int = 0) -> str:
         """Open a port as ``serve`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.serve(port))
@@ -938,6 +992,35 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         except QueryError:
             return None
         return secret_endpoint(*row)
+
+
+class Branch(BranchMethods, Database):
+    """A handle to a branch, as ``Database.branch`` returns it, with all methods of ``Database``.
+
+    The end of a ``with`` or ``async with`` block drops a branch of ``Database.branch``, with all
+    that was not merged. One of ``Database.open_branch`` stays. Ray's tasks receive a plain
+    ``Database`` that uses the branch, and never drop it.
+    """
+
+    def __repr__(self) -> str:
+        return f"{super().__repr__()[:-1]}; {self._end_text()}>"
+
+    def _repr_html_(self) -> str:
+        text = f"A branch of {self._parent}; {self._end_text()}"
+        return f"{super()._repr_html_()}<br>{escape(text)}"
+
+
+class Sampler(SamplerMethods):
+    """Draws neighbourhoods and random walks on the servers, as ``Database.sampler`` returns it.
+
+    Threads may share it, and it can be passed to Ray's actors and tasks. The same arguments and
+    ``seed`` give the same result on every server. A call whose server is lost is made again.
+    ``database`` is a handle to the sampled state, for queries such as that for the training set.
+    Do not write through it: that changes the samples, and closing a frozen sampler discards it.
+    The end of a ``with`` or ``async with`` block closes the sampler.
+    """
+
+    database: Database
 
 
 def _reconnected(place: Place, bookmark: int, name: str | None = None) -> Database:

@@ -12,23 +12,17 @@ effect. A command, such as DROP DATABASE, cannot be cancelled, so its answer is 
 
 from __future__ import annotations
 
-import asyncio
-import threading
 import time
-from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
 
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost, Refused
+from rayft.actors.tools.client.connection_pool import ConnectionPool
 from rayft.actors.tools.client.parameters import packed
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
-
-if TYPE_CHECKING:
-    from rayft.actors.tools.client.connection_pool import ConnectionPool
 
 __all__ = [
     "COMMITTED",
@@ -36,13 +30,7 @@ __all__ = [
     "ROLLED_BACK",
     "STOPPED",
     "UNKNOWN",
-    "WORK",
-    "CancellableWork",
-    "GivenUp",
-    "attach",
     "await_command",
-    "check_not_given_up",
-    "detach",
     "end_write",
 ]
 
@@ -60,63 +48,6 @@ UNKNOWN = (
     "Rayft: the database has not confirmed the end of the interrupted statement. It may have been "
     "committed, or may still be; check the data."
 )
-
-
-class GivenUp(BaseException):
-    """Ends the work of a thread whose coroutine was cancelled, as Ctrl-C ends a blocking call."""
-
-
-class CancellableWork:
-    """Blocking work that a coroutine waits for, and may cancel. Thread-safe."""
-
-    def __init__(self, task: asyncio.Task[Any] | None) -> None:
-        self.task = task
-        self.given_up = False
-        self.may_have_written = False  # so a cancelled coroutine waits for the outcome
-        self._connection: BoltConnection | None = None
-        self._lock = threading.RLock()  # a result's finalizer may interrupt its holder
-
-    def attach(self, connection: BoltConnection | None, *, writes: bool) -> None:
-        """Register a request's connection for cancellation before sending. Raises ``GivenUp``."""
-        with self._lock:
-            if self.given_up:
-                raise GivenUp
-            self._connection = connection
-            self.may_have_written |= writes
-
-    def detach(self, connection: BoltConnection) -> None:
-        """Forget a connection, which others may use from now on."""
-        with self._lock:
-            if self._connection is connection:
-                self._connection = None
-
-    def give_up(self) -> None:
-        """Stop the request that is under way, which wakes the thread, and refuse further ones."""
-        with self._lock:
-            self.given_up = True
-            if self._connection is not None:
-                self._connection.hang_up()
-
-
-WORK: ContextVar[CancellableWork | None] = ContextVar("work", default=None)
-
-
-def attach(connection: BoltConnection | None, *, writes: bool = False) -> None:
-    """Call ``CancellableWork.attach``, if a coroutine waits for this thread."""
-    if (work := WORK.get()) is not None:
-        work.attach(connection, writes=writes)
-
-
-def detach(connection: BoltConnection) -> None:
-    """Call ``CancellableWork.detach``, if a coroutine waits for this thread."""
-    if (work := WORK.get()) is not None:
-        work.detach(connection)
-
-
-def check_not_given_up() -> None:
-    """Raise ``GivenUp`` if the coroutine that waits for this thread was cancelled."""
-    if (work := WORK.get()) is not None and work.given_up:
-        raise GivenUp
 
 
 def await_command(connection: BoltConnection) -> str:

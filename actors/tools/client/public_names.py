@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import RayftError
-from rayft.actors.tools.client.arrays.sampler import Sampler
-from rayft.actors.tools.client.branch import Branch
 from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary
 from rayft.actors.tools.client.connecting import connect, open
@@ -20,7 +18,7 @@ from rayft.actors.tools.client.errors import (
     QueryError,
     ResultError,
 )
-from rayft.actors.tools.client.handle import Database, Transaction
+from rayft.actors.tools.client.handle import Branch, Database, Sampler, Transaction
 from rayft.actors.tools.client.handle_result import Record, Result
 from rayft.actors.tools.client.parameters import ParameterError
 from rayft.actors.tools.client.schema import Schema
@@ -61,5 +59,5 @@ __all__ = [
 
 for _name in __all__:
     globals()[_name].__module__ = "rayft"
-for _base in Database.__bases__:  # help() names them, too
+for _base in Database.__bases__ + Branch.__bases__ + Sampler.__bases__:  # help() names them, too
     _base.__module__ = "rayft"

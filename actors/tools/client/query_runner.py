@@ -39,18 +39,11 @@ from rayft.actors.tools.client.bolt_connection import (
     Refused,
     Unresponsive,
 )
+from rayft.actors.tools.client.cancellation import attach, check_not_given_up, detach
 from rayft.actors.tools.client.connection_pool import ConnectionPool
 from rayft.actors.tools.client.errors import NotReachable, QueryError
 from rayft.actors.tools.client.handle_result import FIRST_ROWS, Result, RowStream, ThreadRunner
-from rayft.actors.tools.client.interruption import (
-    ROLLED_BACK,
-    STOPPED,
-    attach,
-    await_command,
-    check_not_given_up,
-    detach,
-    end_write,
-)
+from rayft.actors.tools.client.interruption import ROLLED_BACK, STOPPED, await_command, end_write
 from rayft.actors.tools.client.parameters import packed
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.commands import TransactionControl
@@ -136,6 +129,7 @@ class QueryRunner:
             keyword = command.action.keyword
         if begun.is_used and self.database in (sessions := begun.callers()):
             session = sessions[self.database]
+            assert isinstance(session, TransactionSession)
             if keyword in ("COMMIT", "ROLLBACK"):
                 del sessions[self.database]
                 session.end(commit=keyword == "COMMIT")

@@ -19,18 +19,16 @@ import secrets
 import threading
 import weakref
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bulk.batch_writer import row_batches
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary, WriteTally
+from rayft.actors.tools.client.handle_protocol import Handle
 from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner, TransactionSession
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.frame import Frame
 from rayft.actors.tools.data_frames.numpy_columns import ListSurvey, survey_lists
-
-if TYPE_CHECKING:
-    from rayft.actors.tools.client.handle import Database
 
 __all__ = ["QueryDatasource", "StatementDatasink", "read_dataset", "write_dataset"]
 
@@ -118,7 +116,7 @@ class _Part:
 
     def __init__(
         self,
-        database: Database,
+        database: Handle,
         query: Query,
         plan: ReadPlanner | ReadPlan,
         place: tuple[int, int],
@@ -159,7 +157,7 @@ class QueryDatasource(Datasource):
 
     def __init__(
         self,
-        database: Database,
+        database: Handle,
         text: str,
         parameters: Mapping[str, Any],
         timeout: float | None,
@@ -205,7 +203,7 @@ class QueryDatasource(Datasource):
 
 
 def read_dataset(
-    database: Database,
+    database: Handle,
     text: str,
     parameters: Mapping[str, Any],
     blocks: int | None,
@@ -243,7 +241,7 @@ _FORGET = "MATCH (rayft:RayftWrite {write: $write}) DELETE rayft"
 class StatementDatasink(Datasink[WriteTally]):
     """A sink of Ray Data that runs a statement for each row, with the row bound to ``row``."""
 
-    def __init__(self, database: Database, text: str, parameters: Mapping[str, Any]) -> None:
+    def __init__(self, database: Handle, text: str, parameters: Mapping[str, Any]) -> None:
         self._database = database
         self._text = _BATCH + text
         self._parameters = dict(parameters)
@@ -292,7 +290,7 @@ class StatementDatasink(Datasink[WriteTally]):
 
 
 def write_dataset(
-    database: Database,
+    database: Handle,
     dataset: Any,
     text: str,
     parameters: Mapping[str, Any],

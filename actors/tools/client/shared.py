@@ -26,9 +26,9 @@ from rayft.actors.launch.in_process.registry import REGISTRY
 from rayft.actors.launch.in_process.server import SERVER_ID
 from rayft.actors.launch.in_process.sharing import Announcement, ServedElsewhere, announcement
 from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint
+from rayft.actors.tools.client.cancellation import check_not_given_up
 from rayft.actors.tools.client.discovery import Place
 from rayft.actors.tools.client.errors import NotReachable
-from rayft.actors.tools.client.interruption import check_not_given_up
 from rayft.actors.tools.client.opened import DirectoryPool, listen
 
 __all__ = ["SharedPlace", "SharedPool"]

@@ -1,24 +1,19 @@
-"""The methods of a handle that give arrays: a subgraph, a sampler, a Dataset with tensors."""
+"""The methods of a handle that give arrays: a subgraph, or a Dataset with tensors."""
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Mapping
-from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
-from rayft.actors.tools.client.arrays.sampler import Sampler
 from rayft.actors.tools.client.arrays.selection import Names, Selection
 from rayft.actors.tools.client.asynchronous import Aside
-from rayft.actors.tools.client.errors import QueryError
+from rayft.actors.tools.client.handle_protocol import Handle
 from rayft.actors.tools.client.query_runner import QueryRunner
 from rayft.actors.tools.data_frames.subgraphs import Features, Subgraph
 
 if TYPE_CHECKING:
     import ray.data
-
-    from rayft.actors.tools.client.handle import Database
 
 __all__ = ["ArrayMethods"]
 
@@ -60,45 +55,6 @@ class ArrayMethods:
         selection.warn_of_unknown_names(self._runner)
         return selection.subgraph(pages)
 
-    def sampler(
-        self,
-        labels: Names = None,
-        types: Names = None,
-        *,
-        features: Features = (),
-        edge_features: Features = (),
-        timeout: float | None = None,
-        freeze: bool = True,
-        expires_in: float | timedelta | None = 86_400,
-    ) -> Sampler:
-        """Return a sampler of neighbourhoods and random walks, for the graph as it is now.
-
-        ::
-
-            with db.sampler("Paper", "CITES", features="embedding") as sampler:
-                sample = sampler.sample(sampler.node_ids()[:512], [15, 10], seed=1)
-
-        Args:
-            labels, types, features, edge_features, timeout: as for ``subgraph``, for each call.
-            freeze: keep the present state in a branch until the sampler is closed. That needs the
-                privilege ``BRANCH``. With False, each call reads what this handle reads then.
-            expires_in: the seconds after which that branch drops itself, as for ``branch``.
-
-        Raises ``QueryError`` if the branch cannot be created.
-        """
-        database, name = cast("Database", self), f"sampler-{secrets.token_hex(8)}"
-        selection = Selection(labels, types, features, edge_features, timeout)
-        selection.warn_of_unknown_names(self._runner)
-        try:
-            branch = database.branch(name, expires_in=expires_in) if freeze else None
-        except QueryError as error:
-            error.add_note(
-                "A sampler keeps its state in a branch. With freeze=False it needs none, and each "
-                "call reads what the handle reads then."
-            )
-            raise
-        return Sampler._made(database, selection, branch)
-
     def read_arrays(
         self,
         text: str,
@@ -115,7 +71,7 @@ class ArrayMethods:
         """
         from rayft.actors.tools.client.ray_datasets import read_dataset
 
-        database, values = cast("Database", self), {**(parameters or {}), **more}
+        database, values = cast("Handle", self), {**(parameters or {}), **more}
         dataset: ray.data.Dataset = read_dataset(
             database, text, values, override_num_blocks, timeout, tensors=True
         )
@@ -133,23 +89,6 @@ class ArrayMethods:
         """Return arrays as ``subgraph`` does, without blocking the event loop."""
         work = partial(self.subgraph, labels, types, features=features, edge_features=edge_features)
         return await self._aside.aside(lambda: work(timeout=timeout))
-
-    async def asampler(
-        self,
-        labels: Names = None,
-        types: Names = None,
-        *,
-        features: Features = (),
-        edge_features: Features = (),
-        timeout: float | None = None,
-        freeze: bool = True,
-        expires_in: float | timedelta | None = 86_400,
-    ) -> Sampler:
-        """Return a sampler as ``sampler`` does, without blocking the event loop."""
-        work = partial(self.sampler, labels, types, features=features, edge_features=edge_features)
-        return await self._aside.aside(
-            lambda: work(timeout=timeout, freeze=freeze, expires_in=expires_in)
-        )
 
     async def aread_arrays(
         self,

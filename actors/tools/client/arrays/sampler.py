@@ -10,7 +10,7 @@ import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal, Self
 
 import numpy as np
 
@@ -21,40 +21,33 @@ from rayft.actors.tools.client.arrays.neighbor_loader import (
     seed_nodes,
 )
 from rayft.actors.tools.client.arrays.selection import Pages, Selection, joined_ids
+from rayft.actors.tools.client.branch import BranchMethods
 from rayft.actors.tools.client.errors import QueryError
+from rayft.actors.tools.client.handle_protocol import Handle
 from rayft.actors.tools.data_frames.subgraphs import Subgraph, id_array
 from rayft.bolt import status as codes
 from rayft.graph.values.feature_arrays import Array
 
-if TYPE_CHECKING:
-    from rayft.actors.tools.client.branch import Branch
-    from rayft.actors.tools.client.handle import Database
-
-__all__ = ["Sampler"]
+__all__ = ["SamplerMethods"]
 
 Direction = Literal["in", "out", "both"]
 _ANY_CHANGE = "CALL rayft.branch.diff() YIELD change RETURN change LIMIT 1"
 
 
-class Sampler:
-    """Draws neighbourhoods and random walks on the servers, as ``Database.sampler`` returns it.
+class SamplerMethods:
+    """A base of ``Sampler``."""
 
-    Threads may share it, and it can be passed to Ray's actors and tasks. The same arguments and
-    ``seed`` give the same result on every server. A call whose server is lost is made again.
-    ``database`` is a handle to the sampled state, for queries such as that for the training set.
-    Do not write through it: that changes the samples, and closing a frozen sampler discards it.
-    The end of a ``with`` or ``async with`` block closes the sampler.
-    """
-
-    database: Database
+    database: Handle
     _selection: Selection
-    _branch: Branch | None  # set only in the original sampler, so that no copy drops the branch
+    _branch: (
+        BranchMethods | None
+    )  # set only in the original sampler, so that no copy drops the branch
     _is_frozen: bool
 
     @classmethod
-    def _made(cls, database: Database, selection: Selection, branch: Branch | None) -> Sampler:
+    def _made(cls, database: Handle, selection: Selection, branch: BranchMethods | None) -> Self:
         self = cls()
-        self.database, self._selection, self._branch = branch or database, selection, branch
+        self.database, self._selection, self._branch = database, selection, branch
         self._is_frozen = branch is not None
         return self
 
@@ -214,7 +207,7 @@ class Sampler:
                     stacklevel=3,
                 )
 
-    def __enter__(self) -> Sampler:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
@@ -224,7 +217,7 @@ class Sampler:
             self._branch.__exit__(kind, error, trace)
             self._branch = None
 
-    async def __aenter__(self) -> Sampler:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:

@@ -12,10 +12,10 @@ from neo4j.exceptions import Neo4jError
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bulk.progress import notebook_progress
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary, WriteTally
+from rayft.actors.tools.client.cancellation import WORK
 from rayft.actors.tools.client.display.warned import warn_of
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.handle_result import Result
-from rayft.actors.tools.client.interruption import WORK
 from rayft.actors.tools.client.parameters import ParameterError, packed
 from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner, retry_pauses
 from rayft.actors.tools.client.transaction import Transaction

@@ -28,7 +28,7 @@ from rayft.actors.database.server.reclaimer import servers_on_host
 from rayft.actors.database.state_machine import log_commands as log
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.launch.group_plans import group_plans
-from rayft.actors.launch.options import ServerPlan
+from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction

@@ -60,7 +60,7 @@ def unpacked(monkeypatch):
     """The number of rows of each matrix that has become Python lists."""
     counts, made = [0], FloatLists._made
     monkeypatch.setattr(FloatLists, "_made", lambda self: counts.append(len(self)) or made(self))
-    monkeypatch.delattr("rayft.actors.tools.transfer.tables.csv_columns.Column.value")
+    monkeypatch.delattr("rayft.actors.tools.transfer.tables.csv_columns.ImportColumn.value")
     return counts
 
 

@@ -1,0 +1,28 @@
+"""The directory, the ports and the group of a server that is about to start."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from rayft.actors.base.config import Member
+
+__all__ = ["ServerPlan"]
+
+
+@dataclass(frozen=True, slots=True)
+class ServerPlan:
+    """One server that this command starts."""
+
+    member: Member
+    directory: Path  # absolute, on the server's own host, and nobody else's
+    bolt_port: int
+    # It is no member of a new cluster: it waits until the log makes it a member, or has done so.
+    joins: bool = False
+    address: str = ""  # host:rpc_port that it tells the others; "" leaves what they know
+    process: int = 0  # the number of a gateway process
+    channel_port: int = 0  # where it listens for other hosts; 0: there are none
+    # Of a server in a further group: its number, its first voters, and who is to lead it.
+    group: int = 0
+    founders: tuple[int, ...] = ()
+    preferred_leaders: tuple[int, ...] = ()
