@@ -6,6 +6,8 @@ Where Memgraph has such a flag, it has the same name here.
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
+from typing import Any
 
 import click
 
@@ -14,44 +16,77 @@ from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.config import host_problem, refuse_flag, shown
 from rayft.actors.database.gateway.bolt_settings import CERT_FLAG, KEY_FLAG, BoltSettings
 from rayft.actors.database.gateway.connections.admission import descriptors_needed, hard_limit
-from rayft.actors.launch.flags import flags, read_number, read_path
+from rayft.actors.launch.flags import Flag, number, read_flags, read_number, read_path
 
-__all__ = ["bolt_options", "bolt_warnings", "read_bolt_options"]
+__all__ = ["BOLT_FLAGS", "bolt_warnings", "read_bolt_options"]
 
-ADVERTISED_FLAG = "--bolt_advertised_address"
 SECONDS_MAX = 31 * 86_400
 CONNECTIONS_MAX = 1_000_000
 PROCESSES_MAX = 64
 _ORIGIN = re.compile(r"https?://[^/\s,]+")
 
-# A decorator: the command takes these flags; give them to ``read_bolt_options``.
-bolt_options = flags(
-    click.option(
-        ADVERTISED_FLAG,
+
+def _advertised(flag: str, text: str) -> tuple[str, int]:
+    """Parse the advertised address; port 0 stands for the one that Bolt listens on."""
+    try:
+        return parse_address(text)
+    except ValueError:
+        host = text.strip("[]")  # it may have no port
+    problem = host_problem(host)
+    if problem is not None:
+        refuse_flag(flag, problem, "write it like db1.example.org or db1.example.org:7687")
+    return host, 0
+
+
+def _origins(flag: str, text: str) -> tuple[str, ...]:
+    origins = tuple(part.strip().rstrip("/") for part in text.split(",") if part.strip())
+    for origin in origins:
+        if origin != "*" and not _ORIGIN.fullmatch(origin):
+            remedy = "write scheme and host as the browser shows them, such as https://example.org"
+            refuse_flag(flag, f"{shown(origin)} is not the origin of a page", remedy)
+    return origins
+
+
+def _processes(flag: str, text: str) -> int | None:
+    return None if text == "auto" else read_number(flag, text, PROCESSES_MAX)
+
+
+BOLT_FLAGS = (
+    Flag(
+        "--bolt_advertised_address",
+        setting="advertised",
+        parse=_advertised,
         metavar="HOST[:PORT]",
         help="Address that clients are told to connect to, if it differs from the one on which"
         " the server listens: a name that is in its certificate, or an address outside of"
         " a container. Several servers of one command take this port and the next ones.",
     ),
-    click.option(
+    Flag(
         CERT_FLAG,
+        setting="certificate_file",
+        parse=read_path,
         metavar="FILE",
         help="Certificate for encrypted connections (bolt+s://, neo4j+s://): a PEM file, followed "
         "by the certificates of its issuers. When the file changes, new connections use the "
         "new certificate.",
     ),
-    click.option(
+    Flag(
         KEY_FLAG,
+        setting="key_file",
+        parse=read_path,
         metavar="FILE",
         help="Private key of the certificate: a PEM file without a password.",
     ),
-    click.option(
+    Flag(
         "--bolt_tls_level",
+        setting="tls_level",
         type=click.Choice(["required", "optional"]),
         help="With a certificate: encryption is required, or optional. [default: required]",
     ),
-    click.option(
+    Flag(
         "--bolt_num_workers",
+        setting="processes",
+        parse=_processes,
         metavar="N",
         default="auto",
         show_default=True,
@@ -59,42 +94,53 @@ bolt_options = flags(
         "four cores, and the first one serves all HTTP and TLS. With a number, all serve "
         "everything, and the limits below hold for each process.",
     ),
-    click.option(
+    Flag(
         "--bolt_connections_max",
+        setting="connections_max",
+        parse=number(CONNECTIONS_MAX),
         metavar="N",
         default=str(limits.CONNECTIONS_MAX),
         show_default=True,
         help="Maximum number of connections to one server's Bolt port.",
     ),
-    click.option(
+    Flag(
         "--bolt_connections_per_address_max",
+        setting="connections_per_address_max",
+        parse=number(CONNECTIONS_MAX),
         metavar="N",
         default=str(limits.CONNECTIONS_PER_ADDRESS_MAX),
         show_default=True,
         help="Maximum number of these connections from one address.",
     ),
-    click.option(
+    Flag(
         "--bolt_session_inactivity_timeout",
+        setting="idle_seconds_max",
+        parse=number(SECONDS_MAX, unit=1.0),
         metavar="SECONDS",
         default=str(int(limits.IDLE_SECONDS_MAX)),
         show_default=True,
         help="Disconnect a client that has sent nothing, or has not read its results, for this"
         " long.",
     ),
-    click.option(
+    Flag(
         "--bolt_routing_table_ttl",
+        setting="routing_table_seconds",
+        parse=number(SECONDS_MAX),
         metavar="SECONDS",
         default=str(limits.ROUTING_TABLE_SECONDS),
         show_default=True,
         help="How long drivers (neo4j://) keep the list of servers before they ask for a new one.",
     ),
-    click.option(
+    Flag(
         "--bolt_metrics_without_login",
+        setting="open_metrics",
         is_flag=True,
         help="Serve /metrics to everybody who reaches the Bolt port, also with --auth_enabled.",
     ),
-    click.option(
+    Flag(
         "--bolt_allowed_origins",
+        setting="origins",
+        parse=_origins,
         metavar="ORIGINS",
         help="Web sites whose pages may connect from a browser, such as "
         "https://browser.neo4j.io, separated by commas; * allows all. Pages served by "
@@ -103,54 +149,26 @@ bolt_options = flags(
 )
 
 
-def read_bolt_options(
-    *,
-    bolt_advertised_address: str | None,
-    bolt_cert_file: str | None,
-    bolt_key_file: str | None,
-    bolt_tls_level: str | None,
-    bolt_num_workers: str,
-    bolt_connections_max: str,
-    bolt_connections_per_address_max: str,
-    bolt_session_inactivity_timeout: str,
-    bolt_routing_table_ttl: str,
-    bolt_allowed_origins: str | None,
-    bolt_metrics_without_login: bool,
-) -> BoltSettings:
+def read_bolt_options(given: Mapping[str, Any]) -> BoltSettings:
     """Convert the Bolt flags to settings, reading no file. Raises ``ConfigurationError``."""
-    if bool(bolt_cert_file) != bool(bolt_key_file):
-        given, missing = (CERT_FLAG, KEY_FLAG) if bolt_cert_file else (KEY_FLAG, CERT_FLAG)
-        refuse_flag(given, f"{given} needs {missing}", f"add {missing}")
-    if bolt_tls_level and not bolt_cert_file:
-        message = f"{bolt_tls_level} encryption needs a certificate"
+    settings = read_flags(BOLT_FLAGS, given)
+    has_certificate = bool(settings.get("certificate_file"))
+    if has_certificate != bool(settings.get("key_file")):
+        present, missing = (CERT_FLAG, KEY_FLAG) if has_certificate else (KEY_FLAG, CERT_FLAG)
+        refuse_flag(present, f"{present} needs {missing}", f"add {missing}")
+    tls_level = settings.pop("tls_level", None)
+    if tls_level and not has_certificate:
+        message = f"{tls_level} encryption needs a certificate"
         refuse_flag("--bolt_tls_level", message, f"add {CERT_FLAG} and {KEY_FLAG}")
-    connections = read_number("--bolt_connections_max", bolt_connections_max, CONNECTIONS_MAX)
-    host, port = _advertised(bolt_advertised_address)
-    dealt = bolt_num_workers == "auto"
+    host, port = settings.pop("advertised", ("", 0))
+    processes = settings.pop("processes")
     return BoltSettings(
         advertised_host=host,
         advertised_port=port,
-        certificate_file=read_path(bolt_cert_file),
-        key_file=read_path(bolt_key_file),
-        plain=not bolt_cert_file or bolt_tls_level == "optional",
-        processes=1
-        if dealt
-        else read_number("--bolt_num_workers", bolt_num_workers, PROCESSES_MAX),
-        dealt=dealt,
-        connections_max=connections,
-        connections_per_address_max=read_number(
-            "--bolt_connections_per_address_max", bolt_connections_per_address_max, CONNECTIONS_MAX
-        ),
-        idle_seconds_max=float(
-            read_number(
-                "--bolt_session_inactivity_timeout", bolt_session_inactivity_timeout, SECONDS_MAX
-            )
-        ),
-        routing_table_seconds=read_number(
-            "--bolt_routing_table_ttl", bolt_routing_table_ttl, SECONDS_MAX
-        ),
-        origins=_origins(bolt_allowed_origins or ""),
-        open_metrics=bolt_metrics_without_login,
+        plain=not has_certificate or tls_level == "optional",
+        processes=processes or 1,
+        dealt=processes is None,
+        **settings,
     )
 
 
@@ -175,30 +193,3 @@ def bolt_warnings(settings: BoltSettings) -> list[str]:
             "lower --bolt_connections_max"
         )
     return found
-
-
-def _advertised(text: str | None) -> tuple[str, int]:
-    """Parse the advertised address; "" and 0 stand for the one that Bolt listens on."""
-    if text is None:
-        return "", 0
-    try:
-        return parse_address(text)
-    except ValueError:
-        host = text.strip("[]")  # it may have no port
-    problem = host_problem(host)
-    if problem is not None:
-        refuse_flag(
-            ADVERTISED_FLAG, problem, "write it like db1.example.org or db1.example.org:7687"
-        )
-    return host, 0
-
-
-def _origins(text: str) -> tuple[str, ...]:
-    origins = tuple(part.strip().rstrip("/") for part in text.split(",") if part.strip())
-    for origin in origins:
-        if origin != "*" and not _ORIGIN.fullmatch(origin):
-            remedy = "write scheme and host as the browser shows them, such as https://example.org"
-            refuse_flag(
-                "--bolt_allowed_origins", f"{shown(origin)} is not the origin of a page", remedy
-            )
-    return origins

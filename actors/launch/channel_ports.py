@@ -14,26 +14,13 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
-
-import click
 
 from rayft.actors.base.config import PORT_MAX, Coordination, refuse_flag
 from rayft.actors.launch.server_plan import ServerPlan
 
-__all__ = ["PeerPorts", "channel_option", "channel_port", "with_channel_ports"]
+__all__ = ["PeerPorts", "channel_port", "with_channel_ports"]
 
 DISTANCE = 10_000
-
-
-def channel_option(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the flag to a command."""
-    return click.option(
-        "--channel_port",
-        metavar="PORT",
-        help="Port for the servers on other hosts, besides Ray's ports. The default is the RPC "
-        "port plus 10000, such as 17001 for 7001. Not used if all servers are on one machine.",
-    )(command)
 
 
 def channel_port(rpc_port: int, taken: Iterable[int] = ()) -> int:

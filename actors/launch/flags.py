@@ -1,21 +1,73 @@
-"""Helpers that declare and parse the flags of ``rayft``."""
+"""Declares and parses the flags of ``rayft``. CONTRIBUTING.md says how to add one."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
+import click
+
 from rayft.actors.base.config import refuse_flag, shown
 
-__all__ = ["flags", "read_directory", "read_file", "read_number", "read_path"]
+__all__ = [
+    "Flag",
+    "flags",
+    "number",
+    "read_directory",
+    "read_file",
+    "read_flags",
+    "read_number",
+    "read_path",
+]
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 
+# Converts a flag's text to its setting, given the flag's name. Raises ``ConfigurationError``.
+Parse = Callable[[str, str], object]
+
+
+class Flag:
+    """The whole declaration of a flag. As a decorator, it adds the flag to a command.
+
+    Args:
+        name: the flag, with its dashes.
+        setting: the field of the settings that receives the value; by default the flag's name.
+        parse: converts and checks the text; by default the value is taken as it is.
+        option: the arguments of ``click.option``, such as ``help`` and ``default``.
+    """
+
+    def __init__(
+        self, name: str, *, setting: str = "", parse: Parse | None = None, **option: Any
+    ) -> None:
+        self.name = name
+        self.key = name.lstrip("-").replace("-", "_")  # click passes the value by this name
+        self.setting = setting or self.key
+        self.parse = parse
+        self._option = option
+
+    def __call__(self, command: CommandT) -> CommandT:
+        return click.option(self.name, **self._option)(command)
+
+
+def read_flags(declared: Iterable[Flag], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Parse click's values into settings by field name. Flags without a value are left out."""
+    return {
+        flag.setting: flag.parse(flag.name, value) if flag.parse else value
+        for flag in declared
+        if (value := given[flag.key]) is not None
+    }
+
+
+def number(highest: int, *, lowest: int = 1, unit: float = 1) -> Parse:
+    """A parser for an integer within a range. The setting is that integer times ``unit``."""
+    return lambda flag, text: read_number(flag, text, highest, lowest) * unit
+
+
 def flags(*options: Callable[[Any], Any]) -> Callable[[CommandT], CommandT]:
-    """A decorator that gives a command these ``click.option``s, in this order."""
+    """A decorator that gives a command these flags or ``click.option``s, in this order."""
 
     def decorate(command: CommandT) -> CommandT:
         for option in reversed(options):
@@ -35,15 +87,13 @@ def read_number(flag: str, text: str, highest: int, lowest: int = 1) -> int:
     return int(text)
 
 
-def read_path(text: str | None) -> str:
+def read_path(_flag: str, text: str) -> str:
     """An absolute path; empty for none."""
     return os.path.abspath(os.path.expanduser(text)) if text else ""
 
 
-def read_file(flag: str, text: str | None) -> Path | None:
+def read_file(flag: str, text: str) -> Path:
     """Parse a flag's file name. Raises ``ConfigurationError`` if it is empty."""
-    if text is None:
-        return None
     if not text:
         refuse_flag(flag, "the name of the file is empty", "name a file")
     return Path(os.path.expanduser(text))  # bash leaves the tilde of --flag=~/file alone

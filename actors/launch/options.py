@@ -67,13 +67,13 @@ from rayft.actors.launch.authentication_options import (
     check_access,
     read_authentication_options,
 )
-from rayft.actors.launch.bolt_options import bolt_options, bolt_warnings, read_bolt_options
-from rayft.actors.launch.channel_ports import channel_option, channel_port, with_channel_ports
-from rayft.actors.launch.flags import read_directory, read_file
+from rayft.actors.launch.bolt_options import BOLT_FLAGS, bolt_warnings, read_bolt_options
+from rayft.actors.launch.channel_ports import channel_port, with_channel_ports
+from rayft.actors.launch.flags import Flag, flags, read_directory, read_file, read_flags
 from rayft.actors.launch.help_page import GroupedHelp, program_name
 from rayft.actors.launch.query_options import (
+    QUERY_FLAGS,
     check_import_directory,
-    query_options,
     read_query_options,
 )
 from rayft.actors.launch.server_plan import ServerPlan
@@ -102,13 +102,13 @@ _BEGAN_ALONE = (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LaunchOptions:
     """The flags as given, converted to their types; not yet checked against any file."""
 
-    server_id: int | None  # the one server to start; None: all of them
-    coordination_config_file: Path | None
-    raft_config_file: Path | None
+    server_id: int | None = None  # the one server to start; None: all of them
+    coordination_config_file: Path | None = None
+    raft_config_file: Path | None = None
     port: int  # Bolt's port; of several servers on one machine the first one's
     durability_directory: Path  # absolute; holds one directory for each server
     bolt_address: str  # where Bolt listens
@@ -256,153 +256,6 @@ def _show_version(context: click.Context, _parameter: click.Parameter, wanted: b
     context.exit()
 
 
-@click.command(
-    cls=GroupedHelp,
-    help=_HELP,
-    context_settings={
-        "token_normalize_func": lambda flag: flag.replace("-", "_"),
-        "help_option_names": ["-h", "--help"],
-        "max_content_width": 100,
-    },
-)
-@click.option(
-    "--servers",
-    metavar="N",
-    help="Number of servers on this machine. A cluster that has fewer, such as one of rayft.open, "
-    "grows to it. By default those of the data directory start, or three in a new one.",
-)
-@click.option(
-    "--server_id",
-    metavar="N",
-    help="Start only this server of the coordination file, on this host. "
-    "Without it, all servers of the file start here.",
-)
-@click.option(
-    "--coordination_config_file",
-    metavar="FILE",
-    help="The cluster's servers, as a JSON list of [id, address, RPC port] with ids from 1 on."
-    " The same file on every host.",
-)
-@click.option(
-    "--raft_config_file",
-    metavar="FILE",
-    help="JSON object with election_timeout_min, election_timeout_max, heartbeat_interval and "
-    "replication_timeout in milliseconds, and log_size_snapshot_threshold in log entries "
-    "(-1: never compact the log). It may have read_lease, in milliseconds. Without the file, "
-    "the defaults apply.",
-)
-@click.option(
-    "--port",
-    metavar="PORT",
-    default="7687",
-    show_default=True,
-    help="Port for Bolt clients. Several servers on one machine take this port and the next ones.",
-)
-@click.option(
-    "--durability_directory",
-    metavar="DIRECTORY",
-    default="rayft_data",
-    envvar="RAYFT_DURABILITY_DIRECTORY",
-    show_envvar=True,
-    show_default=True,
-    help="Data directory. Server N writes to DIRECTORY/server_N. Created if it does not exist.",
-)
-@click.option(
-    "--join",
-    is_flag=True,
-    help="Start a server that is not yet a member of the cluster, or was added to it later. It"
-    " waits until it is added (ADD SERVER, REPLACE SERVER). The coordination file must "
-    "list this server and the first one; it learns the other members from the cluster.",
-)
-@click.option(
-    "--bolt_address",
-    metavar="ADDRESS",
-    default="127.0.0.1",
-    show_default=True,
-    help="Address on which Bolt clients are served. Any other than a loopback address needs "
-    "--auth_enabled.",
-)
-@click.option(
-    "--insecure-bolt-without-authentication",
-    is_flag=True,
-    help="Serve Bolt on a public --bolt_address without passwords. Everybody who reaches it "
-    "can read, change and delete all data.",
-)
-@authentication_options
-@bolt_options
-@query_options
-@channel_option
-@click.option(
-    "--transport",
-    metavar="sockets|ray",
-    default="sockets",
-    show_default=True,
-    help="What carries the messages of this command's servers and gateways. With ray, each message "
-    "and each timer's tick is a call of a Ray actor, which takes more processor time.",
-)
-@click.option(
-    "--preferred_leader",
-    metavar="N[,N...]",
-    help="Id of the server that should lead whenever it is well, or several, the most preferred "
-    "first. Give the same list to every server.",
-)
-@click.option(
-    "--check_only",
-    is_flag=True,
-    help="Check flags, files, directories and ports of this host, and exit. Starts nothing.",
-)
-@click.option(
-    "--version",
-    is_flag=True,
-    is_eager=True,
-    expose_value=False,
-    callback=_show_version,
-    help="Show the version and exit.",
-)
-def _command(
-    servers: str | None,
-    server_id: str | None,
-    coordination_config_file: str | None,
-    raft_config_file: str | None,
-    port: str,
-    durability_directory: str,
-    bolt_address: str,
-    insecure_bolt_without_authentication: bool,
-    join: bool,
-    channel_port: str | None,
-    preferred_leader: str | None,
-    check_only: bool,
-    transport: str,
-    **others: Any,
-) -> LaunchOptions:
-    bolt = read_bolt_options(**_beginning(others, "bolt_"))
-    authentication = read_authentication_options(**_beginning(others, "auth_"))
-    options = LaunchOptions(
-        server_id=None if server_id is None else _integer("--server_id", server_id),
-        coordination_config_file=read_file("--coordination_config_file", coordination_config_file),
-        raft_config_file=read_file("--raft_config_file", raft_config_file),
-        port=_integer("--port", port),
-        durability_directory=read_directory("--durability_directory", durability_directory),
-        bolt_address=bolt_address,
-        insecure_bolt_without_authentication=insecure_bolt_without_authentication,
-        join=join,
-        bolt=replace(bolt, authentication=authentication),
-        queries=read_query_options(**others),
-        channel_port=None if channel_port is None else _integer("--channel_port", channel_port),
-        check_only=check_only,
-        transport=transport,
-        servers=None if servers is None else _integer("--servers", servers),
-        preferred_leaders=_server_ids("--preferred_leader", preferred_leader or ""),
-    )
-    options.validate()
-    return options
-
-
-def _beginning(flags: dict[str, Any], prefix: str) -> dict[str, Any]:
-    """Remove the flags whose names begin with ``prefix``, and return them."""
-    return {name: flags.pop(name) for name in list(flags) if name.startswith(prefix)}
-
-
 def _integer(flag: str, text: str) -> int:
     # int() would also take "1_000", " 7" and digits of other scripts.
     if not (text.isascii() and text.isdigit()) or len(text) > len(str(PORT_MAX)):
@@ -418,6 +271,140 @@ def _server_ids(flag: str, text: str) -> tuple[int, ...]:
     if 0 in ids or len(set(ids)) < len(ids):
         refuse_flag(flag, f"{shown(text)} is no list of different ids", "write it like 2 or 2,1")
     return ids
+
+
+_LAUNCH_FLAGS = (
+    Flag(
+        "--servers",
+        parse=_integer,
+        metavar="N",
+        help="Number of servers on this machine. A cluster that has fewer, such as one of "
+"rayft.open, grows to it. By default those of the data directory start, or three in a new "
+"one.",
+    ),
+    Flag(
+        "--server_id",
+        parse=_integer,
+        metavar="N",
+        help="Start only this server of the coordination file, on this host. "
+        "Without it, all servers of the file start here.",
+    ),
+    Flag(
+        "--coordination_config_file",
+        parse=read_file,
+        metavar="FILE",
+        help="The cluster's servers, as a JSON list of [id, address, RPC port] with ids from 1 on."
+        " The same file on every host.",
+    ),
+    Flag(
+        "--raft_config_file",
+        parse=read_file,
+        metavar="FILE",
+        help="JSON object with election_timeout_min, election_timeout_max, heartbeat_interval and "
+        "replication_timeout in milliseconds, and log_size_snapshot_threshold in log entries "
+        "(-1: never compact the log). It may have read_lease, in milliseconds. Without the file, "
+        "the defaults apply.",
+    ),
+    Flag(
+        "--port",
+        parse=_integer,
+        metavar="PORT",
+        default="7687",
+        show_default=True,
+        help="Port for Bolt clients. Several servers on one machine take this port and the next "
+"ones.",
+    ),
+    Flag(
+        "--durability_directory",
+        parse=read_directory,
+        metavar="DIRECTORY",
+        default="rayft_data",
+        envvar="RAYFT_DURABILITY_DIRECTORY",
+        show_envvar=True,
+        show_default=True,
+        help="Data directory. Server N writes to DIRECTORY/server_N. Created if it does not exist.",
+    ),
+    Flag(
+        "--join",
+        is_flag=True,
+        help="Start a server that is not yet a member of the cluster, or was added to it later. It"
+        " waits until it is added (ADD SERVER, REPLACE SERVER). The coordination file must "
+        "list this server and the first one; it learns the other members from the cluster.",
+    ),
+    Flag(
+        "--bolt_address",
+        metavar="ADDRESS",
+        default="127.0.0.1",
+        show_default=True,
+        help="Address on which Bolt clients are served. Any other than a loopback address needs "
+        "--auth_enabled.",
+    ),
+    Flag(
+        "--insecure-bolt-without-authentication",
+        is_flag=True,
+        help="Serve Bolt on a public --bolt_address without passwords. Everybody who reaches it "
+        "can read, change and delete all data.",
+    ),
+    Flag(
+        "--channel_port",
+        parse=_integer,
+        metavar="PORT",
+        help="Port for the servers on other hosts, besides Ray's ports. The default is the RPC "
+        "port plus 10000, such as 17001 for 7001. Not used if all servers are on one machine.",
+    ),
+    Flag(
+        "--transport",
+        metavar="sockets|ray",
+        default="sockets",
+        show_default=True,
+        help="What carries the messages of this command's servers and gateways. With ray, each "
+"message and each timer's tick is a call of a Ray actor, which takes more processor time.",
+    ),
+    Flag(
+        "--preferred_leader",
+        setting="preferred_leaders",
+        parse=_server_ids,
+        metavar="N[,N...]",
+        help="Id of the server that should lead whenever it is well, or several, the most "
+"preferred first. Give the same list to every server.",
+    ),
+    Flag(
+        "--check_only",
+        is_flag=True,
+        help="Check flags, files, directories and ports of this host, and exit. Starts nothing.",
+    ),
+)
+
+
+@click.command(
+    cls=GroupedHelp,
+    help=_HELP,
+    context_settings={
+        "token_normalize_func": lambda flag: flag.replace("-", "_"),
+        "help_option_names": ["-h", "--help"],
+        "max_content_width": 100,
+    },
+)
+@authentication_options
+@flags(*_LAUNCH_FLAGS, *BOLT_FLAGS, *QUERY_FLAGS)
+@click.option(
+    "--version",
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    callback=_show_version,
+    help="Show the version and exit.",
+)
+def _command(**given: Any) -> LaunchOptions:
+    bolt = read_bolt_options(given)
+    logins = {name: value for name, value in given.items() if name.startswith("auth_")}
+    options = LaunchOptions(
+        bolt=replace(bolt, authentication=read_authentication_options(**logins)),
+        queries=read_query_options(given),
+        **read_flags(_LAUNCH_FLAGS, given),
+    )
+    options.validate()
+    return options
 
 
 def parse(argv: Sequence[str] | None = None) -> LaunchOptions:
