@@ -23,6 +23,7 @@ where there is a network, so they are a matter of ``rayft.actors.base.errors``.
 
 from __future__ import annotations
 
+import re
 from typing import NamedTuple
 
 from rayft.graph.limits import WRITE_SET_BYTES_MAX
@@ -48,10 +49,17 @@ __all__ = [
 ]
 
 
+# The sentence in which a message states its outcome, in this release and all earlier ones.
+_OUTCOME = re.compile(
+    r"(?<!\S)Nothing (?:of it |of \w+ transaction )?was (?:done|changed)(?:; [a-z ]+)?\.(?!\S)"
+)
+
+
 class ErrorText(NamedTuple):
     """An error message in three parts: the cause, the outcome (nothing was done) and the remedy.
 
-    That holds for a single transaction. A caller that committed earlier ones changes ``outcome``.
+    The outcome describes a single request. A caller that has committed earlier ones replaces
+    ``outcome``, or quotes ``reason`` in a message of its own.
     """
 
     cause: str
@@ -63,8 +71,31 @@ class ErrorText(NamedTuple):
         """The message for a cause that names the transaction or the statement."""
         return ErrorText(cause, remedy, "Nothing of it was done.")
 
+    @staticmethod
+    def parse(message: str) -> ErrorText:
+        """Decode a message. Bolt and the replies of all releases carry it as a single string.
+
+        ``outcome`` is empty if the message does not state that nothing was done.
+        """
+        if not (matches := list(_OUTCOME.finditer(message))):
+            return ErrorText(message, outcome="")
+        last = matches[-1]  # an earlier one belongs to text that the cause quotes
+        return ErrorText(message[: last.start()].rstrip(), message[last.end() :].lstrip(), last[0])
+
+    @staticmethod
+    def from_error(error: BaseException) -> ErrorText:
+        """The parts of any error: the engine's, the handle's or a driver's."""
+        if isinstance(error, GraphError) and (parts := error.parts) is not None:
+            return parts
+        return ErrorText.parse(str(getattr(error, "message", None) or error))
+
+    @property
+    def reason(self) -> str:
+        """The cause and the remedy without a final period, for use inside another message."""
+        return f"{self.cause} {self.remedy}".rstrip(". ")
+
     def __str__(self) -> str:
-        return f"{self.cause} {self.outcome} {self.remedy}".rstrip()
+        return " ".join(filter(None, (self.cause, self.outcome, self.remedy)))
 
 
 class GraphError(Exception):
@@ -83,8 +114,9 @@ class GraphError(Exception):
 
     @property
     def parts(self) -> ErrorText | None:
-        """The parts of the message, if it was given in parts."""
-        return ErrorText(*self._parts) if self._parts else None
+        """The parts of the message, or None if it states no outcome."""
+        parts = ErrorText(*self._parts) if self._parts else ErrorText.parse(self.message)
+        return parts if parts.outcome else None
 
 
 class CypherError(GraphError):

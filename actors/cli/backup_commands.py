@@ -76,6 +76,7 @@ from rayft.actors.tools.backup.scratch import Scratch
 from rayft.actors.tools.backup.unused_log import dropped_with_their_groups, later_writes
 from rayft.actors.tools.backup.verification import restorable_moments
 from rayft.bolt import status as codes
+from rayft.graph.errors import ErrorText
 
 __all__ = ["backup", "restore"]
 
@@ -516,7 +517,7 @@ def _rows(
                 records = run(system_of(group) if group else database)
             except Neo4jError as error:
                 if group:
-                    reason = f"{error.message}".partition(" Nothing was done")[0].rstrip(".")
+                    reason = ErrorText.from_error(error).cause.rstrip(".")
                     raise GroupUnavailable(of_group(group, reason)) from error
                 if database != SYSTEM_DATABASE or error.code != codes.UNSUPPORTED_COMMAND:
                     raise

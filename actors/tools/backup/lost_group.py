@@ -34,9 +34,10 @@ from rayft.actors.tools.backup.remote_directory import (
     read_directory,
     setting_statements,
 )
-from rayft.actors.tools.backup.restoring import PartlyRestored, reason_of
+from rayft.actors.tools.backup.restoring import PartlyRestored
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.backup.upload import Uploader
+from rayft.graph.errors import ErrorText
 
 __all__ = ["GroupArchive", "restore_lost_group"]
 
@@ -125,7 +126,8 @@ def restore_lost_group(
             _restore(found, present, found.record if earlier.lost_group else earlier, run, progress)
             report(_described(found, present, group))
     except Exception as error:  # whatever it is, the command must say that the group is gone
-        problems.append(f"{reason_of(error)}. Run the command again to restore the rest")
+        reason = ErrorText.from_error(error).reason
+        problems.append(f"{reason}. Run the command again to restore the rest")
     if problems:
         raise PartlyRestored(f"not all databases were restored: {'. '.join(problems)}")
 

@@ -40,6 +40,7 @@ from rayft.actors.tools.backup.remote_directory import (
 )
 from rayft.actors.tools.backup.saved import SavedBackup, SavedGraph
 from rayft.actors.tools.backup.upload import Uploader
+from rayft.graph.errors import ErrorText
 
 __all__ = [
     "NEVER_SAVED",
@@ -47,7 +48,6 @@ __all__ = [
     "RestoreChoice",
     "RestoreSummary",
     "check_holds",
-    "reason_of",
     "restore_backup",
 ]
 
@@ -271,8 +271,9 @@ class _RestoreRun:
         try:
             self._command(SET_FALLBACK)
         except Exception as error:  # the graph is restored, and the command must say so
+            reason = ErrorText.from_error(error).reason
             self.remarks.append(
-                f"the option fallback of neo4j was not set ({reason_of(error)}). An upgrade from a "
+                f"the option fallback of neo4j was not set ({reason}). An upgrade from a "
                 f"release with one database sets it; otherwise run: {SET_FALLBACK}"
             )
         else:
@@ -304,18 +305,12 @@ class _RestoreRun:
         """Say what was done before an error."""
         empty = [name for name in self.created if name not in self.done]
         done = f" ({listed(self.done)})" if self.done else ""
-        text = f"{reason_of(error)}. Restored before that: {len(self.done):,} of "
+        text = f"{ErrorText.from_error(error).reason}. Restored before that: {len(self.done):,} of "
         text += f"{len(self.targets):,} databases{done}"
         for option, names in self.altered.items():
             text += f"; {option} was set for {listed(names)}"
         text += f", and '{empty[0]}' was created. " if empty else ". "
         return f"{text}To complete the restore, run it again with --replace"
-
-
-def reason_of(error: Exception) -> str:
-    """The cause in an error's message, without its outcome."""
-    text = str(getattr(error, "message", None) or error)
-    return text.removesuffix(" Nothing was done.").rstrip(".")
 
 
 def _targets(contents: BackupContents, choice: RestoreChoice) -> Mapping[DatabaseRecord, str]:

@@ -23,6 +23,7 @@ from rayft.actors.database.storage.roots import root_version
 from rayft.actors.tools.backup.files import BackupRefused, ShowProgress
 from rayft.actors.tools.backup.saved import GraphInFile, SavedGraph
 from rayft.actors.tools.backup.scratch import Scratch
+from rayft.graph.errors import ErrorText
 
 __all__ = ["RunStep", "Uploader"]
 
@@ -145,7 +146,7 @@ def _send_part(run: RunStep, values: dict[str, Any]) -> None:
     deadline = time.monotonic() + WAIT_SECONDS_MAX
     while (result := run("RESTORE DATABASE PART", values)[0][0]) != "done":
         if time.monotonic() >= deadline:
-            reason = str(result).partition(" Nothing was done.")[0].rstrip(".")
+            reason = ErrorText.parse(str(result)).cause.rstrip(".")
             raise BackupRefused(f"the servers had no room for {WAIT_SECONDS_MAX:.0f} s: {reason}")
         time.sleep(PAUSE_SECONDS)
 

@@ -47,6 +47,7 @@ from rayft.actors.tools.client.interruption import ROLLED_BACK, STOPPED, await_c
 from rayft.actors.tools.client.parameters import packed
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.commands import TransactionControl
+from rayft.graph.errors import ErrorText
 
 __all__ = ["NOT_OPEN", "QueryOptions", "QueryRunner", "TransactionSession", "retry_pauses"]
 
@@ -531,8 +532,8 @@ def _attempts(deadline: float) -> Iterator[None]:
 
 
 def _unknown(error: Exception) -> NoReturn:
-    # That sentence is about the attempt to connect again, and not about the request.
-    reason = str(error).replace(" Nothing was done.", "").rstrip(".")
+    # The error's own outcome describes the attempt to reconnect, not the request.
+    reason = ErrorText.from_error(error).reason
     raise QueryError(
         codes.COMMIT_OUTCOME_UNKNOWN,
         f"The database was lost before it answered ({reason}). This may or may not have been "

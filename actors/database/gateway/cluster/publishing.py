@@ -22,7 +22,7 @@ from rayft.actors.database.groups.status import GroupStatus
 from rayft.actors.database.moves.queue import MoveChange
 from rayft.actors.database.rpc import requests
 from rayft.bolt import status as codes
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 
 if TYPE_CHECKING:
     from rayft.actors.database.gateway.cluster.caller import Caller
@@ -116,7 +116,7 @@ async def _problem_of(work: Awaitable[object], seconds: float) -> str:
     try:
         await asyncio.wait_for(work, seconds)
     except GraphError as error:
-        return error.message.removesuffix(" Nothing was changed.")
+        return f"{ErrorText.from_error(error).reason}."
     except FAILURES:
         return "No leader has answered there."
     return ""

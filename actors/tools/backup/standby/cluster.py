@@ -60,6 +60,7 @@ from rayft.actors.tools.backup.standby.database import (
 from rayft.actors.tools.backup.standby.denials import Denials
 from rayft.actors.tools.backup.standby.source import check_source, exchange_reports
 from rayft.bolt import status as codes
+from rayft.graph.errors import ErrorText
 
 __all__ = ["StandbyCluster"]
 
@@ -126,7 +127,7 @@ class StandbyCluster:
         try:
             yield from persistently(self._rounds, self._wait)
         except (NotFollowing, Neo4jError) as error:
-            self.note_trouble(_text(error))
+            self.note_trouble(ErrorText.from_error(error).reason)
             raise
 
     def _wait(self, failure: str) -> None:
@@ -198,7 +199,7 @@ class StandbyCluster:
         try:
             progress = self._step(record)
         except (NotFollowing, Neo4jError, BackupRefused) as error:
-            text = _text(error)
+            text = ErrorText.from_error(error).reason
             self._lags[name] = Lag(name, reason=text[:REASON_CHARS_MAX])
             if self._is_changed(record):
                 self._directory_due = 0.0
@@ -422,7 +423,3 @@ def _gist(report: StandbyReport) -> tuple[object, ...]:
     """The fields of a report whose change must reach the standby at once."""
     problems = {(lag.name, lag.reason) for lag in report.lags if lag.is_problem}
     return report.source_cluster_id, report.trouble, report.problem_count, problems
-
-
-def _text(error: Exception) -> str:
-    return str(getattr(error, "message", None) or error).removesuffix(" Nothing was done.")
