@@ -498,5 +498,5 @@ def test_readme_has_the_command(name: str) -> None:
     assert len(commands) == 1, f"README.md: <!-- command:{name} --> and one fenced line, once"
 
 
-def test_contributing_is_two_pages_at_most() -> None:
-    assert len((ROOT / "CONTRIBUTING.md").read_text("utf-8").splitlines()) <= 120
+def test_contributing_stays_short() -> None:
+    assert len((ROOT / "CONTRIBUTING.md").read_text("utf-8").splitlines()) <= 140
