@@ -304,7 +304,8 @@ class ServerConnection:
     def _next_qid(self) -> int:
         if len(self._streams) >= STREAMS_MAX:
             raise RequestError(
-                f"a transaction may have {STREAMS_MAX} results open: read or discard some first"
+                f"a transaction may have at most {STREAMS_MAX} results open: read or discard some "
+                "first"
             )
         return self._last_qid + 1
 
@@ -352,7 +353,7 @@ class ServerConnection:
         Raises ``LocalProtocolError`` unless a PULL is waiting for its answer.
         """
         if not isinstance(self._in_flight, Pull):
-            raise LocalProtocolError("records are sent in answer to a PULL only")
+            raise LocalProtocolError("records can only be sent in response to a PULL")
 
     def send_encoded(self, data: bytes) -> bytes:
         """Answer a request about a transaction with a SUCCESS that was encoded elsewhere.
@@ -363,7 +364,9 @@ class ServerConnection:
         """
         asked, row = self._in_flight, self._row
         if not isinstance(asked, _OF_TRANSACTIONS) or row is None:
-            raise LocalProtocolError("only requests about transactions take encoded answers")
+            raise LocalProtocolError(
+                "only requests about transactions can be answered with pre-encoded responses"
+            )
         self._state = self._follow_streams(asked, row.success, False)
         self._in_flight = self._row = None
         if self._resets:
@@ -378,7 +381,9 @@ class ServerConnection:
         """
         run, queue = self._in_flight, self._queue
         if type(run) is not Run or self._resets or not queue or queue[0][1:2] != _PULL_TAG:
-            raise LocalProtocolError("a whole result answers a RUN and the PULL behind it only")
+            raise LocalProtocolError(
+                "a whole result can only be sent in response to a RUN that is followed by a PULL"
+            )
         self._queued_bytes -= len(queue.popleft()) + QUEUED_MESSAGE_OVERHEAD_BYTES
         self._last_qid = run.qid
         self._in_flight = self._row = None
@@ -431,7 +436,9 @@ class ServerConnection:
         metadata = response.metadata
         has_more = metadata.get("has_more") is True
         if has_more and row.more is None:
-            raise LocalProtocolError(f"{asked.tag.name} has no result that could have more")
+            raise LocalProtocolError(
+                f"{asked.tag.name} returns no result, so its response cannot have has_more"
+            )
         state = row.more if has_more and row.more is not None else row.success
         dialect = self.dialect
         if isinstance(asked, Hello) and self._wants_utc(asked):
@@ -524,4 +531,4 @@ def _not_open(qid: int) -> RequestError:
 
 
 def _illegal(response: Response, asked: str) -> LocalProtocolError:
-    return LocalProtocolError(f"{_name(response)} is no answer to {asked}")
+    return LocalProtocolError(f"{_name(response)} is not a valid response to {asked}")

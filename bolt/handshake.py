@@ -123,7 +123,7 @@ def read_choice(
     version = (data[3], data[2])
     if data[:2] != b"\x00\x00" or version not in preference:
         raise RemoteProtocolError(
-            f"the client chose {data[:_VERSION_BYTES].hex(' ')}, which is no version that this "
+            f"the client chose {data[:_VERSION_BYTES].hex(' ')}, which is not a version that this "
             f"server offered: {_listed(preference)}"
         )
     for at in range(_VERSION_BYTES, _VERSION_BYTES + _VARINT_BYTES_MAX):

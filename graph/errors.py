@@ -203,7 +203,7 @@ def too_large(message: str | ErrorText) -> LimitError:
 def write_set_too_large() -> LimitError:
     """The error for a transaction that writes more than any may."""
     return too_large(
-        f"A transaction may write {WRITE_SET_BYTES_MAX} bytes. Write in smaller batches."
+        f"A transaction may write at most {WRITE_SET_BYTES_MAX} bytes. Write in smaller batches."
     )
 
 

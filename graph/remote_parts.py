@@ -59,5 +59,5 @@ def run_task(
 def _operator(packed: bytes) -> Operator:
     found = unpack_tree(msgpack.decode(packed), classes_in(plan, syntax))
     if not isinstance(found, plan.Plan) or not is_pure(found):
-        raise ValueError("a part must be a plan that only reads")
+        raise ValueError("the plan of a part of a parallel read must be read-only")
     return compile_plan(found, {}, {})

@@ -100,7 +100,7 @@ _HOST_LABEL = re.compile(r"[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?")
 class ConfigurationError(RayftError):
     """A configuration cannot be used. Nothing was started and nothing was written.
 
-    ``file`` is the file, or "command line"; ``entry`` the place in it, "" if it is all of it;
+    ``file`` is the file, or "command line"; ``entry`` the place in it, or "" for the whole file;
     ``message`` what is wrong there; ``remedy`` what to do about it.
     """
 
@@ -165,7 +165,7 @@ def host_problem(host: object, *, listening: bool = False) -> str | None:
     if address is None:
         return None if _is_host_name(host) else f"{shown(host)} is neither an address nor a name"
     if "%" in host:
-        return f"{host} names a network interface, which means something else on each host"
+        return f"{host} names a network interface, so the address is not valid on other hosts"
     if address.is_multicast:
         return f"{host} is a multicast address, on which no single server can be reached"
     if host_key(host) == "255.255.255.255":
@@ -270,7 +270,7 @@ class Coordination:
             elif not 1 <= member.server_id <= highest:
                 message = f"the server id {shown(member.server_id)} is not from 1 to {highest}"
                 if not self.gaps:
-                    message += f", the number of servers, and nobody has id {missing}"
+                    message += f", the number of servers, and no server has id {missing}"
                     remedy = (
                         "add --join if these are the servers of a cluster that runs already; for a "
                         f"new one, {remedy}"
@@ -307,7 +307,10 @@ class Coordination:
         if self.gaps:
             pass  # the log defines the membership
         elif size == 1:
-            found.append("a cluster of one server has no spare: it stops whenever that one stops")
+            found.append(
+                "a cluster of one server has no redundancy: it is unavailable whenever that "
+                "server stops"
+            )
         elif size % 2 == 0:
             found.append(
                 f"a cluster of {size} servers survives {(size - 1) // 2} failures, no more than "
@@ -333,7 +336,7 @@ def _check_cluster_size(file: str, size: int) -> None:
         remedy = f"list each server as [id, address, RPC port], for instance {COORDINATION_EXAMPLE}"
         raise ConfigurationError(file, "", message, remedy)
     if size > SERVERS_MAX:
-        message = f"{size} servers are listed, and {SERVERS_MAX} are the most that are allowed"
+        message = f"{size} servers are listed, but at most {SERVERS_MAX} are allowed"
         remedy = (
             "use 3 or 5 servers: every write waits for a majority of them, so more servers make "
             f'it slower and hardly safer. End the entries of hosts for further groups with "{JOIN}"'
@@ -364,7 +367,7 @@ def parse_coordination(
     marked = [one for one in document if isinstance(one, list) and one[3:] == [JOIN]]
     _check_cluster_size(file, len(document) - len(marked))
     if len(document) > HOSTS_MAX:
-        message = f"{len(document)} hosts are listed, and {HOSTS_MAX} are the most that are allowed"
+        message = f"{len(document)} hosts are listed, but at most {HOSTS_MAX} are allowed"
         raise ConfigurationError(file, "", message, "divide them into several clusters")
     joining = frozenset(entry[0] for entry in marked if is_whole_number(entry[0]))
     for position, entry in enumerate(document, 1):
@@ -587,12 +590,12 @@ def _parse_json(text: str, file: str) -> Any:
         place = f"line {error.lineno}, column {error.colno}"
         fail(place, f"this is not JSON: {error.msg}", "correct the JSON there")
     except _DuplicateKeyError as error:
-        fail(shown(error.args[0]), "this key is there twice", "remove one of the two")
+        fail(shown(error.args[0]), "this key occurs twice", "remove one of the two")
     except RecursionError:
         fail("", "lists or objects are nested too deeply", "name the configuration file")
     except ValueError:
         # Python converts no integer of more than some thousand digits.
-        fail("", "a number in it has too many digits", "write ports, ids and times as they are")
+        fail("", "a number in it has too many digits", "correct that number")
 
 
 def _kind(value: object) -> str:

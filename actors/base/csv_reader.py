@@ -43,7 +43,10 @@ class Fault(NamedTuple):
     rest: str
 
     def __str__(self) -> str:
-        return f"text follows the closing quote of {self.cell[:40]!r}; write quotes in text twice"
+        return (
+            f"text follows the closing quote of {self.cell[:40]!r}; double each quote inside a "
+            "quoted cell"
+        )
 
 
 @dataclass(frozen=True, slots=True)

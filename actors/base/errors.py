@@ -48,15 +48,15 @@ __all__ = [
 
 # The error text for a request that the server's older version does not support.
 OLDER = (
-    "The server that was asked runs an older version, which does not know this yet: upgrade all "
-    "servers (SHOW SERVERS shows their versions). Nothing was done."
+    "The server that was asked runs an older version, which does not support this request: "
+    "upgrade all servers (SHOW SERVERS shows their versions). Nothing was done."
 )
 # The advice to an operator whose data directory is damaged.
 DAMAGED = (
     "The data directory is damaged. Keep it for inspection, and leave this server stopped: the "
-    "others go on while they are a majority. Put a new server in its place, with an empty "
-    "directory and an id that was never used: rayft replace-server. Only if no majority is "
-    "left for good: rayft recover DIRECTORY, on a directory that is not damaged."
+    "others keep serving while they are a majority. Replace it with a new server, with an empty "
+    "directory and an id that was never used: rayft replace-server. Only if a majority is "
+    "permanently lost, run rayft recover DIRECTORY, on a directory that is not damaged."
 )
 
 

@@ -178,9 +178,9 @@ def outdated_text(newest: int, in_force: int) -> str:
 def skipped_text(older_server: int) -> str:
     """Why a server cannot join a running cluster of an old release, and what to do."""
     return (
-        f"server {older_server} runs a release before 0.4.0, which this version does not talk to. "
-        "Upgrade all servers to 0.4.0 first; or stop all of them, install this version on every "
-        "host, and start them again. The data is kept"
+        f"server {older_server} runs a release before 0.4.0, which is incompatible with this "
+        "version. Upgrade all servers to 0.4.0 first; or stop all of them, install this version "
+        "on every host, and start them again. The data is kept"
     )
 
 

@@ -100,7 +100,7 @@ _timeout = click.option(
     type=click.FloatRange(min=0),
     default=600.0,
     show_default=True,
-    help="How long --wait waits.",
+    help="Timeout of --wait.",
 )
 
 
@@ -179,7 +179,7 @@ def _status_of_group(ask: StatementSender, group: dict[str, Any]) -> ClusterStat
             rows = _rows(ask)
     status = _status_by(ask, rows, storage, with_databases=group["group"] == FIRST_GROUP)
     if group["status"] == "behind":
-        problem = "it lacks a change of users or databases"
+        problem = "it has not yet applied a change of users or databases"
         return replace(status, problems=(*status.problems, problem))
     return status
 
@@ -309,7 +309,7 @@ def _add_command(name: str, statement: Callable[[int], ServerAction], help_text:
             _change(ask, statement(server_id))
 
 
-_add_command("remove-server", RemoveServer, "Remove a server for good. Its id is never reused.")
+_add_command("remove-server", RemoveServer, "Remove a server permanently. Its id is never reused.")
 _add_command("promote-server", PromoteServer, "Let a learner vote.")
 _add_command("demote-server", DemoteServer, "Make a voting server a learner, which does not vote.")
 
@@ -339,11 +339,11 @@ def _transfer(server_id: int | None, group: int, address: str) -> None:
 )
 @address_option
 def _restart(server_id: int | None, rolling: bool, timeout: float, address: str) -> None:
-    """Restart SERVER_ID, or all servers with --rolling, while clients go on working.
+    """Restart SERVER_ID, or all servers with --rolling, while the cluster stays online.
 
     A leader transfers the leadership first. The command starts only if all servers are up. With
     --rolling, each server must have caught up before the next one restarts. If the cluster has
-    several groups, a host restarts its servers of all of them.
+    several groups, each host restarts its servers in all groups.
     """
     if rolling == (server_id is not None):
         raise click.UsageError("Name a server, or use --rolling to restart all of them.")
@@ -489,7 +489,9 @@ def _rows_of_all_groups(ask: StatementSender) -> tuple[list[dict[str, Any]], lis
     for group in (groups := _after_elections(ask, _groups(ask))):
         number = group["group"]
         if not group["leader"]:
-            problems.append(f"group {number}: no server leads. rayft status shows which answer.")
+            problems.append(
+                f"group {number}: no server leads. rayft status shows which servers answer."
+            )
             continue
         try:
             rows += [{"group": number, **row} for row in _rows(partial(ask, group=number))]
@@ -522,8 +524,8 @@ def _wait_for(ask: StatementSender, server_id: int, old_id: int, timeout: float)
             click.echo(line)
         if time.monotonic() > deadline:
             raise Failed(
-                f"server {server_id} has not caught up within {timeout:g} s. It goes on by "
-                "itself; rayft servers shows its progress."
+                f"server {server_id} has not caught up within {timeout:g} s. It continues in the "
+                "background; rayft servers shows its progress."
             )
         time.sleep(POLL_SECONDS)
 

@@ -97,7 +97,7 @@ class Duration(click.ParamType):  # type: ignore[type-arg]  # generic only from 
             return value
         match = _DURATION.fullmatch(str(value))
         if match is None:
-            self.fail(f"{value!r} is no duration; write it like 30m, 6h, 1d or 2w", param, ctx)
+            self.fail(f"{value!r} is not a duration; write it like 30m, 6h, 1d or 2w", param, ctx)
         return timedelta(**{_UNITS[match[2]]: int(match[1])})
 
 
@@ -129,20 +129,22 @@ def _group() -> None:
     "--from",
     "source",
     metavar="SOURCE",
-    help="Do not ask a cluster, but copy the backup SOURCE, or the newest in that folder, to a "
-    "file that stands alone.",
+    help=(
+        "Copy the backup SOURCE, or the newest one in that folder, to a self-contained file. No "
+        "cluster is contacted."
+    ),
 )
 @click.option(
     "--self_contained",
     "--self-contained",
     is_flag=True,
-    help="In a folder: make each backup one file with all its data, which shares nothing.",
+    help=("In a folder: write each backup as one self-contained file, instead of incrementally."),
 )
 @click.option(
     "--every",
     type=Duration(),
     metavar="TIME",
-    help="Go on making backups, at this interval: 30m, 6h, 1d.",
+    help="Keep running, and make a backup at this interval: 30m, 6h, 1d.",
 )
 @click.option(
     "--keep",
@@ -186,7 +188,7 @@ def _backup(
     no_log: bool,
     metrics_address: str | None,
 ) -> None:
-    """Write the databases of a running cluster to TARGET, while clients go on working.
+    """Write the databases of a running cluster to TARGET, while it stays online.
 
     The backup contains all databases at one moment, with their settings, aliases and denials. Any
     server can make it, not only the leader. If the cluster has several groups, the backup has one
@@ -221,7 +223,7 @@ def _backup(
         address = served(address, writes=bool(every))
     if not name:
         if force:
-            raise click.UsageError("--force is for a single file")
+            raise click.UsageError("--force applies only when the target is a single file")
         maker = _FolderBackups([address], database, wanted, self_contained, repeats=bool(every))
         _into_folder(
             location,
@@ -566,9 +568,11 @@ def _answers(address: str) -> bool:
 @click.option(
     "--until",
     metavar="MOMENT",
-    help="Restore what was there at that moment: '2026-12-23 14:05', with seconds and a time "
-    "zone if you like ('2026-12-23 14:05:30 UTC'); or 'latest', for all that is archived. SOURCE "
-    "is where `backup --every` keeps its backups.  [default time zone: this machine's]",
+    help=(
+        "Restore the state at this point in time: '2026-12-23 14:05', with seconds and a time "
+        "zone if you like ('2026-12-23 14:05:30 UTC'); or 'latest', for all that is archived. "
+        "SOURCE is where `backup --every` keeps its backups.  [default time zone: this machine's]"
+    ),
 )
 @click.option(
     "--cluster",
@@ -581,9 +585,11 @@ def _answers(address: str) -> bool:
     "--lost-group",
     metavar="N",
     type=click.IntRange(1, GROUP_MAX),
-    help="Give up group N for good, which must have no leader, and restore its databases into the "
-    "other groups, up to their last archived write. With --database: give nothing up, but restore "
-    "that database from the archive of group N.",
+    help=(
+        "Permanently abandon group N, which must have no leader, and restore its databases into "
+        "the other groups, up to their last archived write. With --database: keep the group, and "
+        "only restore that database from its archive."
+    ),
 )
 def _restore(
     source: str,
@@ -601,13 +607,15 @@ def _restore(
 
     SOURCE is a file, a URL such as s3://bucket/folder/name.backup, or a directory, whose newest
     backup is used. Each database changes on all servers at once; clients see its old graph until
-    then. Databases that SOURCE lacks are left as they are. Denials come back with the data.
+    then. Databases that SOURCE lacks are left as they are. DENY privileges are restored with the
+    data.
     """
     if "" in (database, target):
         raise click.UsageError("--database and --as need a name")
     if lost_group and (users or (not database and (target or replace))):
         raise click.UsageError(
-            "--lost_group excludes --users, and needs --database for --as or --replace"
+            "--lost_group cannot be combined with --users, and needs --database for --as or "
+            "--replace"
         )
     choice = RestoreChoice(database or "", target or "", replace, users, branches)
     try:

@@ -48,21 +48,25 @@ def follow(arguments: Sequence[str]) -> int:
 @click.option(
     "--replace",
     is_flag=True,
-    help="Replace the graphs that the following cluster has, and begin with new copies.",
+    help="Replace the standby's existing graphs with new copies from SOURCE.",
 )
 @click.option(
     "--confirm",
     metavar="CODE",
-    help="With --replace: give up data that SOURCE may lack. The command names the code when it "
-    "needs one, and that code holds only for this case.",
+    help=(
+        "With --replace: confirm that data which SOURCE may lack is discarded. The command prints "
+        "the code when it needs one. The code is valid only for that situation."
+    ),
 )
 @click.option(
     "--take_over",
     "--take-over",
     "takes_over",
     is_flag=True,
-    help="End the following: clients can write to the cluster at --address from now on. "
-    "The command says what is behind.",
+    help=(
+        "Promote the standby: the cluster at --address stops following and accepts writes. The "
+        "command reports which databases lag behind."
+    ),
 )
 def _follow(
     source: str | None,
@@ -74,9 +78,9 @@ def _follow(
 ) -> None:
     """Let the cluster at --address follow the one at SOURCE, until this command is stopped.
 
-    The following cluster gets a copy of each database, and then each transaction in order, exactly
-    once. Its clients can read, and cannot write. Run this command again to go on, also on another
-    host. The user name and password are used for both clusters, and need the role admin.
+    The standby gets a copy of each database, and then each transaction in order, exactly
+    once. Its clients can read, and cannot write. To resume, run this command again, on any host.
+    The user name and password are used for both clusters, and need the role admin.
 
     With --database, only that one is followed or taken over. NEO4J_DATABASE is ignored here.
 

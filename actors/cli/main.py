@@ -244,7 +244,7 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
             end = _supervise(plan, nodes, shutdown, node)
         if node is not None and member == head and end is End.STOPPED and not stopped.is_set():
             report(
-                f"server {member.server_id} was removed from the cluster. This command goes on "
+                f"server {member.server_id} was removed from the cluster. This command continues "
                 "as Ray's head for the other servers (Ctrl-C stops it)"
             )
             shutdown.settled.set()

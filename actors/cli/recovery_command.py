@@ -26,7 +26,7 @@ __all__ = ["recover"]
 
 
 DANGERS = """\
-Do this only if a majority of these servers is lost for good, and if none of them is running.
+Do this only if a majority of these servers is permanently lost, and if none of them is running.
 
   * Acknowledged writes that never reached this server are lost. If several directories have
     survived, use the one with the highest last term and, among equals, the highest last index.
@@ -56,7 +56,7 @@ This cluster has several groups, and this recovers only the group of this direct
 def _command(directory: Path, confirmed: str | None) -> None:
     """Turn DIRECTORY, the data directory of a stopped server, into a cluster of one server.
 
-    Use this only if a majority of the cluster's servers is lost for good.
+    Use this only if a majority of the cluster's servers is permanently lost.
     """
     try:
         recovery = Recovery(directory, _server_id(directory))
@@ -139,7 +139,7 @@ def _described(directory: Path, found: Findings) -> str:
 def _ask(cluster_id: str, confirmed: str | None) -> None:
     answer = confirmed
     if answer is None:
-        answer = click.prompt(f"Type the cluster's id ({cluster_id}) to go on", default="")
+        answer = click.prompt(f"Type the cluster's id ({cluster_id}) to continue", default="")
     if answer.strip() != cluster_id:
         raise click.ClickException(
             f"'{answer}' is not the id of this cluster, {cluster_id}. Nothing was changed."

@@ -1,4 +1,4 @@
-"""Restarts the servers of a running cluster one at a time, while clients go on working.
+"""Restarts the servers of a running cluster one at a time, while it stays online.
 
 A server is asked to restart over Bolt (``RESTART SERVER 2``); the command that runs it hands a
 leadership over, lets clients finish, ends the server and its gateway, and starts them again. A
@@ -67,7 +67,7 @@ def restart_servers(
     leaders = {row["id"] for row in rows if row["role"] == "leader"}
     hosts = {row["id"] for row in rows if row["role"] in MEMBERS}
     if server_id is not None and server_id not in hosts:
-        raise NotHealthy(f"server {server_id} is no member. Nothing was restarted.")
+        raise NotHealthy(f"server {server_id} is not a member. Nothing was restarted.")
     done: list[int] = []
     for host in [server_id] if server_id else sorted(hosts, key=lambda one: (one in leaders, one)):
         before = [row for row in rows if row["id"] == host and row["role"] in MEMBERS]
@@ -85,7 +85,7 @@ def restart_servers(
             if clock() > deadline:
                 raise NotHealthy(
                     f"{problem}, {seconds:g} s after it was asked to restart. The servers after "
-                    f"it were not restarted. {_done_text(done)} Look at its log. rayft "
+                    f"it were not restarted. {_done_text(done)} Check that server's log. rayft "
                     "servers shows the state of the others."
                 )
             pause(POLL_SECONDS)
@@ -160,7 +160,7 @@ def _not_back(rows: Sequence[Row], before: Row, target: int) -> str:
     server = f"server {before['id']}"
     row = next((row for row in rows if row["id"] == before["id"]), None)
     if row is None:
-        return f"{server} is no member any more"
+        return f"{server} is not a member any more"
     if not _is_new_incarnation(row, before):
         return f"{server} has not come back"
     if (row["match_index"] or 0) < target:

@@ -66,12 +66,13 @@ authentication_options = flags(
     click.option(
         "--auth_oidc_jwks_uri",
         metavar="URL",
-        help="Where the issuer's keys are. By default the issuer's discovery document says that.",
+        help="URL of the issuer's signing keys. By default it comes from the issuer's discovery "
+        "document.",
     ),
     click.option(
         "--auth_oidc_discovery_uri",
         metavar="URL",
-        help="Where the discovery document is, if not at ISSUER/.well-known/openid-configuration.",
+        help="URL of the discovery document, if it is not ISSUER/.well-known/openid-configuration.",
     ),
     click.option(
         "--auth_oidc_username_claim",
@@ -81,7 +82,7 @@ authentication_options = flags(
     click.option(
         "--auth_oidc_groups_claim",
         metavar="CLAIM",
-        help="The claim with the user's groups; groups by default. Dots lead into nested claims.",
+        help="The claim with the user's groups; groups by default. Use dots for nested claims.",
     ),
     click.option(
         "--auth_oidc_group_to_role",

@@ -90,9 +90,9 @@ BOLT_FLAGS = (
         metavar="N",
         default="auto",
         show_default=True,
-        help="Number of processes that serve one server's Bolt port. With auto, there is one for "
-        "four cores, and the first one serves all HTTP and TLS. With a number, all serve "
-        "everything, and the limits below hold for each process.",
+        help="Number of processes that serve one server's Bolt port. With auto, there is one per "
+        "four cores, and the first one serves all HTTP and TLS. With a number, every process "
+        "serves all protocols, and the limits below apply to each process.",
     ),
     Flag(
         "--bolt_connections_max",

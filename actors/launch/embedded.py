@@ -136,5 +136,5 @@ def _check_free(plan: LaunchPlan) -> None:
                 "rayft.connect",
                 "port",
                 f"{plan.bolt_address}:{server.bolt_port} cannot be used: {error.strerror}",
-                "choose a port that is free, and the two behind it",
+                "choose a free port whose next two ports are free as well",
             ) from None

@@ -16,7 +16,7 @@ COMMANDS = {
         "import": "Load files, or another database, into the graph",
         "export": "Write the graph, or the result of a query, to files",
         "backup": "Save databases, once or on a schedule",
-        "restore": "Load a backup, or go back to a moment",
+        "restore": "Restore a backup, or a point in time",
         "follow": "Keep a standby cluster up to date",
     },
     "Commands for a running cluster": {
@@ -27,7 +27,7 @@ COMMANDS = {
         "transfer-leadership": "Make another server the leader",
         "add-server": "Add a server",
         "remove-server": "Remove a server",
-        "replace-server": "Put a new server in the place of a lost one",
+        "replace-server": "Replace a lost server with a new one",
         "promote-server": "Make a learner a voter",
         "demote-server": "Make a voter a learner",
     },
@@ -36,7 +36,7 @@ COMMANDS = {
         "check": "Check that the hosts agree with cluster.yaml",
         "start": "Start this host's server in the background",
         "stop": "Stop the server that runs in the background",
-        "recover": "Go on with one server when a majority is lost for good",
+        "recover": "Recover from one server after the permanent loss of a majority",
     },
 }
 # A flag belongs to the first subject that matches the beginning of its name.

@@ -269,7 +269,9 @@ def _integer(flag: str, text: str) -> int:
 def _server_ids(flag: str, text: str) -> tuple[int, ...]:
     ids = tuple(_integer(flag, part.strip()) for part in text.split(",")) if text else ()
     if 0 in ids or len(set(ids)) < len(ids):
-        refuse_flag(flag, f"{shown(text)} is no list of different ids", "write it like 2 or 2,1")
+        refuse_flag(
+            flag, f"{shown(text)} is not a list of distinct server ids", "write it like 2 or 2,1"
+        )
     return ids
 
 
@@ -278,9 +280,9 @@ _LAUNCH_FLAGS = (
         "--servers",
         parse=_integer,
         metavar="N",
-        help="Number of servers on this machine. A cluster that has fewer, such as one of "
-"rayft.open, grows to it. By default those of the data directory start, or three in a new "
-"one.",
+        help="Number of servers on this machine. A smaller existing cluster, such as one from "
+        "rayft.open, grows to this size. By default, the servers in the data directory start, or "
+        "three if it is new.",
     ),
     Flag(
         "--server_id",
@@ -311,8 +313,8 @@ _LAUNCH_FLAGS = (
         metavar="PORT",
         default="7687",
         show_default=True,
-        help="Port for Bolt clients. Several servers on one machine take this port and the next "
-"ones.",
+        help="Port for Bolt clients. Several servers on one machine use this port and the next "
+        "ones.",
     ),
     Flag(
         "--durability_directory",
@@ -357,16 +359,16 @@ _LAUNCH_FLAGS = (
         metavar="sockets|ray",
         default="sockets",
         show_default=True,
-        help="What carries the messages of this command's servers and gateways. With ray, each "
-"message and each timer's tick is a call of a Ray actor, which takes more processor time.",
+        help="Transport for the messages between servers and gateways. With ray, each message and "
+        "each timer tick is a Ray actor call, which takes more processor time.",
     ),
     Flag(
         "--preferred_leader",
         setting="preferred_leaders",
         parse=_server_ids,
         metavar="N[,N...]",
-        help="Id of the server that should lead whenever it is well, or several, the most "
-"preferred first. Give the same list to every server.",
+        help="Id of the server that should lead whenever it is healthy, or several, the most "
+        "preferred first. Give the same list to every server.",
     ),
     Flag(
         "--check_only",
@@ -654,7 +656,7 @@ def _check_directory(directory: Path) -> None:
             break
         except (FileNotFoundError, NotADirectoryError):
             if place.is_symlink():
-                refuse_flag(flag, f"{place} is a symbolic link that leads nowhere", remedy)
+                refuse_flag(flag, f"{place} is a broken symbolic link", remedy)
             place = place.parent  # ends at the root, which exists
         except OSError as error:
             refuse_flag(flag, f"{place} cannot be used: {error.strerror}", remedy)

@@ -80,9 +80,9 @@ QUERY_FLAGS = (
         parse=_memory_limit,
         metavar="MIB",
         default="0",
-        help="Maximum memory of each server, in MiB. Near it, writes that add data are refused, "
-        "and the largest queries are stopped. By default, the servers of a machine share the "
-        "memory of their cgroup or host.",
+        help="Maximum memory of each server, in MiB. Near this limit, writes that add data are "
+        "refused, and the largest queries are stopped. By default, the servers of a machine share "
+        "the memory of their cgroup or host.",
     ),
     Flag(
         "--query_memory_limit",
@@ -107,8 +107,8 @@ QUERY_FLAGS = (
         metavar="COUNT",
         default="auto",
         show_default=True,
-        help="Reader processes of each server, which run its reads on further cores. With auto, "
-        "their number follows the machine's cores and the load; on two cores there is none.",
+        help="Number of reader processes per server, which run read queries on additional cores. "
+        "With auto, it depends on the machine's cores and the load; on two cores there are none.",
     ),
     Flag(
         "--slow_query_threshold_ms",
@@ -124,9 +124,9 @@ QUERY_FLAGS = (
         type=click.Choice(READ_LEVELS),
         default=READ_LEVELS[0],
         show_default=True,
-        help="What transactions in read mode show by default: every write acknowledged before "
-        "(linearizable), at least what their session has seen (bookmark), or the data that "
-        "their server has (local).",
+        help="Default consistency level of read transactions. They see all acknowledged writes "
+        "(linearizable), at least what their session has seen (bookmark), or their server's "
+        "possibly stale data (local).",
     ),
     Flag(
         "--isolation_level",
@@ -158,15 +158,15 @@ QUERY_FLAGS = (
         "--nested_properties",
         is_flag=True,
         help="Store maps and nested lists as property values, as Memgraph does, in each database "
-        "that does not set the option nestedProperties itself. Give all hosts the same choice.",
+        "that does not set the option nestedProperties itself. Use the same setting on all hosts.",
     ),
     Flag(
         "--dialect",
         type=click.Choice(DIALECTS, case_sensitive=False),
         default=DEFAULT_QUERIES.dialect,
         show_default=True,
-        help="Whose meaning a statement has where the two differ, such as timestamp(), in each "
-        "database that does not set the option dialect itself. Give all hosts the same choice.",
+        help="Default Cypher dialect, for databases without the option dialect. It applies where "
+        "Neo4j and Memgraph differ, as in timestamp(). Use the same setting on all hosts.",
     ),
     Flag(
         "--read_staleness_limit_sec",
@@ -207,7 +207,7 @@ QUERY_FLAGS = (
         metavar="MIB",
         default=str(DEFAULT_QUERIES.download_bytes_max >> 20),
         show_default=True,
-        help="Maximum size of a file that LOAD CSV reads from such a host, in MiB.",
+        help="Maximum size of a file that LOAD CSV reads from one of the --import_hosts, in MiB.",
     ),
 )
 

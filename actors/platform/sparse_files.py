@@ -66,7 +66,7 @@ def _byte_of(name: str) -> int:
 
 def _lock(descriptor: int, start: int, length: int, *, is_shared: bool = False) -> bool:
     if sys.platform != "linux" or sys.maxsize < 2**32:
-        raise OSError(errno.ENOTSUP, "this needs Linux with 64 bits")
+        raise OSError(errno.ENOTSUP, "this needs 64-bit Linux")
     import fcntl
 
     lock = _FLOCK.pack(fcntl.F_RDLCK if is_shared else fcntl.F_WRLCK, os.SEEK_SET, start, length, 0)

@@ -164,7 +164,7 @@ def _receive(connection: socket.socket) -> tuple[dict[str, Any], list[int]]:
             data = connection.recv(65536)
             whole += data
         if len(files) != STANDARD_FILES or len(whole) > REQUEST_BYTES_MAX:
-            raise ValueError("not a request for a worker")
+            raise ValueError("the message is not a request to start a worker")
         return json.loads(whole), list(files)
     except BaseException:
         for file in files:

@@ -199,7 +199,7 @@ def _leading(form: Struct, data: bytes, kind: type) -> tuple[Any, ...]:
 
 def _flag(value: int, kind: type) -> bool:
     if value > 1:
-        raise CodecError(f"{kind.__name__} has a flag of value {value}")
+        raise CodecError(f"{kind.__name__} has a flag with the invalid value {value}")
     return value == 1
 
 
@@ -252,7 +252,9 @@ def _decode_append(kind: type, head: _Head, data: bytes) -> PeerMessage:
         if entry_kind >= len(_KINDS):
             raise CodecError(f"entry {index} is of unknown kind {entry_kind}")
         if length > end - position:
-            raise CodecError(f"entry {index} declares {length} of {end - position} bytes")
+            raise CodecError(
+                f"entry {index} declares {length} bytes, but only {end - position} remain"
+            )
         entries.append(Entry(index, term, _KINDS[entry_kind], data[position : position + length]))
         position += length
     if position != end:
@@ -264,7 +266,7 @@ def _decode_chunk(kind: type, head: _Head, data: bytes) -> PeerMessage:
     index, term, offset, total, last, length = _leading(_CHUNK, data, kind)
     start = _HEADER.size + _CHUNK.size
     if length != len(data) - start:
-        raise CodecError(f"SnapshotChunk declares {length} of {len(data) - start} bytes")
+        raise CodecError(f"SnapshotChunk declares {length} bytes, but has {len(data) - start}")
     return SnapshotChunk(*head, index, term, offset, data[start:], _flag(last, kind), total)
 
 

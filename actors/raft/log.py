@@ -196,7 +196,10 @@ class RaftLog:
         for configuration in reversed(self._configurations):
             if configuration.index <= index:
                 return configuration
-        raise AssertionError(f"the membership at {index} is compacted")
+        raise AssertionError(
+            f"the membership at log index {index} is no longer available, because the log is "
+            "compacted"
+        )
 
     # Changing
 

@@ -129,15 +129,17 @@ class Membership:
             raise ValueError(f"member ids {ids} are not ascending and distinct")
         if not 1 <= len(self.voters) <= VOTERS_MAX + 1:
             # One more than may stay: while a voter is replaced, both vote.
-            raise ValueError(f"{len(self.voters)} members vote: let 1 to {VOTERS_MAX} vote")
+            raise ValueError(
+                f"the membership has {len(self.voters)} voters, but must have 1 to {VOTERS_MAX}"
+            )
         if not set(self.voters) - set(self.witnesses):
-            raise ValueError(f"only witnesses vote ({self.voters}): one voter must have the state")
+            raise ValueError(f"only witnesses vote ({self.voters}): one voter must store the data")
         if len(ids) > MEMBERS_MAX:
             raise ValueError(f"{len(ids)} members: at most {MEMBERS_MAX} are possible")
         if ids[0] < 1 or not ids[-1] <= self.last_used_id <= SERVER_ID_MAX:
             raise ValueError(
-                f"member ids {ids} with last_used_id {self.last_used_id}: ids are positive, at "
-                f"most last_used_id, and that at most {SERVER_ID_MAX}"
+                f"member ids {ids} with last_used_id {self.last_used_id}: ids must be from 1 to "
+                f"last_used_id, which must be at most {SERVER_ID_MAX}"
             )
         for member in self.members:
             self._validate_member(member)
@@ -154,7 +156,7 @@ class Membership:
         ):
             raise ValueError(
                 f"server {member.server_id} ({member.role.name}) replaces {member.replaces}: only "
-                "a joining server replaces, and only another member"
+                "a joining server can replace another, and the replaced one must be a member"
             )
 
     # Changing, by one server each
@@ -208,7 +210,7 @@ class Membership:
             CodecError: another version, bytes missing or left over, or not a sound membership.
         """
         if len(data) < _HEAD.size:
-            raise CodecError(f"a membership of {len(data)} bytes ends within its head")
+            raise CodecError(f"a membership of {len(data)} bytes ends within its header")
         version, last_used_id, count = _HEAD.unpack_from(data)
         if version != _VERSION:
             raise CodecError(
@@ -225,7 +227,7 @@ class Membership:
         try:
             membership.validate()
         except ValueError as error:
-            raise CodecError(f"not a sound membership: {error}") from error
+            raise CodecError(f"not a valid membership: {error}") from error
         return membership
 
 

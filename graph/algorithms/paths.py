@@ -65,7 +65,7 @@ def depth_first(graph: Graph, options: Options, budget: Budget, wanted: Collecti
 def _by_neighbour(graph: Graph, options: Options, budget: Budget) -> SubgraphNetwork:
     """The network for a traversal, which goes to the neighbours of a node in their order."""
     if options["sources"] is None or len(options["sources"]) != 1:
-        raise CypherArgumentError("A search begins at one node: give it as `source`.")
+        raise CypherArgumentError("A search needs exactly one start node: give it as `source`.")
     budget.charge(40 * len(graph.sources) + 8 * graph.count)
     matrix = graph.simple(options["direction"])
     subgraph = Subgraph(graph.ids, matrix.indptr, matrix.indices, np.arange(matrix.nnz))
@@ -84,7 +84,7 @@ def visits(ids: IntArray, tree: SearchTree) -> Columns:
 def not_negative(weights: FloatArray) -> FloatArray:
     """Return the weights, or raise ``CypherArgumentError`` if one is negative."""
     if (weights < 0).any():
-        raise CypherArgumentError("Shortest paths take no negative weights.")
+        raise CypherArgumentError("Shortest paths do not support negative weights.")
     return weights
 
 

@@ -38,7 +38,9 @@ def _exists(call: Call, name: Any) -> Rows:
 def _drop(call: Call, names: Any, fail_if_missing: bool, database: str, owner: str) -> Rows:
     known = UserCatalog(call.execution.context)
     if database and database.lower() != known.caller.database.lower():
-        raise refusal(f"To drop a graph of the database `{database}`, use a session of that one.")
+        raise refusal(
+            f"To drop a graph of the database `{database}`, use a session on that database."
+        )
     look_up = known.get if fail_if_missing else known.find
     found = [look_up(each, owner) for each in (names if isinstance(names, list) else [names])]
     for stored in {id(each): each for each in found if each is not None}.values():

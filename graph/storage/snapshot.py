@@ -385,7 +385,7 @@ def _read_section(source: _PieceReader, number: int) -> tuple[_Tag, bytes]:
         next_tag, goes_on, raw = _read_frame(source, number)
         total += len(raw)
         if next_tag != tag or total > SNAPSHOT_SECTION_BYTES_MAX:
-            raise CorruptionError(f"snapshot section {number}: its frames do not fit together")
+            raise CorruptionError(f"snapshot section {number}: its frames are inconsistent")
         parts.append(raw)
     return tag, b"".join(parts)
 
@@ -397,10 +397,10 @@ def _read_frame(source: _PieceReader, number: int) -> tuple[_Tag, bool, bytes]:
     tag, flags, raw_length, stored_length = _SECTION.unpack(head)
     (checksum,) = _CHECKSUM.unpack(source.take(4, place))
     if max(raw_length, stored_length) > _FRAME_BYTES_MAX:
-        raise CorruptionError(f"snapshot {place}: {raw_length} bytes are more than a frame has")
+        raise CorruptionError(f"snapshot {place}: {raw_length} bytes exceed the maximum frame size")
     stored = source.take(stored_length, place)
     if zlib.crc32(stored, zlib.crc32(head)) != checksum:
-        raise CorruptionError(f"snapshot {place} (tag {tag}): its checksum does not fit")
+        raise CorruptionError(f"snapshot {place} (tag {tag}): its checksum does not match")
     if tag not in _Tag.__members__.values():
         raise CorruptionError(f"snapshot {place}: unknown tag {tag}; is it of a newer version?")
     try:
@@ -418,7 +418,7 @@ def _unpacked(stored: bytes, flags: int, length: int) -> bytes:
         return zlib.decompressobj().decompress(stored, length + 1)
     if flags & _ZSTANDARD:
         if zstandard.frame_content_size(stored) != length:
-            raise zstandard.ZstdError("the compressed data are of another length than declared")
+            raise zstandard.ZstdError("the decompressed length differs from the declared one")
         return zstandard.ZstdDecompressor().decompress(stored)
     return stored
 
@@ -481,7 +481,7 @@ class _SnapshotLoader:
             columns = root.own_node_columns() if of_nodes else root.own_relationship_columns()
             self._property(columns, _name(reader, root.key_names), reader)
         if reader.position != reader.end:
-            raise CorruptionError(f"{reader.end - reader.position} bytes too many")
+            raise CorruptionError(f"the section has {reader.end - reader.position} trailing bytes")
 
     def _meta(self, reader: ByteReader) -> None:
         root = self.root
@@ -498,7 +498,7 @@ class _SnapshotLoader:
             raise CorruptionError("a name occurs twice")
         count = reader.u32()
         if count > INDEXES_MAX:
-            raise CorruptionError(f"{count} indexes are more than {INDEXES_MAX}")
+            raise CorruptionError(f"{count} indexes exceed the limit of {INDEXES_MAX}")
         for _ in range(count):
             name, kind, entity, label, constraint = _get_texts(reader)
             properties = tuple(_get_texts(reader))
@@ -657,5 +657,5 @@ def _name(reader: ByteReader, names: Names) -> int:
 def _get_texts(reader: ByteReader) -> list[str]:
     count = reader.u32()
     if count > CATALOG_NAMES_MAX:
-        raise CorruptionError(f"{count} names are more than {CATALOG_NAMES_MAX}")
+        raise CorruptionError(f"{count} names exceed the limit of {CATALOG_NAMES_MAX}")
     return [reader.raw(reader.u32()).decode("utf-8", "surrogatepass") for _ in range(count)]

@@ -468,8 +468,8 @@ class WriteSet:
             return
         if len(rows) > OPERATION_ROWS_MAX:
             raise LimitError(
-                f"one operation may touch {OPERATION_ROWS_MAX} rows, this one has {len(rows)}; "
-                "write in smaller batches"
+                f"one operation may touch at most {OPERATION_ROWS_MAX} rows, this one has "
+                f"{len(rows)}; write in smaller batches"
             )
         single = len(rows) == 1 and not (type(operation) is SetNodeProperty and operation.blind)
         self._add(_AS_CHANGE[type(operation)](operation) if single else operation)
@@ -553,7 +553,7 @@ def _is_for_nested(step: Step) -> bool:
 
 def _too_many_steps() -> LimitError:
     return LimitError(
-        f"a transaction may have {WRITE_SET_OPERATIONS_MAX} operations; commit earlier"
+        f"a transaction may have at most {WRITE_SET_OPERATIONS_MAX} operations; commit earlier"
     )
 
 
@@ -682,7 +682,7 @@ def _check_name(name: str) -> None:
         )
     if (len(name) if name.isascii() else utf8_bytes(name)) > NAME_BYTES_MAX:
         raise LimitError(
-            f"a label, type, key or schema name may have {NAME_BYTES_MAX} bytes, not "
+            f"a label, type, key or schema name may have at most {NAME_BYTES_MAX} bytes, not "
             f"{len(name)} characters",
             code="Neo.ClientError.General.LimitReached",
         )

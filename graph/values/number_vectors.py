@@ -54,8 +54,8 @@ class NumberVector:
         size, rest = divmod(len(data), _DTYPES[kind].itemsize)
         if rest or not 0 < size <= DIMENSIONS_MAX:
             raise ValueError(
-                f"a vector has 1 to {DIMENSIONS_MAX} numbers of type {COORDINATE_TYPES[kind]}, and "
-                f"{len(data)} bytes are not"
+                f"a vector must have 1 to {DIMENSIONS_MAX} numbers of type "
+                f"{COORDINATE_TYPES[kind]}, which does not match its size of {len(data)} bytes"
             )
         if _DTYPES[kind].kind == "f":
             numbers = np.frombuffer(data, _DTYPES[kind])

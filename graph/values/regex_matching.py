@@ -110,7 +110,7 @@ def _filled(new: str, place: Any) -> Iterator[str]:
         digits, name = token["number"], token["name"]
         if not (digits or name):
             raise ValueError(
-                f"`{token[0]}` must be followed by what it is for: write \\{token[0]}."
+                f"`{token[0]}` is incomplete. For the literal character, write \\{token[0]}."
             )
         # With fewer than 12 groups, $12 means group 1 followed by the digit 2.
         while digits and len(digits) > 1 and int(digits) > place.re.groups:

@@ -109,7 +109,7 @@ class _Translator:
                 self.add_token(self.take(_TOKEN))
             if max(self.size, len(self.pattern)) > SIZE_MAX:
                 raise ValueError(
-                    f"with its repeats written out, it has more than {SIZE_MAX} characters"
+                    f"with its repetitions expanded, it has more than {SIZE_MAX} characters"
                 )
         if len(self.groups) > 1:
             raise ValueError("missing )")

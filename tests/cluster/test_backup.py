@@ -186,7 +186,7 @@ def test_a_damaged_file_is_refused_before_anything_is_sent(saved: Saved, cluster
     damaged.write_bytes(data)
     status, output = restore(cluster, damaged)
     assert status == 1
-    assert "does not check" in output
+    assert "has a wrong checksum" in output
     assert cluster.read(1, "MATCH (n) RETURN count(n)") == [[0]]
 
 

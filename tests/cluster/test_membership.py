@@ -386,13 +386,13 @@ def test_a_server_that_lost_its_directory_is_replaced(own: OwnCommands) -> None:
 @pytest.mark.extended
 def test_the_first_server_can_be_removed_and_its_host_stays_rays_head(own: OwnCommands) -> None:
     own.do("REMOVE SERVER 1", 4)
-    own.running[HEAD].wait_for("^server 1 was removed from the cluster. This command goes on")
+    own.running[HEAD].wait_for("^server 1 was removed from the cluster. This command continues")
     own.wait_for_voters(4, 5, server=4)
     bookmarks = own.write(5, "without the first")
     assert "without the first" in own.names(4, bookmarks)
     # Stopped and started again it is still the head, and nothing else.
     assert own.running[HEAD].stop() == 0
-    own.start(HEAD).wait_for("^server 1 was removed from the cluster. This command goes on")
+    own.start(HEAD).wait_for("^server 1 was removed from the cluster. This command continues")
     own.write(4, "the head is back")
 
 

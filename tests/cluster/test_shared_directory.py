@@ -347,7 +347,7 @@ def test_a_timeout_holds_while_the_serving_process_is_paused(root, other, monkey
                 with pytest.raises(rayft.QueryError, match=r"hangs\)\. This may or") as caught:
                     db.query(text, x="x" * size, timeout=0.1)
                 assert "Nothing was done" not in str(caught.value)
-            with pytest.raises(rayft.NotReachable, match="time is up"):
+            with pytest.raises(rayft.NotReachable, match="timeout has passed"):
                 begins.query("BEGIN", timeout=0.1)
             monkeypatch.setattr("rayft.actors.tools.client.shared.TAKE_OVER_SECONDS_MIN", 1e6)
             with pytest.raises(rayft.NotReachable, match="Nothing was done"):

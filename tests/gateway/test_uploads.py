@@ -48,8 +48,14 @@ def upload(gateway, user, name, data=PEOPLE, flags="") -> tuple[int, str]:
         ("bob", "people.csv", "", 403, "Forbidden"),
         ("cy", "secrets.csv", "", 200, "not allowed"),
         ("cy", "people.csv", "--id name --null=-", 200, "2 nodes and 0 relationships"),
-        ("ada", "../people.csv", "", 200, '"error": "This is no upload'),
-        ("ada", "people.csv", "--mapping other.yaml", 200, "--mapping is no flag about tables"),
+        ("ada", "../people.csv", "", 200, '"error": "This is not a valid upload'),
+        (
+            "ada",
+            "people.csv",
+            "--mapping other.yaml",
+            200,
+            "--mapping is not an import flag for tables",
+        ),
     ],
 )
 def test_rights_names_and_flags(gateway, user, name, flags, status, part) -> None:

@@ -75,15 +75,15 @@ def test_the_stored_form_is_what_it_was() -> None:
 @pytest.mark.parametrize(
     ("data", "text"),
     [
-        ("", "within its head"),
+        ("", "within its header"),
         ("020000000100010000000101000000000000", "version 2"),
         ("010000000100010000000104000000000000", "unknown role, 4"),
         ("010000000100010000000101000000000001", "address of server 1 ends"),
         ("010000000100010000000101000000000001ff", "not UTF-8"),
         ("010000000100020000000101000000000000", "within a member"),
         ("0100000001ffff", "within a member"),
-        ("010000000100010000000102000000000000", "let 1 to 9 vote"),
-        ("01000000000000", "let 1 to 9 vote"),
+        ("010000000100010000000102000000000000", "must have 1 to 9"),
+        ("01000000000000", "must have 1 to 9"),
     ],
 )
 def test_what_cannot_be_read_is_named(data: str, text: str) -> None:
@@ -97,9 +97,9 @@ def test_what_cannot_be_read_is_named(data: str, text: str) -> None:
         (Membership((M(2, V), M(1, V)), 2), "ascending"),
         (Membership((M(1, V), M(1, V)), 1), "distinct"),
         (Membership((M(0, V),), 1), "positive"),
-        (Membership((M(3, V),), 2), "at most last_used_id"),
+        (Membership((M(3, V),), 2), "must be from 1 to last_used_id"),
         (Membership((M(3, V),), 1 << 32), "last_used_id"),
-        (Membership.of_voters(range(1, 12)), "11 members vote"),
+        (Membership.of_voters(range(1, 12)), "has 11 voters"),
         (Membership(tuple(M(i, V if i == 1 else L) for i in range(1, 34)), 33), "33 members"),
         (Membership((M(1, V, "x" * (ADDRESS_BYTES_MAX + 1)),), 1), "longer than 255"),
         (Membership((M(1, V), M(2, J, "", 2)), 2), "replaces 2"),

@@ -204,8 +204,8 @@ def _with_own_id(arguments: Sequence[str]) -> list[str]:
     listed = ", ".join(dict.fromkeys(m.host for m in members))
     file = options.coordination_config_file
     if not here:
-        problem = f"none of its addresses ({listed}) is one of this host"
-        remedy = "write the address there by which the other hosts reach this one"
+        problem = f"none of its addresses ({listed}) belongs to this host"
+        remedy = "list the address at which the other hosts reach this one"
     elif all(is_loopback(m.host) for m in members):
         problem = f"its addresses ({listed}) can only be reached from their own machine"
         remedy = "write the addresses of the hosts there, or run rayft without start"
@@ -246,7 +246,7 @@ def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
             return NOT_DONE_STATUS
         if time.monotonic() > deadline:
             print(
-                f"the server has not started within {START_SECONDS_MAX:.0f} s. It goes on "
+                f"the server has not started within {START_SECONDS_MAX:.0f} s. It is still "
                 f"starting in the background: see {files.log}. To end it, run rayft stop.",
                 file=sys.stderr,
             )

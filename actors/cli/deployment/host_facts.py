@@ -116,7 +116,10 @@ def differences(here: HostFacts, there: HostFacts) -> list[Problem]:
     apart = abs(there.clock) - there.clock_doubt
     if apart > CLOCK_SECONDS_MAX:
         way = "ahead of" if there.clock > 0 else "behind"
-        text = f"its clock is {_duration(abs(there.clock))} {way} this host's: let both ask a time"
+        text = (
+            f"its clock is {_duration(abs(there.clock))} {way} this host's: synchronize both with "
+            "a time"
+        )
         found.append(Problem(f"{text} server (NTP), since datetime() depends on them", fatal=False))
     return found
 

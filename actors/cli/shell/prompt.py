@@ -63,7 +63,7 @@ def converse(session: ShellSession) -> None:
             session.schema_changed = False
             names.refresh()
     if session.close():
-        click.echo("The open transaction was undone.")
+        click.echo("The open transaction was rolled back.")
 
 
 def _run(session: ShellSession, text: str) -> None:

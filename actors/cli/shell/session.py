@@ -52,7 +52,7 @@ _SCHEMA: Final = (
 COMMANDS: Final = {
     ":begin": "begin a transaction",
     ":commit": "commit the open transaction",
-    ":rollback": "undo the open transaction",
+    ":rollback": "roll back the open transaction",
     ":param": ":param x => 1 + 2 sets the parameter $x; :param {x: 1, y: 2} sets several; "
     ":param clear forgets all",
     ":params": "show the parameters",
@@ -108,7 +108,7 @@ class ShellSession:
                 self._use(name)
             elif alone := _USE_ALONE.fullmatch(statement.text):
                 self._spoil()
-                raise Failed(f"USE needs a query behind it. To switch, type :use {alone[1]}")
+                raise Failed(f"USE must be followed by a query. To switch, type :use {alone[1]}")
             else:
                 self._query(statement.text)
         except (Neo4jError, DriverError, Interrupted) as error:
@@ -314,7 +314,10 @@ class ShellSession:
     def _source(self, name: str) -> None:
         path = Path(name.strip("'\"")).expanduser()
         if self._depth >= SOURCES_DEPTH_MAX:
-            raise Failed(f"{path} was not run: scripts run one another without an end.")
+            raise Failed(
+                f"{path} was not run: scripts are nested too deeply, or include each other in a "
+                "cycle."
+            )
         self._depth += 1
         try:
             with path.open(encoding="utf-8-sig") as file:

@@ -50,16 +50,18 @@ def export(arguments: Sequence[str]) -> int:
     "--format",
     "form",
     type=click.Choice(sorted(set(ENDINGS.values()))),
-    help="Form of the files. By default, the ending of TARGET says it; a folder gets CSV.",
+    help=("File format. By default it follows the extension of TARGET; a folder gets CSV."),
 )
 @click.option("--query", metavar="CYPHER", help="Export the rows of this query, not the graph.")
 @click.option(
     "--raw",
     is_flag=True,
-    help="CSV: leave text as it is that a spreadsheet would run as a formula.",
+    help="CSV: do not escape text that a spreadsheet would run as a formula.",
 )
 @click.option(
-    "--force", is_flag=True, help="Replace TARGET, with all that it holds, but no database."
+    "--force",
+    is_flag=True,
+    help="Replace TARGET and all its contents. A database is never replaced.",
 )
 @database_option
 def _export(
@@ -71,10 +73,10 @@ def _export(
     address: str,
     database: str | None,
 ) -> None:
-    """Write the graph of a running cluster to TARGET, while clients go on working.
+    """Write the graph of a running cluster to TARGET, while it stays online.
 
     The files show the graph at one moment. TARGET is a folder for CSV and Parquet, a file for the
-    other forms, and - for standard output.
+    other formats, and - for standard output.
 
     \b
     rayft export graph/                  CSV for rayft import and neo4j-admin
@@ -85,9 +87,14 @@ def _export(
     form = form or form_of(target)
     if not form:
         known = " ".join(ENDINGS)
-        raise click.UsageError(f"{target.suffix.lower()} says no form; use {known}, or --format")
+        raise click.UsageError(
+            f"{target.suffix.lower()} is not a known file extension; use {known}, or --format"
+        )
     if str(target) == "-" and not query and form in ("csv", "parquet"):
-        raise click.UsageError(f"a graph as {form} is a folder; for -, use --format jsonl")
+        raise click.UsageError(
+            f"a graph exported as {form} needs a folder; to write to standard output (-), use "
+            "--format jsonl"
+        )
     address = served(address, writes=False)
     with connected(address) as driver:
         if not database and not query:

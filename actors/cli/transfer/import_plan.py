@@ -40,7 +40,8 @@ def open_files(
         return find_files(paths, *named, options, nested, external), None
     if options != options.of_files() or flags["nodes"] or flags["relationships"]:
         raise click.UsageError(
-            "--mapping says what the tables mean; edit it instead of adding flags."
+            "--mapping cannot be combined with flags that describe tables; edit the mapping file "
+            "instead."
         )
     saved = MappingFile(flags["mapping"])
     return saved.open_files(paths, options, nested, external), saved

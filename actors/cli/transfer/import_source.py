@@ -45,9 +45,15 @@ source_options = flags(
         f"from the variable {PASSWORD_VARIABLE}, or for Bolt asked for.  "
         f"[environment: {USERNAME_VARIABLE}]",
     ),
-    click.option("--source-password-file", metavar="FILE", help="File with only that password."),
     click.option(
-        "--source-database", metavar="NAME", help="By default, that user's home database."
+        "--source-password-file",
+        metavar="FILE",
+        help="File that contains only the source user's password.",
+    ),
+    click.option(
+        "--source-database",
+        metavar="NAME",
+        help="Database to copy. By default, the source user's home database.",
     ),
 )
 
@@ -74,7 +80,10 @@ class FileOrAddress(click.Path):
                 f"--source-password-file or the variable {PASSWORD_VARIABLE}"
             )
         if set(value.partition("://")[2].rstrip("/")) & set("/?#"):
-            self.fail("an address ends with its port; name a database with --source-database")
+            self.fail(
+                "the address must not have a path after its port; name a database with "
+                "--source-database"
+            )
         try:
             return ClusterAddress.parse(value)
         except ValueError as error:

@@ -99,4 +99,6 @@ def _expanded(arguments: Sequence[str]) -> Iterator[str]:
                 _QUOTED.sub(r"\2", one) for one in _WORD.findall(text) if not one.startswith("#")
             )
         except (OSError, ValueError) as error:
-            raise click.UsageError(f"{word[1:]} is no file of arguments: {error}") from None
+            raise click.UsageError(
+                f"{word[1:]} cannot be read as a file of arguments: {error}"
+            ) from None

@@ -41,7 +41,7 @@ def url_problem(url: str) -> str:
     if not is_url or not url.isascii() or " " in url:
         return "this is not an https URL"
     if parts.scheme == "http" and not is_loopback(parts.hostname or ""):
-        return "without https, anybody on the network could exchange the keys"
+        return "without https, anybody on the network could replace the signing keys"
     return ""
 
 

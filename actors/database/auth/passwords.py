@@ -79,7 +79,7 @@ def matches(password: str, kept: str) -> bool:
     """Whether a password matches the hash ``kept``, in the same time either way."""
     match = _HASH.match(kept)
     if match is None:
-        raise ValueError("this is no hash of a password")
+        raise ValueError("this is not a valid password hash")
     log_n, r, p = (int(number) for number in match.groups()[:3])
     salt, digest = (_decode(text) for text in match.groups()[3:])
     return hmac.compare_digest(_scrypt(password, salt, log_n, r, p), digest)

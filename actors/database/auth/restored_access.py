@@ -325,8 +325,8 @@ def _check(before: Users, after: Users) -> None:
     too_large = after.roles_bytes > max(ROLES_BYTES_MAX, before.roles_bytes)
     if too_large or len(after) > USERS_MAX or len(after.roles) > ROLES_MAX:
         raise refused(
-            "With those of the backup, this cluster would have too many users, roles or "
-            "privileges. Drop those that are not needed"
+            "After the restore, this cluster would have too many users, roles or privileges. Drop "
+            "those that are not needed"
         )
     if before.has_administrator and not after.has_administrator:
         raise refused(

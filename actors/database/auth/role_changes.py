@@ -312,7 +312,8 @@ def _check_opens_nothing_else(
     if any(waits_for_access(each.in_database(default.number, home)) for each, home in holders):
         raise refused(
             f"This first grant would open the database '{default.name}' to '{name}', and grants "
-            f"in Neo4j's words would begin to hold there. Write GRANT DATABASE d TO {name} first"
+            f"made in Neo4j's syntax would take effect there. Write GRANT DATABASE d TO {name} "
+            "first"
         )
 
 

@@ -147,7 +147,7 @@ def change_from(record: Mapping[str, Any]) -> Change:
     kind = _CHANGES.get(str(fields.pop("change", None)))
     password = fields.get("password")
     if kind is None or (password is not None and not is_hash(password)):
-        raise ValueError("this is no change of users that this version knows: upgrade this server")
+        raise ValueError("this version does not support this change of users: upgrade this server")
     try:
         change: Change = kind(**fields)
     except TypeError as error:
@@ -362,7 +362,7 @@ def _known(roles: Iterable[str], users: Users) -> set[str]:
 def _checked_home(name: str) -> str:
     """Normalize the name of a home database. As in Neo4j, that database need not exist yet."""
     if len(name) > HOME_CHARS_MAX or not name.isprintable():
-        raise refused("That cannot be the name of a database")
+        raise refused("That is not a valid database name")
     return name.lower()
 
 

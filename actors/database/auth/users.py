@@ -371,8 +371,8 @@ def user_id(name: str, unique: str) -> str:
 def name_problem(name: str, what: str = "user") -> str:
     """Why no user, or no role, can have a name; empty if one can."""
     if not 1 <= len(name) <= NAME_CHARS_MAX:
-        return f"a {what}'s name has 1 to {NAME_CHARS_MAX} characters"
+        return f"a {what}'s name must have 1 to {NAME_CHARS_MAX} characters"
     # A colon or slash would end the name in files and variables that hold "name:password".
     if not name.isprintable() or any(c.isspace() or c in ":/,`'\"\\" for c in name):
-        return f"a {what}'s name has no blanks, quotes, commas, colons or slashes"
+        return f"a {what}'s name must not contain spaces, quotes, commas, colons or slashes"
     return ""

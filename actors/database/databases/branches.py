@@ -51,7 +51,7 @@ def find_branch(
     given = [name for name in (change.parent, prefix) if name]
     parents = [_parent(name, directory) for name in given or [session.partition(SEPARATOR)[0]]]
     if parents[0] != parents[-1]:
-        raise refused(f"'{change.name[:100]}' is no branch of '{parents[0].name}'")
+        raise refused(f"'{change.name[:100]}' is not a branch of '{parents[0].name}'")
     return parents[0], f"{parents[0].name}{SEPARATOR}{short}"
 
 

@@ -347,7 +347,9 @@ def _group_for(
     catalog = directory.catalog
     if replaced is not None:
         if change.group not in (None, replaced.group):
-            raise refused(f"A database is replaced in its own group, which is {replaced.group}")
+            raise refused(
+                f"A database can only be replaced in its current group, which is {replaced.group}"
+            )
         return replaced.group
     if change.group is not None:
         if (group := catalog.group(change.group)) is None:
@@ -378,8 +380,8 @@ def new_number(directory: DatabaseDirectory) -> int:
     """The number for a new database or branch. Raises ``GraphError`` if none is left."""
     if directory.catalog.version and directory.next_number not in numbers_of(directory.group):
         raise refused(
-            f"Group {directory.group} has used up its numbers for databases and branches. Move "
-            "the database to another group",
+            f"Group {directory.group} has run out of ids for databases and branches. Move the "
+            "database to another group",
             codes.DATABASE_LIMIT_REACHED,
         )
     return directory.next_number

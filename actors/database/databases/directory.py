@@ -346,8 +346,8 @@ def not_found(name: str) -> GraphError:
     """The error for a name that no database has."""
     return GraphError(
         ErrorText(
-            f"Database does not exist. Database name: '{name[:100]}'. SHOW DATABASES lists those "
-            "that do."
+            f"Database does not exist. Database name: '{name[:100]}'. SHOW DATABASES lists the "
+            "existing ones."
         ),
         code=codes.DATABASE_NOT_FOUND,
     )

@@ -70,7 +70,10 @@ def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
                 options = replace(options, dialect=_dialect(value))
             case "group":
                 if type(value) is not int or not 0 <= value <= GROUP_MAX:
-                    raise _wrong(f"The option group is a number of SHOW GROUPS, not {value!r:.100}")
+                    raise _wrong(
+                        "The option group must be a group number from SHOW GROUPS, not "
+                        f"{value!r:.100}"
+                    )
                 options = replace(options, group=value)
             case "storeformat":
                 pass  # there is one format
@@ -90,21 +93,21 @@ def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
 
 def _switch(option: str, value: Any) -> bool | None:
     if not isinstance(value, bool | None):
-        raise _wrong(f"The option {option} is true or false, not {value!r:.100}")
+        raise _wrong(f"The option {option} must be true or false, not {value!r:.100}")
     return value
 
 
 def _dialect(value: Any) -> str | None:
     dialect = None if value is None else str(value).lower()
     if dialect not in (None, *DIALECTS):
-        raise _wrong(f"The dialect is '{NEO4J}' or '{MEMGRAPH}', not {value!r:.100}")
+        raise _wrong(f"The dialect must be '{NEO4J}' or '{MEMGRAPH}', not {value!r:.100}")
     return dialect
 
 
 def _capture(value: Any) -> str:
     mode = OFF if value is None else str(value).upper()
     if mode not in MODES:
-        raise _wrong(f"txLogEnrichment is one of {', '.join(MODES)}, not '{mode[:100]}'")
+        raise _wrong(f"txLogEnrichment must be one of {', '.join(MODES)}, not '{mode[:100]}'")
     return mode
 
 
@@ -119,8 +122,8 @@ def _past_seconds(value: Any) -> int:
         seconds = float(found[1]) * _SECONDS[(found[2] or "s")[0]]
     if not 1 <= seconds <= _PAST_SECONDS_MAX:
         raise _wrong(
-            "pastRetention is a time from a second to 100 years, such as '30 minutes', '12 hours', "
-            f"'7 days' or a number of seconds, not {value!r:.100}"
+            "pastRetention must be a duration from one second to 100 years, such as '30 minutes', "
+            f"'12 hours', '7 days' or a number of seconds, not {value!r:.100}"
         )
     return round(seconds)
 
@@ -134,8 +137,8 @@ def _bytes(option: str, value: Any) -> int:
     size = int(float(found[1]) * _UNITS[found[2]]) if found else 0
     if not _MEMORY_BYTES_MIN <= size <= _MEMORY_BYTES_MAX:
         raise _wrong(
-            f"{option} is a size of at least 64KB, such as '500MB', '2GB' or a number of bytes, "
-            f"not {value!r:.100}"
+            f"{option} must be a size of at least 64KB, such as '500MB', '2GB' or a number of "
+            f"bytes, not {value!r:.100}"
         )
     return size
 

@@ -56,9 +56,9 @@ def position_of(given: object, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> Pa
     except ValueError:
         moment = None
     if moment is None or moment.tzinfo is None or len(text) > _CHARS_MAX:
-        problem = "has no time zone" if moment else "is neither a moment nor a bookmark"
+        problem = "has no time zone" if moment else "is neither a timestamp nor a bookmark"
         raise GraphError(
-            f"'{text[:_CHARS_MAX]}' {problem}. Write a moment like 2026-12-26T14:05:00Z or "
+            f"'{text[:_CHARS_MAX]}' {problem}. Write a timestamp like 2026-12-26T14:05:00Z or "
             "2026-12-26T15:05:00.250+01:00, and a bookmark like rayft:v1:815. Nothing was done.",
             code=code,
         )

@@ -142,7 +142,7 @@ def _backlogs_exceed(record: DatabaseRecord, size: int, *, may_pass: bool) -> Gr
         "Write less at once, let the triggers catch up, use ALTER TRIGGER ... DISCARD BACKLOG, "
         "drop them"
     )
-    error = _exceeded(record, "With the runs of triggers that wait, the", size, remedy)
+    error = _exceeded(record, "With its backlog of trigger runs, the", size, remedy)
     return GraphError(error.message, code=codes.DATABASE_UNAVAILABLE) if may_pass else error
 
 

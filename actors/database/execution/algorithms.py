@@ -72,8 +72,8 @@ class TaskRunner:
             return run_here(job, budget)
         if not self._free.acquire(blocking=False):
             raise LimitError(
-                f"{limits.ALGORITHM_TASKS_MAX} graph algorithms are running on this server, which"
-                " is as many as it takes. Try again when one has ended."
+                f"{limits.ALGORITHM_TASKS_MAX} graph algorithms are running on this server, which "
+                "is the limit. Try again when one has ended."
             )
         try:
             with _progress_file() as path:

@@ -48,8 +48,7 @@ NewEngine = Callable[[Procedures, Functions, Procedure], Engine]
 
 CALL_FAILED = "Neo.ClientError.Procedure.ProcedureCallFailed"
 FORBIDDEN = (
-    "Users' functions run on servers that were started with --allow_user_functions, and this one "
-    "was not."
+    "User-defined functions are disabled on this server. Start it with --allow_user_functions."
 )
 _WATCHDOG = Watchdog()
 _END = object()
@@ -176,8 +175,8 @@ def _row(name: str, row: Any, columns: tuple[str, ...]) -> tuple[Any, ...]:
     if len(columns) == 1:
         return (row,)
     raise GraphError(
-        f"`{name}` gave {row!r:.100} as a row: a tuple of {len(columns)} values is expected, or a "
-        f"dictionary with the keys {', '.join(columns)}.",
+        f"`{name}` returned {row!r:.100} as a row: a tuple of {len(columns)} values is expected, "
+        f"or a dictionary with the keys {', '.join(columns)}.",
         code=CALL_FAILED,
     )
 

@@ -370,7 +370,7 @@ class MemoryPool:
         return self._process.has_program
 
     def _error(self, size_bytes: int) -> GraphError:
-        whose = "its data and that of your program take" if self.has_program else "its data takes"
+        whose = "its data and your program's data take" if self.has_program else "its data takes"
         return no_room(
             ErrorText.of_it(
                 "The server has no memory left for this transaction, which needed "

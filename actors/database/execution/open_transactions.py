@@ -66,8 +66,8 @@ class OpenTransactions:
         with self._mutex:
             if len(self._open) >= limits.TRANSACTIONS_MAX and self._is_full_for(transaction):
                 raise no_room(
-                    f"This server has {limits.TRANSACTIONS_MAX} open transactions. Commit or roll "
-                    "back some."
+                    f"This server has {limits.TRANSACTIONS_MAX} open transactions, which is the "
+                    "limit. Commit or roll back some."
                 )
             self._open[key] = context.transaction = transaction
         return transaction
@@ -119,8 +119,8 @@ class OpenTransactions:
         with self._mutex:
             if len(self._cursors) >= limits.CURSORS_MAX:
                 raise no_room(
-                    f"This server holds {limits.CURSORS_MAX} open results. Read results to their "
-                    "end, or close them."
+                    f"This server holds {limits.CURSORS_MAX} open results, which is the limit. "
+                    "Read results to their end, or close them."
                 )
             if self._open.get((transaction.gateway, transaction.request.id)) is transaction:
                 self._cursors[transaction.gateway, cursor.id] = cursor

@@ -129,7 +129,10 @@ class PrivilegeGuard:
                 return
             user = self._user(request, users)
             if need is OpenTo.CLUSTER:
-                raise GraphError("Clients cannot ask for this.", code=codes.FORBIDDEN)
+                raise GraphError(
+                    "This request is internal to the cluster, and clients cannot send it.",
+                    code=codes.FORBIDDEN,
+                )
             if need is OpenTo.USER:
                 continue
             _check_password(request, user)
@@ -171,7 +174,9 @@ class PrivilegeGuard:
         elif isinstance(need, PrivilegeAction):
             self.require(request, need, database)
         if type(request) is requests.StorageInfo and not self._allowed(request, database).sees_all:
-            raise GraphError("The sizes of the graph are hidden.", code=codes.FORBIDDEN)
+            raise GraphError(
+                "The sizes of the graph are hidden from this user.", code=codes.FORBIDDEN
+            )
 
     def authorize(
         self,
@@ -379,7 +384,7 @@ class PrivilegeGuard:
                 code=codes.UNAUTHORIZED,
             )
         if user is None and login > self._index:
-            return NotLeader("This server does not know this login yet.")
+            return NotLeader("This server has not yet replicated this login.")
         return GraphError(
             ErrorText(
                 "This login is no longer valid: the user was suspended or removed, or has a new "
@@ -477,8 +482,8 @@ def _forbidden(needs: str, user: User, users: Users) -> GraphError:
     )
     if user.home_dropped and users.permissions(user).has_home_privileges:
         advice += (
-            " The user's home database was dropped, so grants ON HOME do not hold until ALTER USER "
-            "... SET HOME DATABASE names one again."
+            " The user's home database was dropped, so grants ON HOME have no effect until ALTER "
+            "USER ... SET HOME DATABASE names one again."
         )
     return GraphError(
         ErrorText(f"{needs}; '{user.name}' {has}.", advice.lstrip()), code=codes.FORBIDDEN

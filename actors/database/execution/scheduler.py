@@ -176,7 +176,11 @@ class InlineTrial:
         """Raise ``LimitError`` if the run is about to process too many rows."""
         if count > limits.LONG_WRITE_ROWS_MIN:
             self._overran = True
-            raise LimitError("The statement is to run beside other writes.", code=TERMINATED)
+            raise LimitError(
+                "The statement must be restarted as a long write, which runs concurrently with "
+                "others.",
+                code=TERMINATED,
+            )
 
     def _is_over(self) -> bool:
         now = self._runtime.clock()

@@ -31,5 +31,5 @@ SLEEP: Final = Procedure(
     (("duration", "integer"),),
     (),
     rows=_sleep,
-    description="Waits for so many milliseconds. It ends early with its transaction.",
+    description="Waits for the given number of milliseconds, or until its transaction ends.",
 )

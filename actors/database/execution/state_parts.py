@@ -92,7 +92,10 @@ def _trigger_holders(state: DatabaseState) -> Iterator[Holder]:
     for trigger in state.root.triggers.by_name.values():
         name, alter = f"{state.record.name}: {trigger.name}", _alter(trigger)
         if trigger.backlog:
-            remedy = f"Its backlog has values. Let it run, or use {alter} DISCARD BACKLOG."
+            remedy = (
+                "Its backlog may contain deleted values. Let the trigger catch up, or use "
+                f"{alter} DISCARD BACKLOG."
+            )
             yield Holder("trigger", name, remedy, partial(_has_backlog_of, trigger))
         if trigger.last_error or trigger.backlog:  # a run may fail during the erasure
             remedy = f"Its last error may quote a value. Use {alter} DISCARD ERRORS."
@@ -153,7 +156,7 @@ def _why_waiting(state: DatabaseState, trigger: Trigger) -> str:
         refuses = not (definition.after_commit or state.root.changes.following)
         effect = "refuses writes" if refuses else waits if count else "cannot run"
         remedy = f"{_alter(trigger)} OWNER TO CURRENT USER"
-        return f"{effect}, because its owner is suspended or no user here ({remedy})"
+        return f"{effect}, because its owner is suspended or does not exist ({remedy})"
     if is_stalled(Cause.NO_USER):
         return f"{waits}, because its owner lacks a privilege"
     if is_stalled(Cause.NO_ROOM):
@@ -166,8 +169,8 @@ def _why_waiting(state: DatabaseState, trigger: Trigger) -> str:
 
 def _why_failing(state: DatabaseState, trigger: Trigger) -> str:
     for cause, text in (
-        (Cause.GAVE_UP, "has given up runs"),
-        (Cause.TOO_LONG, "has refused writes, because it ran longer than a trigger may"),
+        (Cause.GAVE_UP, "has abandoned failed runs"),
+        (Cause.TOO_LONG, "has refused writes, because it exceeded the time limit for triggers"),
     ):
         at = state.stalls.mark(cause, trigger.name)
         if trigger.last_error and at is not None and state.now - at < limits.FAILURE_SHOWN_SECONDS:

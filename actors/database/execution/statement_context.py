@@ -83,4 +83,4 @@ class StatementContext(Struct, frozen=True, eq=False):
 
 
 def _no_user(*_: object) -> NoReturn:
-    raise GraphError("Only a transaction knows its user and its database.")
+    raise GraphError("The current user and database are only available inside a transaction.")

@@ -195,7 +195,9 @@ def read_registration(record: bytes) -> Registration:
             bool(value.get("writes")),
         )
     except (KeyError, TypeError) as error:
-        raise ValueError(f"a registration is damaged: {error!r}") from error
+        raise ValueError(
+            f"the registration of a user-defined function is damaged: {error!r}"
+        ) from error
 
 
 def _fields(value: Any) -> Fields:

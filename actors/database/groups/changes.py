@@ -101,7 +101,7 @@ def decide_group(
     catalog = directory.catalog
     if isinstance(change, CreateGroup):
         if catalog.next_group > GROUP_MAX or directory.next_number not in numbers_of(FIRST_GROUP):
-            raise refused("This cluster has used up its numbers for groups")
+            raise refused("This cluster has run out of group numbers")
         if (correction := first.correction(catalog.groups[0])) is not None:
             catalog = _with_hosts(catalog, catalog.groups[0], correction)
         return _create(change, catalog, leader)
@@ -119,7 +119,7 @@ def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog
     load = Counter(server for group in catalog.groups for server in group.servers)
     servers = change.servers or sorted(change.hosts, key=lambda one: (load[one], one))[:_SERVERS]
     if len(set(servers)) < len(servers) or not 1 <= len(servers) <= SERVERS_MAX:
-        raise refused(f"A group has 1 to {SERVERS_MAX} different servers")
+        raise refused(f"A group must have 1 to {SERVERS_MAX} different servers")
     if not change.servers and (len(servers) == 2 or len(servers) < min(len(load), _SERVERS)):
         raise refused(
             f"Fewer than {_SERVERS} hosts are running that may hold graphs, so the group would not "
@@ -160,7 +160,7 @@ def _drop(group: GroupRecord, directory: DatabaseDirectory) -> Catalog:
     catalog, number = directory.catalog, group.number
     if number == FIRST_GROUP:
         raise refused(
-            "The first group has the users and the default database, and is never dropped"
+            "The first group stores the users and the default database, and cannot be dropped"
         )
     if held := [one.name for one in directory if one.group == number and not one.is_branch]:
         raise refused(

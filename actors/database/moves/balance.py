@@ -36,7 +36,7 @@ def planned(
         raise no_group(emptied)
     counts = {one.number: 0 for one in catalog.groups if not one.draining and one.number != emptied}
     if not counts:
-        raise refused("No other group takes databases. CREATE GROUP makes one")
+        raise refused("No other group accepts databases. Create one with CREATE GROUP")
     free = {one.number: inf for one in catalog.groups} if room is None else dict(room)
     counts = {group: 0 for group in counts if group in free}
     movable: dict[int, list[DatabaseRecord]] = {group.number: [] for group in catalog.groups}

@@ -74,7 +74,7 @@ def decide_moves(change: MoveChange, directory: DatabaseDirectory) -> DirectoryC
             raise no_group(change.group)
         catalog = catalog.with_group(structs.replace(group, draining=change.draining))
         if all(one.draining for one in catalog.groups):
-            raise refused("No other group takes databases. CREATE GROUP makes one")
+            raise refused("No other group accepts databases. Create one with CREATE GROUP")
     elif (move := next((one for one in catalog.moves if one.id == change.id), None)) is None:
         return None
     elif isinstance(change, FailMove):
@@ -129,16 +129,22 @@ def _added(catalog: Catalog, directory: DatabaseDirectory, number: int, target: 
             return catalog
         raise refused(
             f"The database '{record.name}' is moving to group {earlier.target}. Wait for that, or "
-            f"call it off: ALTER DATABASE `{record.name}` SET GROUP {earlier.source}"
+            f"cancel the move: ALTER DATABASE `{record.name}` SET GROUP {earlier.source}"
         )
     moves = [one for one in catalog.moves if one is not earlier]
     if record.group != target:
         if record.name == DEFAULT_DATABASE:
             raise refused(f"The default database '{record.name}' stays in the first group")
         if group.draining:
-            raise refused(f"Group {target} is being emptied. ENABLE GROUP {target} ends that")
+            raise refused(
+                f"Group {target} is being emptied. ENABLE GROUP {target} lets it accept databases "
+                "again"
+            )
         if len(moves) >= MOVES_MAX:
-            raise refused(f"{MOVES_MAX} moves wait already. Try again when they have ended")
+            raise refused(
+                f"{MOVES_MAX} moves are already queued, which is the limit. Try again when they "
+                "have ended"
+            )
         moves.append(Move(number, record.group, target, record.move_count + 1))
         failed = tuple(one for one in catalog.failed_moves if one.database != number)
         catalog = structs.replace(catalog, failed_moves=failed)

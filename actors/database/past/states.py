@@ -90,9 +90,9 @@ class RetentionWindow(NamedTuple):
         """A client's position by the indexes of the past. Raises ``GraphError``."""
         if (found := self.past.translated(position, self.group)) is None:
             raise _unavailable(
-                f"The bookmark {position.text} is of a group of servers that did not hold the "
-                f"database '{self.record.name}' then, or its state is no longer kept. Use the "
-                "bookmark of a write to this database, or name a moment"
+                f"The bookmark {position.text} comes from a group of servers that did not hold "
+                f"the database '{self.record.name}' then, or its state is no longer kept. Use the "
+                "bookmark of a write to this database, or give a timestamp"
             )
         return found
 
@@ -122,7 +122,8 @@ class RetentionWindow(NamedTuple):
         remedy = "ALTER DATABASE with the option pastRetention keeps more from now on"
         if self.oldest_ms == self.past.oldest.time_ms:
             remedy = (
-                "Its past was switched on, erased or restored then, or had reached its pastLimit"
+                "At that time its history was enabled, erased or restored, or had reached its "
+                "pastLimit"
             )
         text = position.text if position.is_index else position.text.upper()
         return _unavailable(

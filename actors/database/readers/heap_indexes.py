@@ -41,8 +41,8 @@ class _AbsentIndex(Index):
 
     def wait(self, check: Callable[[], None]) -> NoReturn:
         raise GraphError(
-            f"The query has turned out to need the index '{self.info.name}', which the reader that "
-            "ran it does not have. Run it again; the server will then run it.",
+            f"The query needs the index '{self.info.name}', which the reader process that ran it "
+            "does not have. Run it again; the server will then run it.",
             code=codes.LEADER_SWITCH,
         )
 

@@ -32,8 +32,8 @@ __all__ = ["adopt", "describe"]
 _NOT_RECORDED = "it has begun in read mode, in which no results are kept"
 _UNREAD = "one of its results had not been read to the end when it began to write"
 _STATE_GONE = (
-    "This transaction has to go on at the leader, which no longer has the state on which it began. "
-    "Nothing of it was done; run it again."
+    "This transaction must continue on the leader, which no longer has the snapshot on which it "
+    "began. Nothing of it was done; run it again."
 )
 
 

@@ -136,7 +136,7 @@ class _Line:
         future: Future[Any] = Future()
         with self._lock:
             if len(self._calls) >= CALLS_MAX:
-                future.set_exception(_unavailable("too many calls are open"))
+                future.set_exception(_unavailable("too many calls are in progress"))
                 return future
             number = next(self._numbers)
             self._calls[number] = future

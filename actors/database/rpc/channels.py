@@ -70,7 +70,7 @@ UNREAD_BYTES_MAX = 32 * 2**20
 # The handler for connections from other Ray clusters, and the secret that authenticates them.
 Bridge = tuple[Callable[[Connection], None], bytes]
 
-_UNREADABLE = "a channel carries what cannot be read"
+_UNREADABLE = "a channel has received a malformed message"
 
 
 class MessageReceiver(Protocol):
@@ -364,7 +364,7 @@ class Channels:
         secret = self.secret
         if greeting.caller is CallerKind.BRIDGE:
             if self._switchboard is None:
-                raise HandshakeError("calls from other Ray clusters are not taken yet")
+                raise HandshakeError("calls from other Ray clusters are not accepted yet")
             secret = self._switchboard[1]
         answer = greeting.answer(secret)
         connection.send(answer)

@@ -58,7 +58,7 @@ def decode_requests(data: bytes) -> list[Request]:
         except ValidationError:
             found = [_decode_one(raw) for raw in msgpack.decode(body, type=list[Raw])]
     except MsgspecError as error:
-        raise ValueError(f"a message of requests is damaged: {error}") from error
+        raise ValueError(f"a request message is damaged: {error}") from error
     return found
 
 
@@ -83,7 +83,7 @@ def decode_replies(data: bytes) -> list[Reply]:
     try:
         return _decode_replies(_body(data))
     except MsgspecError as error:
-        raise ValueError(f"a message of replies is damaged: {error}") from error
+        raise ValueError(f"a reply message is damaged: {error}") from error
 
 
 def _body(data: bytes) -> memoryview:

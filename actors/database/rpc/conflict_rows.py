@@ -54,7 +54,9 @@ def conflict_error(branch: str, planned: BranchMerge, sees_schema: bool) -> Grap
     lines = "\n".join(map(_line, islice(_rows(planned, sees_schema), _CONFLICTS_IN_ERROR)))
     remedy = "Make the two sides agree, or add ON CONFLICT KEEP BRANCH or ON CONFLICT KEEP PARENT"
     if planned.winner is not None:
-        remedy = "Neither side can win these: correct the data, or drop the constraint"
+        remedy = (
+            "ON CONFLICT cannot resolve these conflicts: correct the data, or drop the constraint"
+        )
     count = planned.conflict_count
     return GraphError(
         f"The branch '{branch}' has {count} conflict{'s' * (count > 1)} with its parent. Nothing "

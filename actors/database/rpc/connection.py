@@ -242,7 +242,7 @@ class Connection:
         while len(data) < size:
             piece = self.receive(silence_seconds)
             if not piece:
-                raise HandshakeError("the other end is gone")
+                raise HandshakeError("the peer has closed the connection")
             data += piece
         self._rest = data[size:]
         return data[:size]

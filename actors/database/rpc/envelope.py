@@ -44,11 +44,11 @@ _DIRECTORY_BYTES = 8
 def lost_directory_text(server_id: int) -> str:
     """The error and remedy for a server that returns with a different data directory."""
     return (
-        f"Server {server_id} does not have the data directory that it had: the directory was "
-        "lost, emptied or exchanged, or another server uses its id. It must not take part again "
-        f"as server {server_id}, because it has forgotten its votes. Choose an id N that was "
-        "never used, start the server on an empty directory with rayft --server_id N "
-        f"--join, and run REPLACE SERVER {server_id} BY N AT 'host:rpc_port'."
+        f"Server {server_id} no longer has its original data directory: the directory was lost, "
+        "emptied or exchanged, or another server uses its id. It must not take part again as "
+        f"server {server_id}, because it has forgotten its votes. Choose an id N that was never "
+        "used, start the server on an empty directory with rayft --server_id N --join, and run "
+        f"REPLACE SERVER {server_id} BY N AT 'host:rpc_port'."
     )
 
 

@@ -101,7 +101,7 @@ class Greeting:
         """Decode a greeting. Raises ``HandshakeError`` if it is not one."""
         magic, caller, sender, stream, nonce = _GREETING.unpack(data)
         if magic != _MAGIC or caller not in set(CallerKind):
-            raise HandshakeError("this is no greeting of an actor")
+            raise HandshakeError("the peer did not send a valid handshake")
         return Greeting(CallerKind(caller), sender, stream, nonce)
 
     def answer(self, secret: bytes) -> bytes:
@@ -116,14 +116,18 @@ class Greeting:
         """
         nonce, proof = answer[:_NONCE_BYTES], answer[_NONCE_BYTES:]
         if not hmac.compare_digest(proof, self._proof(secret, b"listener", nonce)):
-            raise HandshakeError("whoever listens there does not know the server's secret")
+            raise HandshakeError(
+                "authentication failed: the listening peer does not know the server's secret"
+            )
         return self._proof(secret, b"dialer", nonce)
 
     def check(self, secret: bytes, answer: bytes, confirmation: bytes) -> None:
         """Verify the dialer's proof of the secret. Raises ``HandshakeError``."""
         expected = self._proof(secret, b"dialer", answer[:_NONCE_BYTES])
         if not hmac.compare_digest(confirmation, expected):
-            raise HandshakeError("whoever connects does not know this server's secret")
+            raise HandshakeError(
+                "authentication failed: the connecting peer does not know this server's secret"
+            )
 
     def _proof(self, secret: bytes, role: bytes, nonce: bytes) -> bytes:
         return hmac.digest(secret, role + self.encode() + nonce, "sha256")
@@ -165,7 +169,7 @@ class FrameReader:
             while len(buffer) - offset >= _HEAD.size:
                 length, kind, number, acknowledged = _HEAD.unpack_from(buffer, offset)
                 if not _AFTER_LENGTH <= length <= FRAME_BYTES_MAX:
-                    raise ValueError(f"a frame of {length} bytes")
+                    raise ValueError(f"a frame has an invalid length of {length} bytes")
                 end = offset + 4 + length
                 if len(buffer) < end:
                     break

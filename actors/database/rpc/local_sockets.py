@@ -57,7 +57,9 @@ def socket_path(data: Path | str, port: int) -> Path:
     private = private_directory()
     private.mkdir(mode=0o700, exist_ok=True)
     if not is_private(private):
-        raise PermissionError(f"{private} belongs to somebody else, or is open to others")
+        raise PermissionError(
+            f"{private} is owned by another user, or is accessible to other users"
+        )
     directory = private / database_name(data)
     directory.mkdir(mode=0o700, exist_ok=True)
     return directory / f"{port}-{os.getpid()}"

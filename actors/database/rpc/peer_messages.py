@@ -264,5 +264,5 @@ def decode_note(data: bytes) -> Note:
         if data[0] == _PARTS:
             return _PARTS_DECODER.decode(data[1:])
     except (struct.error, IndexError, DecodeError) as error:
-        raise ValueError(f"a note of a server is damaged: {error}") from error
-    raise ValueError("a note of a server is damaged or of a newer version")
+        raise ValueError(f"a message from another server is damaged: {error}") from error
+    raise ValueError("a message from another server is damaged or comes from a newer version")

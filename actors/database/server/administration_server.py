@@ -591,18 +591,18 @@ class Administrator:
 def _result_text(statement: ServerAction, leader: int) -> str:
     match statement:
         case AddServer(server_id, _, True):
-            return f"server {server_id} is a learner; SHOW SERVERS shows how far it is"
+            return f"server {server_id} is a learner; SHOW SERVERS shows its progress"
         case AddServer(server_id, _, _, True):
-            return f"server {server_id} is joining as a witness; SHOW SERVERS shows how far it is"
+            return f"server {server_id} is joining as a witness; SHOW SERVERS shows its progress"
         case AddServer(server_id):
             return (
                 f"server {server_id} is joining and will vote once it has caught up; SHOW SERVERS "
-                "shows how far it is"
+                "shows its progress"
             )
         case ReplaceServer(old_id, server_id):
             return (
                 f"server {server_id} is joining. Once it has caught up, it votes and server "
-                f"{old_id} is removed; SHOW SERVERS shows how far it is"
+                f"{old_id} is removed; SHOW SERVERS shows its progress"
             )
         case RemoveServer(server_id):
             return f"server {server_id} has been removed; its id cannot be used again"

@@ -245,7 +245,7 @@ class Assembly(Keeper):
         if is_alone and recovered.has_lost_entries:
             raise DirectoryRefused(
                 f"{where}. Acknowledged writes may be lost there, and no other server has them. "
-                "Restore a backup, or go on with the writes before the damage: rayft recover "
+                "Restore a backup, or continue with the writes before the damage: rayft recover "
                 f"{self.settings.directory}"
             )
         if recovered.has_lost_vote and not is_alone:

@@ -69,9 +69,9 @@ __all__ = ["Dispatcher"]
 
 _PACKER = Packer()
 _STATE_GONE = (
-    "The state of the graph that this read belongs to is no longer kept. It is kept for as long as "
-    "a query may run (--query_execution_timeout_sec), while the program that began the read runs. "
-    "Begin the read again."
+    "The snapshot of this read is no longer kept. It is kept for as long as a query may run "
+    "(--query_execution_timeout_sec), while the program that began the read runs. Begin the read "
+    "again."
 )
 
 
@@ -461,7 +461,7 @@ class Dispatcher:
 
         self._require_graph()
         if not self._machine.replica.cluster_id:
-            raise NotLeader("This server is no member yet.")
+            raise NotLeader("This server is not a member of the cluster yet.")
         if request.sizes_of:
             self._executor.scheduler.long(lambda _: reply(), context)
             return None
@@ -501,7 +501,10 @@ class Dispatcher:
     def _erase(self, context: RequestContext) -> None:
         request, machine = context.request_as(requests.EraseDeletedData), self._machine
         if isinstance(machine, QuarantinedMachine):
-            raise NotLeader("This server is in quarantine.")
+            raise NotLeader(
+                "This server is in quarantine, because its data differs from that of the other "
+                "servers."
+            )
         formats.require(formats.REPAIR, machine.replica.format, "An erasure")
         number = None
         if request.only and machine.has_graph:

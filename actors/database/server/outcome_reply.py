@@ -34,8 +34,8 @@ def outcome_reply(executor: Executor, replica: Replica, context: RequestContext)
         if prepared.in_transactions:
             batches = replica.outcomes.batches(context.gateway, request.write)
             raise GraphError(
-                "The server that ran the statement was lost before the statement ended. Before you "
-                "run it again, make sure that it repeats nothing. "
+                "The server that ran the statement was lost before the statement ended. Before "
+                "you run it again, make sure that it does not repeat the committed batches. "
                 f"(Transactions committed: {batches})",
                 code=codes.COMMIT_OUTCOME_UNKNOWN,
             )

@@ -144,10 +144,10 @@ class LogArchiving:
         text = f"the log is archived only up to {since:%Y-%m-%d %H:%M:%S} UTC"
         if self.lost == archived.index:
             return (
-                f"{text}, and a part behind that is lost: no moment from then until the next "
-                "backup can be restored"
+                f"{text}, and a later part is lost: no moment from then until the next backup can "
+                "be restored"
             )
-        return f"{text}: see what `rayft backup` says"
+        return f"{text}: check the output of `rayft backup`"
 
 
 def _without_users(found: EntriesFound) -> Iterator[Entry]:

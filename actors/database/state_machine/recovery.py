@@ -101,9 +101,9 @@ class Recovery:
             self._disk = FileDisk(root)
             if is_open_case(self._disk):
                 raise DirectoryRefused(
-                    f"{path}: the state of this server was found wrong (diverged.json), so nothing "
-                    "can be recovered from it. Use the directory of another server, or restore a "
-                    "backup into a new cluster."
+                    f"{path}: the state of this server has diverged from the other servers "
+                    "(diverged.json), so nothing can be recovered from it. Use the directory of "
+                    "another server, or restore a backup into a new cluster."
                 )
         except BaseException:
             os.close(self._lock)

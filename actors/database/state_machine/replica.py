@@ -562,7 +562,10 @@ class Replica:
     def _restored(self, ended: RestoreEnded) -> Root:
         restore_parts = self.restore_parts
         if (ended.restore, ended.size) != (restore_parts.name, restore_parts.size):
-            raise CorruptionError("a log entry is damaged: it ends a backup that is not here")
+            raise CorruptionError(
+                "a log entry is damaged: it completes a restore whose data this server has not "
+                "received"
+            )
         return restore_parts.graph()
 
     # ----------------------------------------------------------------- moves

@@ -263,8 +263,8 @@ class RoomWatch:
             if memory and memory.data_bytes + size_bytes > LAST_PART * memory.limit_bytes:
                 raise no_room(
                     ErrorText(
-                        f"Server {server} would need about {size_bytes // _MIB} MiB to delete so "
-                        f"much at once, and its {_usage(memory)} (--memory_limit).",
+                        f"Server {server} would need about {size_bytes // _MIB} MiB for a "
+                        f"deletion of this size, and its {_usage(memory)} (--memory_limit).",
                         "Divide the work into several transactions.",
                     )
                 )
@@ -353,7 +353,7 @@ def _memory_text(server: int, memory: MemoryRoom, size_bytes: int) -> ErrorText:
     return ErrorText(
         f"Server {server} has no room in memory for this write, which would add about "
         f"{-(-size_bytes // _MIB)} MiB: its {_usage(memory)} (--memory_limit), and "
-        f"{1 - LARGE_WRITES_PART:.0%} are kept for queries.",
+        f"{1 - LARGE_WRITES_PART:.0%} are reserved for queries.",
         "Reads, deletes and DROP INDEX still work. Delete data, or restart the servers with a "
         "higher limit.",
     )
@@ -365,8 +365,8 @@ def _process_text(memory: MemoryRoom, size_bytes: int, graphs_bytes: int) -> Err
     return ErrorText(
         "This process has no room in memory for this write, which would add about "
         f"{-(-size_bytes // _MIB)} MiB. It holds {memory.data_bytes // _MIB} MiB, its limit is "
-        f"{memory.limit_bytes // _MIB} MiB, and {1 - LARGE_WRITES_PART:.0%} are kept for queries. "
-        "The limit counts your program's own data, too; the graphs have about "
+        f"{memory.limit_bytes // _MIB} MiB, and {1 - LARGE_WRITES_PART:.0%} are reserved for "
+        "queries. The limit counts your program's own data, too; the graphs have about "
         f"{graphs_bytes // _MIB} MiB, with their caches.",
         f"{'Delete data' if is_graph else 'Free memory in the program'}, or open the database "
         "with a higher memory_limit_mib.",
@@ -376,7 +376,7 @@ def _process_text(memory: MemoryRoom, size_bytes: int, graphs_bytes: int) -> Err
 def _disk_text(who: str, free: int) -> ErrorText:
     return ErrorText(
         f"The disk of {who} is nearly full: {free // _MIB} MiB are free, "
-        f"{limits.DISK_FREE_BYTES_MIN // _MIB} MiB are kept.",
-        "Reads go on. Delete data, drop a database or free some disk space, and writes are "
+        f"{limits.DISK_FREE_BYTES_MIN // _MIB} MiB are reserved.",
+        "Reads still work. Delete data, drop a database or free some disk space, and writes are "
         "accepted again.",
     )

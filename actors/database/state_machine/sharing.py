@@ -63,8 +63,8 @@ class GroupSharing:
         if request.target_format < formats.PROPERTY_RULES and state.users.condition_keys:
             # Release 0.6.0 would drop a grant's condition for good, and so allow more.
             raise GraphError(
-                f"Group {request.target} cannot take privileges FOR a pattern, because a host runs "
-                "an older version. Upgrade all hosts, or revoke those privileges.",
+                f"Group {request.target} does not support privileges FOR a pattern, because a "
+                "host runs an older version. Upgrade all hosts, or revoke those privileges.",
                 code=codes.DATABASE_UNAVAILABLE,
             )
         self._copied[state.directory.catalog.version] = state

@@ -388,5 +388,7 @@ class StateMachine:
 
 def _stuck_notes(texts: list[str]) -> list[ServerNote]:
     if len(texts) > STUCK_NOTES_MAX:
-        texts[STUCK_NOTES_MAX:] = [f"{len(texts) - STUCK_NOTES_MAX:,} more things are stuck"]
+        texts[STUCK_NOTES_MAX:] = [
+            f"{len(texts) - STUCK_NOTES_MAX:,} more background tasks are stuck"
+        ]
     return [ServerNote(NoteKind.STUCK, text) for text in texts]

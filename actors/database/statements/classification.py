@@ -189,7 +189,9 @@ def _classify(text: str) -> Command | None:
     if name or start.procedure in PROCEDURE_RULES:
         try:
             if len(text) > COMMAND_CHARS_MAX:
-                raise CypherSyntaxError(f"A command has at most {COMMAND_CHARS_MAX} characters.")
+                raise CypherSyntaxError(
+                    f"A command can have at most {COMMAND_CHARS_MAX} characters."
+                )
             statement = parse(text)
         except CypherError as error:
             return Command(Invalid(error), name, text, secret=start.secret)

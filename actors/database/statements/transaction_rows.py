@@ -15,8 +15,8 @@ __all__ = [
 ENDED = "Transaction terminated."
 NOT_FOUND = "Transaction not found."
 READER_SILENT = (
-    "A reader did not answer. If it has the transaction, that ends when the reader goes on or is "
-    "replaced."
+    "A reader process did not answer. If it has the transaction, the transaction ends when the "
+    "reader resumes or is replaced."
 )
 
 # The values of a row. ``query_id`` is 0 and ``query`` empty where none runs; ``started`` is in

@@ -541,4 +541,4 @@ def uuid_of(cluster_id: str) -> str:
     try:
         return str(UUID(cluster_id)) if cluster_id else ""
     except ValueError:
-        raise CorruptionError("it has no valid head: it names no cluster") from None
+        raise CorruptionError("its header is invalid: it has no cluster id") from None

@@ -75,7 +75,7 @@ class CheckpointManifest:
         lengths = {number: file_bytes for number, file_bytes, _ in files}
         named = {row.file for row in recent.values() if row.is_live} | {file}
         if not named <= {0, *lengths}:
-            raise CorruptionError("its list of blocks does not add up")
+            raise CorruptionError("its list of blocks is inconsistent")
         used = {number: used_bytes for number, _, used_bytes in files}
         return CheckpointManifest(top, settled, size, lengths, used, recent)
 

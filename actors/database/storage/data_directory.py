@@ -400,7 +400,7 @@ def _check_fields(identity: ServerIdentity) -> None:
         _check_digits("directory", identity.directory, DIRECTORY_DIGITS)
     for server_id, directory in identity.peers.items():
         if server_id < 1:
-            raise ValueError(f"peers names a server {server_id}")
+            raise ValueError(f"the entry peers has the invalid server id {server_id}")
         _check_digits(f"the directory of server {server_id}", directory, DIRECTORY_DIGITS)
 
 

@@ -375,7 +375,7 @@ class FileDisk:
                 raise FileNotFoundError(errno.ENOENT, "the directory was removed")
             return self.root.free_bytes()
         except OSError as error:
-            raise DiskFailure(f"cannot look at the disk of {self.root.path}: {error}") from error
+            raise DiskFailure(f"cannot read the free space of {self.root.path}: {error}") from error
 
     def _sync_name(self, path: str) -> None:
         if not self._durable:

@@ -81,17 +81,17 @@ class FileReader:
         start = _MAGIC_BYTES + _SECTION.size
         begin = self._read(0, start)
         if len(begin) < start or not begin.startswith(self._magic):
-            raise CorruptionError("it does not begin as such a file does")
+            raise CorruptionError("it does not have the header of a backup file")
         length, crc = _SECTION.unpack_from(begin, _MAGIC_BYTES)
         text = self._read(start, min(length, HEAD_BYTES_MAX))
         if len(text) < length or zlib.crc32(text) != crc:
-            raise CorruptionError("its head does not check")
+            raise CorruptionError("its header has a wrong checksum")
         try:
             fields = json.loads(text)
         except ValueError as error:
-            raise CorruptionError("its head cannot be read") from error
+            raise CorruptionError("its header cannot be read") from error
         if not isinstance(fields, dict):
-            raise CorruptionError("its head cannot be read")
+            raise CorruptionError("its header cannot be read")
         self._stream_at = start + length
         return fields
 
@@ -109,12 +109,12 @@ class FileReader:
                 if crc != total:
                     raise CorruptionError("its checksum does not match")
                 if self._read(offset, 1) if self._size is None else self._size != offset:
-                    raise CorruptionError("it goes on after its end")
+                    raise CorruptionError("it has trailing bytes")
                 return
             data = self._read(offset, min(length, SECTION_BYTES_MAX))
             offset += length
             if len(data) < length or zlib.crc32(data) != crc:
-                raise CorruptionError(f"the section before byte {offset} does not check")
+                raise CorruptionError(f"the section before byte {offset} has a wrong checksum")
             total = zlib.crc32(data, total)
             yield data
 
@@ -155,5 +155,5 @@ def typed_head(reader: FileReader, kind: type[T], version: int) -> T:
     if found.keys() != kinds.keys() or not all(
         type(value).__name__ == kinds[name] for name, value in found.items()
     ):
-        raise CorruptionError("its head does not have the entries of such a file")
+        raise CorruptionError("its header does not have the expected fields")
     return kind(**found)

@@ -375,7 +375,9 @@ class SnapshotStore:
             self.abandon()
             self._incoming = self.begin_incoming(self.directory)
         if self._incoming is None:
-            raise DiskFailure(f"a snapshot chunk at byte {offset} does not follow what is here")
+            raise DiskFailure(
+                f"a snapshot chunk at byte {offset} does not follow the bytes received so far"
+            )
         self._incoming.take(offset, data)
         return self._incoming.wanted
 

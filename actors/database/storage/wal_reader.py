@@ -159,7 +159,7 @@ class StoredLog:
     def _begin_segment(self, name: str) -> None:
         first = int(name[:-4]) if name[:-4].isdecimal() else 0
         if first < 1 or name != segment_name(first):
-            raise DirectoryRefused(f"{self._directory}/{name} is no log segment. Move it away.")
+            raise DirectoryRefused(f"{self._directory}/{name} is not a log segment. Move it away.")
         if self.segments and first != self.number + 1:
             self._lose(f"frames before the log segment {name} are missing", WalPosition(first, 0))
         self.segments.append(WalSegment(first))
@@ -275,7 +275,7 @@ class StoredLog:
         elif kind == RecordType.FLOOR:
             found.floor = max(found.floor, LogEnd(*PAIR.unpack(payload)))
         else:
-            raise ValueError("no such type")
+            raise ValueError("unknown record type")
 
 
 def _put(entries: list[Entry], entry: Entry) -> None:

@@ -70,7 +70,10 @@ class SavedAccess:
         if self._manifest is None:
             lost = "this backup was made without its denials, as earlier releases did"
         elif report.absent and not self._with_users:
-            lost = f"the denials for {_once(report.absent)} were left out, who do not exist here"
+            lost = (
+                f"the denials for {_once(report.absent)} were left out, because they do not exist "
+                "here"
+            )
         else:
             return
         if report.readers is None:
@@ -134,7 +137,7 @@ class SavedAccess:
                 ) from None
             if result != "done":
                 return json.decode(result, type=AccessReport)
-        raise BackupRefused("the cluster's leader changes again and again")
+        raise BackupRefused("the cluster's leader keeps changing")
 
 
 def _once(names: list[str]) -> str:

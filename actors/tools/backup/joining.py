@@ -122,7 +122,9 @@ def _noted(rows: Iterator[bytes], seen: list[bytes]) -> Iterator[bytes]:
 def _check_first_is_newest(parts: Mapping[int, GroupBackup]) -> None:
     version = parts[FIRST_GROUP].directory.catalog.version
     if any(part.directory.catalog.version > version for part in parts.values()):
-        raise _Unsettled("the server that answers for the first group is behind. Ask another one")
+        raise _Unsettled(
+            "the server that answers for the first group is behind. Use another server"
+        )
 
 
 def _check_none_left_out(parts: Mapping[int, GroupBackup]) -> None:
@@ -199,8 +201,8 @@ def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> Da
         saved = saved if saved is not None and saved.move_count >= there.move_count else None
     if saved is None and (there is not None or placed.move_count):
         raise _Unsettled(
-            f"the database {listed.name} is on its way to group {placed.group}, and no group has "
-            "it at this moment"
+            f"the database {listed.name} is moving to group {placed.group}, and no group has it "
+            "at this moment"
         )
     return saved
 

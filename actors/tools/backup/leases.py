@@ -103,8 +103,9 @@ class Lease:
         now = self._clock()
         if now - self._intent.time > LIFE_SECONDS / 2:
             raise BackupRefused(
-                f"the work in {self.location.describe()} stood still for more than "
-                f"{LIFE_SECONDS / 120:.0f} minutes, so others may have deleted what it relies on"
+                f"the work in {self.location.describe()} was stalled for more than "
+                f"{LIFE_SECONDS / 120:.0f} minutes, so other backup commands may have deleted "
+                "files that it needs"
             )
         intent = structs.replace(intent, time=now)
         self.location.write(self._name, msgspec.json.encode(intent))

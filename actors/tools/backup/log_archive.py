@@ -139,7 +139,9 @@ class LogArchiver:
         if self._thread is not None:
             self._thread.join(LAST_TURN_SECONDS_MAX)
             if self._thread.is_alive():
-                self._report("the newest transactions are not archived: the next start does that")
+                self._report(
+                    "the newest transactions are not archived: the next start archives them"
+                )
 
     def abandon(self) -> None:
         """Stop without a report, because the log's group was dropped."""
@@ -221,7 +223,9 @@ class LogArchiver:
                 continue
             entries = list(decode_entries(answer.entries))
             if entries and entries[0].index != after + 1:
-                raise CorruptionError(f"log entry {after + 1} was asked for, and another came")
+                raise CorruptionError(
+                    f"log entry {after + 1} was requested, but the server sent a different one"
+                )
             self._fresh += entries
             if not entries or sum(len(entry.data) for entry in self._fresh) >= WAITING_BYTES:
                 self._write()

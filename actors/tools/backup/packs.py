@@ -192,8 +192,8 @@ class Packs:
         else:
             text = (
                 f"its data belongs in {describe(FOLDER)}, and there is none. Copy the folder "
-                f"'{FOLDER}' along with a backup, or make one file that stands alone with "
-                "`rayft backup FILE --from BACKUP`"
+                f"'{FOLDER}' along with a backup, or make a self-contained file with `rayft "
+                "backup FILE --from BACKUP`"
             )
         return BackupRefused(f"{backup} is not complete: {text}")
 
@@ -255,5 +255,7 @@ class PackWriter:
         location.write(pack, data)
         if location.read(pack) != data:
             location.remove(pack)
-            raise BackupRefused(f"{location.describe(pack)} is not what was written")
+            raise BackupRefused(
+                f"{location.describe(pack)} failed verification: it differs from what was written"
+            )
         location.write(index_of(pack), index)

@@ -51,7 +51,7 @@ class ReplayStopped(BackupRefused):
     """The log can be applied only up to ``index``, which gives the state of ``moment``."""
 
     def __init__(self, reason: str, index: int, moment: datetime, *, is_damage: bool) -> None:
-        super().__init__(f"the archived log leads only to {moment_text(moment)}: {reason}")
+        super().__init__(f"the archived log reaches only to {moment_text(moment)}: {reason}")
         self.index, self.moment, self.is_damage = index, moment, is_damage
 
 
@@ -172,7 +172,7 @@ def spans_text(chains: Sequence[Chain], names: Sequence[str]) -> str:
         if made and min(made) <= chain.end:
             spans.append(f"from {moment_text(min(made))} to {moment_text(chain.end)}")
     if not spans:
-        return "There is no archived log behind a backup, so only the backups can be restored"
+        return "There is no archived log after any backup, so only the backups can be restored"
     return f"The archived log reaches {', and '.join(spans)}"
 
 

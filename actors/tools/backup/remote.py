@@ -138,7 +138,10 @@ class RemoteFolder:
                     size = files.info(part)["size"]
                     with files.open(part, "rb") as file:
                         if inspect_file(file, size, self.describe(name)) != head:
-                            raise BackupRefused(f"{self.describe(name)} is not what was written")
+                            raise BackupRefused(
+                                f"{self.describe(name)} failed verification: it differs from what "
+                                "was written"
+                            )
 
             self._call(name, upload)
         return head
@@ -329,7 +332,9 @@ class _Connections:
 
     def reason(self, error: Exception) -> str:
         """The text of a library's error, which may repeat the URL."""
-        silent = "no answer in time" if isinstance(error, TimeoutError) else type(error).__name__
+        silent = (
+            "the request timed out" if isinstance(error, TimeoutError) else type(error).__name__
+        )
         text = getattr(error, "strerror", None) or str(error) or silent
         return text.replace(f":{self._password}@", ":***@").rstrip(".")
 

@@ -90,9 +90,9 @@ class Uploader:
             self._send(run, parts, graph.size, None)
         else:
             raise BackupRefused(
-                f"a server of this cluster runs an older version, which cannot take the blocks of "
-                f"{graph.backup}. Upgrade it, or restore a file that `rayft backup FILE "
-                "--from BACKUP` has made"
+                "a server of this cluster runs an older version, which cannot restore the blocks "
+                f"of {graph.backup}. Upgrade it, or restore a file that `rayft backup FILE --from "
+                "BACKUP` has made"
             )
 
     def _begin(

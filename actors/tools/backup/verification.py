@@ -30,7 +30,7 @@ class Restorable:
     def __str__(self) -> str:
         spans = [f"from {moment_text(begin)} to {moment_text(end)}" for begin, end in self.spans]
         if not spans:
-            return "No archived log leads on from a backup, so only the backups can be restored"
+            return "No archived log follows a backup, so only the backups can be restored"
         return f"Every moment can be restored {', and '.join(spans)}"
 
 

@@ -451,5 +451,5 @@ _PULL_ALL = encode_request(RequestTag.PULL, _pack({"n": -1}))
 
 def _reason(error: OSError) -> str:
     if isinstance(error, TimeoutError):
-        return "no answer in time"
+        return "the request timed out"
     return error.strerror or str(error) or type(error).__name__

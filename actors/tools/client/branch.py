@@ -70,7 +70,7 @@ class BranchMethods:
     def merge(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
         """Apply the branch's changes to its parent, in one transaction.
 
-        The branch then begins anew from the merged parent.
+        The branch then restarts from the merged parent.
 
         Args:
             keep: the side that wins where both have changed the same thing. All other changes of
@@ -82,7 +82,7 @@ class BranchMethods:
             ValueError: ``keep`` is not "branch", "parent" or None.
         """
         if keep not in (None, "branch", "parent"):
-            raise ValueError(f"keep is 'branch', 'parent' or None, not {keep!r}")
+            raise ValueError(f"keep must be 'branch', 'parent' or None, not {keep!r}")
         on_conflict = f" ON CONFLICT KEEP {keep.upper()}" if keep else ""
         try:
             self._command(f"MERGE BRANCH $branch INTO $parent{on_conflict}")
@@ -93,7 +93,7 @@ class BranchMethods:
             raise MergeConflictError(error.code, error.message, conflicts) from None
 
     def reset(self) -> None:
-        """Discard the branch's changes, and begin anew from the parent as it is now."""
+        """Discard the branch's changes, and restart it from the parent's current state."""
         self._command("RESET BRANCH $branch FROM $parent")
 
     def drop(self) -> None:
@@ -194,7 +194,9 @@ def create_branch(
         branch._command(statement, seconds=seconds, position=position and position.text)
     except QueryError as error:
         if error.code == codes.EXISTING_DATABASE:
-            error.add_note(f"open_branch({name!r}) takes it up, and replace=True begins anew.")
+            error.add_note(
+                f"open_branch({name!r}) opens the existing branch, and replace=True replaces it."
+            )
         raise
     if seconds is not None:
         with suppress(OverflowError):  # beyond the year 9999

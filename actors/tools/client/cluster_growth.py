@@ -34,7 +34,7 @@ def grow(plan: LaunchPlan, report: Callable[[str], None], stopped: threading.Eve
     except RayftError as error:
         count = len(plan.servers)
         report(f"warning: the cluster does not have {count} servers yet: {error}")
-        report(f"the next start with --servers {count} goes on from here")
+        report(f"the next start with --servers {count} continues from here")
 
 
 def _role(db: Database, server_id: int) -> str:

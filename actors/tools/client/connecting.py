@@ -58,24 +58,24 @@ def connect(
         address: ``bolt://host:port`` or ``neo4j://host:port`` of a server (``+s`` and ``+ssc`` as
             with Neo4j's drivers), or host:port of the Ray cluster that the database runs on.
         auth: (user, password), where the database asks for them. By default they are read from
-            NEO4J_USERNAME and NEO4J_PASSWORD. Programs of the user who runs it need none on its
-            own host, nor do programs inside its Ray cluster. For OIDC, give a function that
+            NEO4J_USERNAME and NEO4J_PASSWORD. No login is needed inside the database's Ray cluster,
+            or on its host under the same operating-system user. For OIDC, give a function that
             returns a token; it is called for each new connection.
         database: the name of the database to use, if the cluster has several. By default it is the
             user's home database, which is ``neo4j`` unless it was changed. See ``Database.use``.
-        directory: start a database inside this program instead, three servers with their data
-            there; it is stopped by ``close``, and when the program ends. A second call shares it.
-            ``open`` is lighter: it needs no Ray, no other process and no port.
-        port: of those servers: Bolt listens on 127.0.0.1 at this port and the next two.
+        directory: start three embedded servers that keep their data in this directory. They stop at
+            ``close``, or when the program ends. A second call shares them. ``open`` is lighter: it
+            needs no Ray, no other process and no port.
+        port: the embedded servers listen for Bolt on 127.0.0.1 at this port and the next two.
         namespace: is ignored; it is accepted for older programs.
-        allow_user_functions: whether those servers run what ``register`` gives them.
-        readers: the number of processes that run reads beside each of them. By
-            default it follows the cores of the machine and the load.
+        allow_user_functions: whether the embedded servers run functions from ``register``.
+        readers: the number of reader processes per embedded server. By default it depends on the
+            cores of the machine and the load.
 
     Raises:
         NotReachable: no database was found; the message lists where it was looked for.
         QueryError: the database rejected the login.
-        ConfigurationError, DirectoryRefused: those servers cannot be started.
+        ConfigurationError, DirectoryRefused: the embedded servers cannot be started.
     """
     name = checked_name(database)
     if isinstance(address, os.PathLike) or (address and names_directory(address)):
@@ -154,15 +154,15 @@ def open(
         shared: let the processes of this user on this host open the directory at the same time.
             The first one serves it to the others; when it ends or is killed, another takes over.
         read_only: change no file, and refuse writes. Any number of processes can open a directory
-            so, also on a read-only volume, while none has it open for writing.
+            this way, even on a read-only volume, while none has it open for writing.
         import_directory: where LOAD CSV finds files. By default it reads none.
         allow_user_functions: whether ``register`` works, and functions that are stored in the
             directory run. By default they do not.
-        memory_limit_mib: the memory of the whole process near which large queries are stopped, and
-            writes that add data are refused. By default nearly all of the machine or container.
+        memory_limit_mib: the memory limit of the whole process. Near it, large queries are stopped,
+            and writes that add data are refused. By default nearly all of the machine or container.
         query_memory_limit_mib: the memory that one query may hold; by default 1,024 MiB.
-        query_disk_limit_mib: the temporary files in which one query may sort, group and join what
-            does not fit its memory. With 0, such a query fails. By default 8,192 MiB, but 0 if
+        query_disk_limit_mib: the disk space that one query may use to spill sorts, groupings and
+            joins that exceed its memory. With 0, such a query fails. By default 8,192 MiB, but 0 if
             ``query_memory_limit_mib`` is given.
         query_timeout: the seconds for which a transaction may run; by default 600.
         nested_properties: whether properties may be maps and nested lists, in each database that
@@ -213,9 +213,17 @@ def _pool_of(
 ) -> ConnectionPool:
     if shared and read_only:
         remedy = "leave out shared, since readers need no server; or else use query(read=True)"
-        raise _wrong("read_only", "a shared directory is open for writing", remedy)
+        raise _wrong(
+            "read_only",
+            "it cannot be combined with shared=True, which opens the directory for writing",
+            remedy,
+        )
     if root is None and (shared or read_only):
-        raise _wrong("shared" if shared else "read_only", "it needs a directory", "name one")
+        raise _wrong(
+            "shared" if shared else "read_only",
+            "this argument needs a directory",
+            "pass one as the first argument",
+        )
     # These modules import the whole server, which ``connect`` does not need.
     from rayft.actors.launch.in_process.database import OpenMode
     from rayft.actors.tools.client.opened import OpenedPool
@@ -253,7 +261,11 @@ def _path(argument: str, given: str | os.PathLike[str]) -> Path:
             argument, f"{text!r} is not a directory", "name one, or leave the argument out"
         )
     if "://" in text:
-        raise _wrong(argument, "an address is not a directory", "use rayft.connect for servers")
+        raise _wrong(
+            argument,
+            "expected a directory, but got a network address",
+            "use rayft.connect for servers",
+        )
     return Path(text).expanduser().resolve()
 
 

@@ -125,8 +125,8 @@ class ConnectionPool:
     def serve(self, port: int) -> str:
         """Have a database of this process listen at a port, and return its address."""
         raise RayftError(
-            "serve() is for a database of rayft.open. This handle's servers have their Bolt "
-            "ports already: servers() shows each bolt_address."
+            "serve() works only on a database from rayft.open. This handle's servers have their "
+            "Bolt ports already: servers() shows each bolt_address."
         )
 
     def check_open(self) -> None:

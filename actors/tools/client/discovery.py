@@ -276,7 +276,7 @@ class _GatewaySearch:
     def _try(self, endpoint: Endpoint, *, quiet: bool = False) -> BoltConnection | None:
         left = min(TRY_SECONDS_MAX, self._deadline - time.monotonic())
         if left <= 0:
-            self.note(f"{endpoint}: no time was left")
+            self.note(f"{endpoint}: not tried, because the timeout had passed")
             return None
         try:
             return BoltConnection(endpoint, left)

@@ -71,8 +71,8 @@ def _explain(error: Exception, text: str, more: tuple[Any, ...], options: list[s
         if name not in given and re.search(rf"\${name}\b", str(text)):
             _add(
                 error,
-                f"{name}= is an argument of the method itself, and no parameter. Pass ${name} in "
-                f"a dictionary: query(text, {{{name!r}: ...}}).",
+                f"{name}= is an argument of the method itself, not a query parameter. Pass "
+                f"${name} in a dictionary: query(text, {{{name!r}: ...}}).",
             )
     if isinstance(error, QueryError | ParameterError):
         if str(error).startswith("Several statements"):

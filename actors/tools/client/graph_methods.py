@@ -38,8 +38,8 @@ class GraphMethods:
 
         Raises:
             QueryError: a statement failed. A note has its line. Earlier transactions stay.
-            ValueError: the script has no statement, another command of the shell, or a
-                transaction without an end. Nothing was done.
+            ValueError: the script has no statement, an unsupported shell command, or a transaction
+                that is never committed. Nothing was done.
         """
         from rayft.actors.tools.client.scripts import run_script
 
@@ -68,8 +68,8 @@ class GraphMethods:
         Args:
             path: a file, or a folder for a graph as CSV or Parquet.
             query, parameters: a query that only reads, and its parameters.
-            format: "csv", "cypher", "graphml", "jsonl" or "parquet". By default the ending of
-                ``path`` says it, and a folder gets CSV.
+            format: "csv", "cypher", "graphml", "jsonl" or "parquet". By default it follows the
+                extension of ``path``, and a folder gets CSV.
             raw: in CSV, do not escape text that a spreadsheet would run as a formula.
             replace: replace a file, or the folder of an earlier export.
 

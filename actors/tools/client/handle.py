@@ -126,7 +126,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             db.query("CREATE DATABASE sales IF NOT EXISTS")
             sales = db.use("sales")
 
-        This handle goes on using its own database. The new one shares its connections and its
+        This handle keeps using its own database. The new one shares its connections and its
         ``bookmark``, so it costs next to nothing, need not be closed, and ends when this one is
         closed. No server is asked: if the database does not exist, its queries raise
         ``QueryError``.
@@ -202,7 +202,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         Args:
             labels, types, features, edge_features, timeout: as for ``subgraph``, for each call.
             freeze: keep the present state in a branch until the sampler is closed. That needs the
-                privilege ``BRANCH``. With False, each call reads what this handle reads then.
+                privilege ``BRANCH``. With False, each call reads the current data.
             expires_in: the seconds after which that branch drops itself, as for ``branch``.
 
         Raises ``QueryError`` if the branch cannot be created.
@@ -386,8 +386,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             dataset: a frame as for ``import_nodes``, which is written in order and without Ray; or
                 a Dataset, which is written in parallel. Its tasks must give the same rows in the
                 same order if Ray runs them again.
-            statement: Cypher. The rows are written some thousand at a time, and each time all of
-                them or none.
+            statement: Cypher. The rows are written in atomic batches of a few thousand.
             parameters: as for ``query``.
             concurrency: the greatest number of a Dataset's write tasks at a time.
 
@@ -419,8 +418,8 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         Args:
             frame: a list of dictionaries, a frame of pandas, polars (also a lazy one) or Arrow, or
                 a Dataset of Ray Data, whose blocks this process fetches. A named index counts as a
-                column. A missing value is no property.
-            label: one, or several. Nodes are found again by the first.
+                column. A missing value sets no property.
+            label: one label or several. Existing nodes are matched by the first.
             key: the column or columns that identify a node. They get a uniqueness constraint, and
                 a row whose node exists updates it. Without a key, a row adds nothing if the graph
                 had a node with the same properties.
@@ -457,8 +456,9 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             start, end: ``(label, column)``, where the column holds the key that the label has a
                 uniqueness constraint for; or ``(label, {property: column, ...})``.
             key: the columns that tell the relationships between two nodes apart, so that a row
-                updates its relationship. Name the columns of both ends if there is one at most.
-                Without a key, a row adds nothing if the graph had an equal relationship.
+                updates its relationship. If two nodes have at most one such relationship, name the
+                columns of both ends. Without a key, a row adds nothing if the graph had an equal
+                relationship.
             missing_nodes: what happens if a row's node does not exist: an error before the first
                 write, a new node (with the key ``id``, if its label is new), or the row is left
                 out. ``"skip"`` also leaves out rows in which an end is a missing value.
@@ -485,8 +485,9 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         Args:
             label: the label of all nodes. By default each one's attribute ``labels``, or ``Node``.
             type: the relationships' type. By default each one's attribute ``type``, or ``RELATED``.
-            key: the property for the node itself, which is a number or becomes text, as a tuple
-                does. With ``None`` it is not stored, and everything is created anew.
+            key: the property that stores each NetworkX node's identifier. Numbers stay numbers, and
+                other values become text. With ``None`` it is not stored, and each import creates
+                new nodes.
 
         Raises what ``import_nodes`` raises.
         """
@@ -517,7 +518,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
 
         Raises:
             FrameError: a file cannot be imported, or is ambiguous. The message says what
-                was written, and which argument decides.
+                was written, and which argument resolves the ambiguity.
             QueryError, NotReachable: a part may have been written.
         """
         from rayft.actors.tools.client.bulk.file_import import import_files
@@ -552,7 +553,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
                 kept. By default changes from now on.
             selectors: which changes to return, as for ``db.cdc.query``. By default all.
             wait: end after this many seconds without a change; with 0, at the newest change. By
-                default it goes on for ever.
+                default the iteration never ends.
 
         Raises:
             QueryError: capturing is off, or ``since`` is not valid or too old.
@@ -599,8 +600,8 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
 
         If this handle names a database, the backup's graph becomes that of this database. Otherwise
         all databases of the backup are restored under their own names. A missing database is
-        created, and each one changes atomically on all servers. Denials come back with the data; if
-        some cannot, a ``UserWarning`` says who can read it now.
+        created, and each one changes atomically on all servers. DENY privileges are restored with
+        the data; if some cannot be, a ``UserWarning`` says who can now read the data.
 
         Args:
             replace: whether a database that is not empty may be overwritten.
@@ -997,8 +998,8 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
 class Branch(BranchMethods, Database):
     """A handle to a branch, as ``Database.branch`` returns it, with all methods of ``Database``.
 
-    The end of a ``with`` or ``async with`` block drops a branch of ``Database.branch``, with all
-    that was not merged. One of ``Database.open_branch`` stays. Ray's tasks receive a plain
+    The end of a ``with`` or ``async with`` block drops a branch from ``Database.branch``, with its
+    unmerged changes. A branch from ``Database.open_branch`` is kept. Ray's tasks receive a plain
     ``Database`` that uses the branch, and never drop it.
     """
 

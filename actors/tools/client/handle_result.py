@@ -481,7 +481,7 @@ class Result:
     def to_numpy(self) -> dict[str, Array]:
         """Return the unread rows as a NumPy array for each column. This needs pyarrow.
 
-        Vectors or lists of numbers that have one length become one matrix of their stored type.
+        Vectors or lists of numbers of equal length become one matrix of their stored type.
         docs/reference/handle.md has the rules. A later call gives the same rows again.
         """
         from rayft.actors.tools.data_frames.numpy_columns import numpy_columns

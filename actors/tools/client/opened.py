@@ -48,7 +48,8 @@ _ARGUMENTS = {
     "--query_execution_timeout_sec": "query_timeout",
 }
 _READ_ONLY = (
-    "The database was opened with read_only=True, so nothing was done. To write, open it without."
+    "The database was opened with read_only=True, so nothing was done. To write, open it without "
+    "that argument."
 )
 _OTHER_PROCESS = (
     "This database runs inside process {process} (rayft.open), and other processes cannot reach "

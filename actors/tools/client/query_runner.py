@@ -342,7 +342,9 @@ class TransactionSession:
                 connection.abort()
                 check_not_given_up()
                 if runner.gives_up(error):
-                    raise NotReachable(f"The time is up, and {error}. Nothing was done.") from None
+                    raise NotReachable(
+                        f"The timeout has passed, and {error}. Nothing was done."
+                    ) from None
             except Refused as error:
                 connection.reset()
                 runner.give(connection)
@@ -505,7 +507,9 @@ _ROWS_LOST = (
     "The connection was lost during the answer. The write is committed, but its rows are lost. "
     "Do not run this query again; read the data with another query."
 )
-_BEGUN_ALREADY = "BEGIN was run inside a transaction, which is rolled back now. They do not nest."
+_BEGUN_ALREADY = (
+    "BEGIN was run inside a transaction, which is rolled back now. Transactions cannot be nested."
+)
 _INTERRUPTED = "It was interrupted, or its coroutine was cancelled."
 _KEEPS_BREAKING = "The database closes each connection before it answers"
 _TRANSACTION_LOST = (

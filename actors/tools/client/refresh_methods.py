@@ -41,15 +41,17 @@ class RefreshMethods:
 
         A node without a row is deleted, with its relationships. A missing value removes its
         property, and properties for which the frame has no column stay. A refresh is several
-        transactions, with the deletions last; in a ``branch``, the merge makes it one.
+        transactions, with the deletions last; to make it atomic, run it in a ``branch`` and merge
+        that.
 
         Args:
-            frame, label, key: as for ``import_nodes``. Of several labels, the first says which
-                nodes the frame stands for: ``["Person", "Pilot"]`` deletes all other persons.
+            frame, label, key: as for ``import_nodes``. With several labels, the first one selects
+                the nodes to refresh: ``["Person", "Pilot"]`` deletes all other persons.
             dry_run: only report what would be done.
             max_removed: the greatest fraction of the label that may be deleted; 1 allows all.
             keep_nodes: a node without a row only loses the first label. With ``["Pilot",
-                "Person"]``, a former pilot stays a person, and a new pilot may be one already.
+                "Person"]``, a former pilot stays a person, and an existing person can become a
+                pilot.
 
         Raises:
             FrameError: a row is bad or breaks a constraint, or too much would be deleted, and
@@ -79,7 +81,7 @@ class RefreshMethods:
         Args:
             frame, start, end, missing_nodes: as for ``import_relationships``.
             key: the columns that tell the relationships between two nodes apart. Without a key, a
-                row changes the most similar one that no other row is equal to.
+                row updates the most similar relationship that no other row matches exactly.
             dry_run, max_removed: as for ``refresh_nodes``, which also says what stays and what is
                 raised.
         """
@@ -98,7 +100,7 @@ class RefreshMethods:
         keep_nodes: bool = False,
         **options: Any,
     ) -> RefreshSummary:
-        """Make the labels and types of tables equal to them, as ``rayft import --refresh`` does.
+        """Synchronize the graph with the tables in files, as ``rayft import --refresh`` does.
 
         Args:
             dry_run, max_removed, keep_nodes: as for ``refresh_nodes``, which also says what stays

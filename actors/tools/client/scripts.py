@@ -26,7 +26,10 @@ _WORDS: Final = {
 def run_script(runner: QueryRunner, script: str, parameters: Mapping[str, Any]) -> Result:
     """Run the statements in turn, and return the last one's result."""
     if not isinstance(script, str):
-        raise TypeError("a script is a text; import_files runs a file, such as schema.cypher")
+        raise TypeError(
+            "the script must be a string of Cypher; to run a file, such as schema.cypher, use "
+            "import_files"
+        )
     steps = list(_steps(script))
     last = next((statement for word, statement in reversed(steps) if not word), None)
     if last is None:

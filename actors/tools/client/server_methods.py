@@ -58,7 +58,7 @@ class ServerMethods:
         return self._changed(AddServer(server_id, address, learner, witness))
 
     def remove_server(self, server_id: int) -> str:
-        """Remove a server from the cluster for good. Its id cannot be used again."""
+        """Remove a server from the cluster permanently. Its id cannot be used again."""
         return self._changed(RemoveServer(server_id))
 
     def replace_server(

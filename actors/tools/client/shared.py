@@ -99,7 +99,7 @@ class SharedPool(DirectoryPool):
         if (served := self.own_server()) is None:
             raise RayftError(
                 f"Process {self._server()} serves {self.root}, and only that one can open a port. "
-                "For clients of a port, serve the directory with the command rayft."
+                "For network clients, serve the directory with the command rayft."
             )
         return listen(served.gateway, port)
 
@@ -173,7 +173,7 @@ def _connected(announced: Announcement) -> socket.socket:
         if is_ours(connected):  # the folder may have been replaced meanwhile
             return connected
         connected.close()
-    raise _OutOfReach("its socket is gone, or is that of another user, container or host")
+    raise _OutOfReach("its socket is gone, or belongs to another user, container or host")
 
 
 def _identity(root: Path) -> str:

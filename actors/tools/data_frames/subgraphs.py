@@ -27,7 +27,7 @@ class Subgraph:
     ``node_ids`` has ``id(n)`` for each number. ``edge_index`` has two rows, the numbers of the
     sources and of the targets, and ``relationship_ids`` has ``id(r)`` for each of its columns.
     ``features`` and ``edge_features`` map the name of a property to an array with a row for each
-    node or edge. In a sample, the first ``batch_size`` nodes are those at which it has started.
+    node or edge. In a sample, the first ``batch_size`` nodes are the seed nodes.
     """
 
     node_ids: Array

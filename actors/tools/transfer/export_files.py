@@ -53,7 +53,8 @@ def _check_target(target: Path, replace: bool, way_to_replace: str, force: bool)
         other = next((one for one in target.iterdir() if not is_export_file(one)), None)
         if other and not force:
             raise FileExistsError(
-                f"{target} has files that are no export, such as {other.name}; choose another name"
+                f"{target} has files that are not from an export, such as {other.name}; choose "
+                "another name"
             )
     if not replace and (any(target.iterdir()) if target.is_dir() else os.path.lexists(target)):
         raise FileExistsError(f"{target} exists already; choose another name, or {way_to_replace}")

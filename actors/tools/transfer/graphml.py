@@ -166,7 +166,7 @@ class _GraphmlParser:
         return self.found
 
     def _entity(self, *_: object) -> None:
-        raise FileProblem(f"{self._file} declares entities, which GraphML does not need")
+        raise FileProblem(f"{self._file} declares XML entities, which are not allowed")
 
     def _start(self, tag: str, attributes: dict[str, str]) -> None:
         name = tag.rpartition("}")[2]

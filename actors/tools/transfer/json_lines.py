@@ -121,7 +121,7 @@ class JsonLinesSource:
                     key = _key(record)
                     yield NodeRow(key, record.get("labels") or [], _properties(record), origin)
                 except (KeyError, TypeError, ValueError) as error:
-                    yield Skipped(origin, f"this is no node: {error}")
+                    yield Skipped(origin, f"this is not a node: {error}")
 
     def _relationships(self) -> Iterator[RelationshipRow | Skipped]:
         for origin, record in self._records():
@@ -150,7 +150,7 @@ class JsonLinesSource:
                     yield origin, f"this line is not JSON: {error}"
                     continue
                 is_object = isinstance(record, dict)
-                yield origin, record if is_object else "this line is no object of JSON"
+                yield origin, record if is_object else "this line is not a JSON object"
 
 
 def _key(record: Mapping[str, Any]) -> str:

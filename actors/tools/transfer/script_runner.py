@@ -65,8 +65,8 @@ def check_script(path: Path, encoding: str, statements_max: int | None = None) -
             raise FileProblem(f"{path}:{statement.line}: {error}\nNothing was done") from None
         if _leaves_database(parsed):
             raise FileProblem(
-                f"{path}:{statement.line}: an import fills one database. Take USE DATABASE out, "
-                "and name the database with --database. Nothing was done"
+                f"{path}:{statement.line}: an import writes to a single database. Remove USE "
+                "DATABASE, and name the database with --database. Nothing was done"
             )
 
 
@@ -153,8 +153,8 @@ class ScriptRunner:
 
     def _changed(self) -> FileProblem:
         return FileProblem(
-            f"{self.path}: an earlier run has done {self._done} statements that are not at its "
-            "beginning any more. rayft import --forget lets it start anew"
+            f"{self.path}: an earlier run has executed {self._done} statements that are not at "
+            "the start of the script any more. rayft import --forget lets it start over"
         )
 
     def _count(self, statement: ScriptStatement) -> None:

@@ -79,8 +79,8 @@ def list_text(value: Any, raw: bool) -> tuple[str, bool]:
     if raw:
         if members == [""] or any(DELIMITER in m for m in members):
             raise FileProblem(
-                f"a list cannot be written as it is: {members!r} has a semicolon in a member, or "
-                "nothing but an empty one. Leave out --raw, or use --format jsonl"
+                f"a list cannot be written as it is: {members!r} has an element with a semicolon, "
+                "or only one empty element. Leave out --raw, or use --format jsonl"
             )
         return text, False
     return DELIMITER.join(_escaped(members)) if members != [""] else "\\", True

@@ -69,7 +69,7 @@ def _answer(given: IO[bytes]) -> None:
     for file in request.files:
         with open(file.name, "xb") as stored:
             if stored.write(given.read(file.size)) < file.size:
-                raise FileProblem(f"{file.name} has not arrived whole. Nothing was imported")
+                raise FileProblem(f"{file.name} was not uploaded completely. Nothing was imported")
     options, append = _options(request.flags)
     token = login.token
     auth = neo4j.Auth(token["scheme"], token.get("principal"), token.get("credentials"))
@@ -100,7 +100,7 @@ def _options(text: str) -> tuple[MappingOptions, bool]:
         name = flag.removeprefix("--").replace("-", "_")
         value = value if has_value else next(rest, "")
         if name not in _FLAGS or not value:
-            raise FileProblem(f"{flag} is no flag about tables, or lacks its value")
+            raise FileProblem(f"{flag} is not an import flag for tables, or lacks its value")
         flags.append((name, value))
     switched: dict[str, Any] = {name: flag in words for flag, name in _SWITCHES.items()}
     append = switched.pop("append")
@@ -169,7 +169,7 @@ def _main() -> None:
     except MemoryError:
         _say(error="These files need too much memory here. Import them with: rayft import")
     except msgspec.MsgspecError as error:
-        _say(error=f"This is no upload of 1 to {_FILES_MAX} files: {error}")
+        _say(error=f"This is not a valid upload of 1 to {_FILES_MAX} files: {error}")
     except Neo4jError as error:
         _say(error=error.message)
     except (FileProblem, ImportStopped, DriverError, OSError, ValueError) as error:

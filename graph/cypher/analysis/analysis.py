@@ -362,9 +362,9 @@ class _Analysis(SubqueryAnalysis):
         if arguments[2:] and clause.yields and (searched := clause.yields[0][1]) in self.scope:
             self.fail(
                 "VariableAlreadyBound",
-                f"`{searched}` has a value already, so SEARCH has nothing to choose from. Put"
-                f" SEARCH behind the MATCH that introduces `{searched}`, or directly behind"
-                f" WITH DISTINCT {searched}",
+                f"`{searched}` is already bound, so SEARCH has nothing to choose from. Put SEARCH "
+                f"after the MATCH that introduces `{searched}`, or directly after WITH DISTINCT "
+                f"{searched}",
                 clause.position,
             )
         asked = free_variables(arguments[:2])
@@ -372,8 +372,9 @@ class _Analysis(SubqueryAnalysis):
             if isinstance(node, syntax.FunctionCall) and is_volatile_builtin(node.name):
                 self.fail(
                     "UnexpectedSyntax",
-                    f"SEARCH tests its matches twice, so they cannot depend on {node.name}()."
-                    " Collect them, and call rayft.search.nodes(queries, limit, {among: list})",
+                    "SEARCH evaluates its MATCH twice, so the matches cannot depend on "
+                    f"{node.name}(). Collect them, and call rayft.search.nodes(queries, limit, "
+                    "{among: list})",
                     node.position,
                 )
             if (
@@ -433,7 +434,7 @@ class _Analysis(SubqueryAnalysis):
                 if isinstance(part, PATTERNS):
                     self.fail(
                         "UnexpectedSyntax",
-                        "A pattern or subquery cannot stand in ON CREATE SET or ON MATCH SET: "
+                        "A pattern or subquery cannot appear in ON CREATE SET or ON MATCH SET: "
                         "write SET after the MERGE",
                         part.position,
                     )

@@ -583,7 +583,7 @@ class ExpressionAnalysis(Base):
                 if node.variable is None or node.variable not in scope:
                     self.fail(
                         "UnboundShortestPath",
-                        "A shortest path outside of MATCH needs nodes that are bound at its ends",
+                        "A shortest path outside of MATCH needs both of its end nodes to be bound",
                         node.position,
                     )
         inner = self.merged(scope)

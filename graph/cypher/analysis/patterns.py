@@ -96,8 +96,8 @@ class PatternAnalysis(ExpressionAnalysis):
             if path.mode is PathMode.WALK and step.hops is not None and step.hops[1] is None:
                 self.fail(
                     "UnboundedWalk",
-                    "With REPEATABLE ELEMENTS there may be endless paths: "
-                    "write an upper limit, such as {1,10}",
+                    "With REPEATABLE ELEMENTS there may be infinitely many paths: write an upper "
+                    "limit, such as {1,10}",
                     step.position,
                 )
 
@@ -188,7 +188,7 @@ class PatternAnalysis(ExpressionAnalysis):
     def _only_in_match(self, what: str, position: int, clause: str) -> None:
         self.fail(
             "InvalidClauseComposition",
-            f"{what} in a pattern asks what is there, and cannot be used in {clause}",
+            f"{what} in a pattern is only for matching, and cannot be used in {clause}",
             position,
         )
 
@@ -344,8 +344,8 @@ class PatternAnalysis(ExpressionAnalysis):
         if any(isinstance(part, PATTERNS) for part in walk(function.body)):
             self.fail(
                 "UnexpectedSyntax",
-                "A pattern or subquery cannot stand in the filter or weight of a path: "
-                "compute it in an earlier clause, or test it after the path is found",
+                "A pattern or subquery cannot appear in the filter or weight of a path: compute "
+                "it in an earlier clause, or test it after the path is found",
                 function.body.position,
             )
         names = dict(zip(function.variables, _KINDS, strict=False))
@@ -387,7 +387,9 @@ class PatternAnalysis(ExpressionAnalysis):
     ) -> None:
         for name, position in names.items():
             if name in outer:
-                why = "is bound by an earlier clause, and cannot be bound anew in a quantified path"
+                why = (
+                    "is bound by an earlier clause, and cannot be bound again in a quantified path"
+                )
             elif name in repeated:
                 why = "occurs in more than one quantified path: rename it in one of them"
             elif name in scope:

@@ -61,7 +61,7 @@ class ProjectionAnalysis(PatternAnalysis):
             if projection.keys is not None and (left := columns.keys() - projection.keys):
                 self.fail(
                     "AmbiguousAggregationExpression",
-                    f"GROUP BY must name `{min(left)}`, too, which * projects",
+                    f"GROUP BY must also name `{min(left)}`, because * projects it",
                     clause.position,
                 )
         keys: set[Expression] = set()
@@ -204,8 +204,8 @@ class ProjectionAnalysis(PatternAnalysis):
             if name not in visible and name not in bound:
                 self.fail(
                     "UndefinedVariable",
-                    f"Variable `{name}` not defined: after DISTINCT or an aggregation only what is "
-                    "projected can be seen",
+                    f"Variable `{name}` not defined: after DISTINCT or an aggregation only the "
+                    "projected columns are in scope",
                     position,
                 )
         binds = _names_bound(expression, scope)

@@ -212,7 +212,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
         if self.place is not QueryPosition.STATEMENT:
             self.fail(
                 "InvalidClauseComposition",
-                f"Nested {what} is not supported: it must stand in the outermost query",
+                f"Nested {what} is not supported: it must appear in the outermost query",
                 clause.position,
             )
         if batches.status is not None and batches.on_error == "fail" and not batches.retried:

@@ -281,5 +281,5 @@ class PlusNode(Compiled):
         if vector.kind not in _NUMERIC:
             for value in boxed(vector):
                 if value is not None and type(value) not in (int, float):
-                    raise CypherTypeError("Type mismatch: the sign + needs a number.")
+                    raise CypherTypeError("Type mismatch: unary + needs a number.")
         return vector

@@ -57,6 +57,8 @@ def _strict_pattern(pattern: str) -> JavaPattern:
     """Compile a pattern, and refuse a brace that begins no repeat, as Neo4j does."""
     compiled = compile_pattern(pattern)
     if compiled.has_stray_brace:
-        reason = r"a { begins no repeat such as {2,5}: write \{ for the character"
+        reason = (
+            "a { does not begin a valid quantifier such as {2,5}: write \\{ for a literal brace"
+        )
         raise invalid_pattern(pattern, reason)
     return compiled

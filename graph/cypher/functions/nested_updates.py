@@ -91,7 +91,9 @@ def _stored(context: Context, owner: NodeRef | RelationshipRef, keys: list[Any])
 
 def _key(key: Any) -> str:
     if type(key) is not str:
-        raise CypherTypeError(f"The key of a property or map is a String, not {type_name(key)}.")
+        raise CypherTypeError(
+            f"The key of a property or map must be a String, not {type_name(key)}."
+        )
     return key
 
 
@@ -100,6 +102,6 @@ def _no_map(value: Any, keys: list[str]) -> CypherTypeError:
     if value is None:
         return CypherTypeError(f"+= cannot add to `{name}`, which does not exist. Set it to a Map.")
     return CypherTypeError(
-        f"Cannot change a part of `{name}`, because it is no Map but of type {type_name(value)}. "
-        "Set it as a whole."
+        f"Cannot change a part of `{name}`, because it is not a Map but of type "
+        f"{type_name(value)}. Set it as a whole."
     )

@@ -221,7 +221,7 @@ def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
     digits = expect_whole("round", precision)
     name = "HALF_UP" if mode is None else expect_string("round", mode).upper()
     if name not in _MODES:
-        raise argument_error("round", f"unknown mode; known are {', '.join(_MODES)}.")
+        raise argument_error("round", f"unknown mode; the valid ones are {', '.join(_MODES)}.")
     if digits < 0:
         raise argument_error("round", "the precision must not be negative.")
     if not math.isfinite(number):

@@ -50,7 +50,7 @@ def _numbers(name: str, value: Any) -> Sequence[Any]:
     )
     for item in items:
         if item is not None and type(item) is not int and type(item) is not float:
-            raise wrong_type(function, "a List of Numbers with an element", item)
+            raise wrong_type(function, "a non-empty List of Numbers", item)
     return items
 
 

@@ -88,13 +88,13 @@ def _system(value: dict[str, Any]) -> tuple[int, bool, int] | None:
     if "crs" in value:
         found = _SYSTEMS.get(str(value["crs"]).lower())
         if found is None:
-            raise argument_error("point", f"unknown crs; known are {', '.join(_SYSTEMS)}.")
+            raise argument_error("point", f"unknown crs; the valid ones are {', '.join(_SYSTEMS)}.")
         return found
     if "srid" in value:
         for system in _SYSTEMS.values():
             if system[0] == value["srid"]:
                 return system
-        raise argument_error("point", "unknown srid; known are 7203, 9157, 4326 and 4979.")
+        raise argument_error("point", "unknown srid; the valid ones are 7203, 9157, 4326 and 4979.")
     return None
 
 

@@ -300,4 +300,4 @@ def normalize(value: Any, form: Any = "NFC") -> str:
     for known in _FORMS:
         if name == known:
             return unicodedata.normalize(known, text)  # type: ignore[arg-type]
-    raise argument_error("normalize", f"unknown form; known are {', '.join(_FORMS)}.")
+    raise argument_error("normalize", f"unknown form; the valid ones are {', '.join(_FORMS)}.")

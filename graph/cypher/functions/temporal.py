@@ -416,13 +416,17 @@ def _unit(name: str, unit: Any, fields: Any) -> str:
 def _truncated_clock(name: str, unit: str, clock: Time, fields: Fields) -> Time:
     size = _CLOCK_UNITS.get(unit)
     if size is None:
-        raise CypherTypeError(f"Unit is too large: {name}() cannot cut a time of day to a {unit}.")
+        raise CypherTypeError(
+            f"Unit is too large: {name}() cannot truncate a time of day to a {unit}."
+        )
     base = time_of_ticks(clock.ticks // size * size, None)
     coarse = {key: value for key, value in fields.items() if key in ("hour", "minute", "second")}
     fine = nanosecond(fields) or 0
     whole = time_from_fields(coarse, base, None)
     if fine and fine >= min(size, NANOS_PER_SECOND):
-        raise argument_error(name, "a field is not finer than the unit.")
+        raise argument_error(
+            name, "only fields that are smaller than the truncation unit can be set."
+        )
     return time_of_ticks(whole.ticks + fine, None)
 
 
@@ -462,7 +466,9 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
 @_truncation("date.truncate")
 def truncate_date(context: Context, unit: Any, value: Any, fields: Any) -> Date:
     if _unit("date.truncate", unit, fields) in _CLOCK_UNITS and unit != "day":
-        raise CypherTypeError(f"Unit too small: date.truncate() cannot cut a date to a {unit}.")
+        raise CypherTypeError(
+            f"Unit too small: date.truncate() cannot truncate a date to a {unit}."
+        )
     return _truncated("date.truncate", unit, value, fields, DATE_FIELDS)[0]
 
 

@@ -58,7 +58,9 @@ def write(value: Any, pattern: Any = None) -> str:
 def _checked(pattern: Any) -> str:
     text = expect_string("format", pattern)
     if len(text) > _PATTERN_CHARS_MAX:
-        raise argument_error("format", f"a pattern has at most {_PATTERN_CHARS_MAX} characters.")
+        raise argument_error(
+            "format", f"a pattern can have at most {_PATTERN_CHARS_MAX} characters."
+        )
     return text
 
 
@@ -95,7 +97,7 @@ def _date(fields: Fields) -> Date:
     following = make_date(year + month // 12, month % 12 + 1, 1)
     date = make_date(year, month, min(day, date_of_ordinal(following.to_ordinal() - 1).day))
     if fields.get("weekday", (date.to_ordinal() - 1) % 7 + 1) != (date.to_ordinal() - 1) % 7 + 1:
-        raise ValueError("The date is on another day of the week.")
+        raise ValueError("The day of the week does not match the date.")
     return date
 
 
@@ -112,7 +114,9 @@ def _clock(fields: Fields, zone: Any = None) -> Time:
 
 def _time_of_day(fields: Fields, zone: Any = None) -> Time:
     if "hour" not in fields:
-        raise ValueError("A time needs an hour, and `hh` also `a`.")
+        raise ValueError(
+            "A time needs an hour, and the 12-hour field `hh` also needs the AM/PM field `a`."
+        )
     return _clock(fields, zone)
 
 
@@ -163,7 +167,7 @@ def _tokens(pattern: str) -> list[tuple[str, int]]:
         if letters and letters[0] in _UNITS:
             found.append((letters[0], len(letters)))
         elif token["other"] == "'":
-            raise ValueError("A quotation mark has no counterpart.")
+            raise ValueError("A quotation mark is not closed.")
         else:
             found.append((token[0] if quoted is None else quoted.replace("''", "'"), 0))
     return found
@@ -188,7 +192,7 @@ def _written(value: Duration, pattern: str) -> str:
             written.append(text)
         elif text in _FRACTION:
             if count > _NANO_DIGITS:
-                raise ValueError(f"A second has {_NANO_DIGITS} digits after the point.")
+                raise ValueError(f"A second can have at most {_NANO_DIGITS} decimal places.")
             written.append(f"{fraction:09d}"[:count])
         else:
             written.append(f"{amounts[text]:0{count}d}")

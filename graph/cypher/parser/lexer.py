@@ -349,7 +349,9 @@ def unescape_string(raw: str) -> str:
         try:
             value = value.encode("utf-16", "surrogatepass").decode("utf-16")
         except UnicodeDecodeError:
-            raise ValueError("A surrogate stands alone: write both halves", 0) from None
+            raise ValueError(
+                "A Unicode surrogate is unpaired: write both halves of the pair", 0
+            ) from None
     return value
 
 

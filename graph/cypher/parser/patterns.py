@@ -183,14 +183,14 @@ class PatternParser(TokenCursor):
                 at = self.at
                 term = self._dynamic()
                 if not term.every:
-                    self.error(f"{clause} takes all labels of a list: write $(list)", at=at)
+                    self.error(f"{clause} does not support $any(...): write $(list)", at=at)
                 dynamic.append(term.names)
             elif self.kinds[self.at] in ANY_NAMES and self.kinds[self.at + 1] == ".":
                 dynamic.append(self._named_by_property().names)
             else:
                 names[self.any_name(LABEL)] = None
         if self.kinds[self.at] in ("|", "&", "!", "%"):
-            self.error(f"{clause} takes labels one after the other: write n:A:B")
+            self.error(f"{clause} needs plain labels, not a label expression: write n:A:B")
         return tuple(names), tuple(dynamic)
 
     def _alternatives(self, what: str) -> LabelTerm:
@@ -338,7 +338,10 @@ class PatternParser(TokenCursor):
         if self.accept(".."):
             high = self.number_at()
             if low is not None:
-                self.error(f"*{word} has no lower bound: write the greatest length alone", at=begin)
+                self.error(
+                    f"*{word} does not support a lower bound: write only the maximum length",
+                    at=begin,
+                )
         if self.written_parameter():
             self.error(f"The bound of *{word} cannot be a parameter: write the number", at=begin)
         self._before_lambda = self._properties()
@@ -492,8 +495,8 @@ class PatternParser(TokenCursor):
             properties = properties or self._properties()
             if hops is not None and self.kinds[self.at] == "WHERE":
                 self.error(
-                    "WHERE cannot stand in a relationship of variable length: "
-                    "write -[r:R WHERE ...]->{1,3} in place of -[r:R*1..3]->",
+                    "WHERE cannot appear in a relationship of variable length: write -[r:R WHERE "
+                    "...]->{1,3} in place of -[r:R*1..3]->",
                     detail="InvalidRelationshipPattern",
                 )
             where = self.where_inside()
@@ -635,11 +638,13 @@ class PatternParser(TokenCursor):
             else:
                 break
         if self._open():
-            self.error("Two node patterns cannot stand side by side")
+            self.error(
+                "Two node patterns must be connected by a relationship, or separated by a comma"
+            )
         if not written and all(isinstance(s, QuantifiedPath) and not s.hops[0] for s in steps):
             self.error(
-                "A path pattern must have at least one node or relationship: "
-                "all of this one may be repeated 0 times",
+                "A path pattern must have at least one node or relationship: every part of this "
+                "one can be repeated 0 times",
                 at=at,
             )
         return PathPattern(
@@ -711,9 +716,9 @@ class PatternParser(TokenCursor):
         if hops is None:
             self.error("A path in parentheses needs a quantifier here, such as + or {1,3}")
         if path.selector is not None or path.shortest is not None:
-            self.error("A selector cannot stand in a quantified path", at=at)
+            self.error("A selector cannot appear in a quantified path", at=at)
         if path.variable is not None:
-            self.error("A quantified path cannot hold the variable of a path", at=at)
+            self.error("A quantified path cannot contain a path variable", at=at)
         if not path.relationships:
             self.error("A quantified path must have at least one relationship", at=at)
         for step in path.relationships:
@@ -731,7 +736,7 @@ class PatternParser(TokenCursor):
         if hops is None:
             return step
         if step.hops is not None:
-            self.error("A relationship takes one of * and a quantifier, not both", at=at)
+            self.error("A relationship can have either * or a quantifier, not both", at=at)
         return RelationshipPattern(
             step.variable,
             step.types,

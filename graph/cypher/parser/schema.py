@@ -71,7 +71,7 @@ _REPEATED: Final = "Neo.ClientError.Schema.RepeatedPropertyInCompositeSchema"
 _BOUNDS: Final = re.compile(r"spatial\.(cartesian|wgs-84)(-3d)?\.(min|max)")
 _INVALID_ARGUMENTS: Final = "Neo.ClientError.General.InvalidArguments"
 _NO_INDEXES: Final = {
-    "BTREE": "BTREE indexes are those of Neo4j 4; a RANGE index does what they did",
+    "BTREE": "BTREE indexes exist only in Neo4j 4; use a RANGE index instead",
 }
 _INDEX_WORDS: Final = frozenset(
     ["EDGE", "FULLTEXT", "LOOKUP", "POINT", "RANGE", "TEXT", "VECTOR", *_NO_INDEXES]
@@ -197,7 +197,11 @@ def _create_index(parser: Parser, kind: str, mode: Mode) -> SchemaCommand:
         one = parser.kinds[begin] != "("
         properties = (_property_of(parser, variable),) if one else _property_list(parser, variable)
         if kind in ("text", "point") and len(properties) > 1:
-            parser.error(f"A {kind.upper()} index is on one property; make one for each", at=begin)
+            parser.error(
+                f"A {kind.upper()} index can be on only one property; create one index per "
+                "property",
+                at=begin,
+            )
     read_options(parser, kind)
     return SchemaCommand("create", "index", kind, name, label, properties, entity, if_exists, mode)
 
@@ -218,8 +222,8 @@ def _searched_index(
         properties = (_property_of(parser, variable),) if one else _property_list(parser, variable)
         if len(properties) > 1:
             parser.error(
-                "A vector index is on one property; those to filter by stand after WITH, as in"
-                " ON (n.embedding) WITH [n.year]",
+                "A vector index can be on only one property; list filter properties after WITH, "
+                "as in ON (n.embedding) WITH [n.year]",
                 at=begin,
             )
         if parser.accept("WITH"):
@@ -328,7 +332,9 @@ def _named_index_of_memgraph(
     options = None
     if kind.startswith("vector"):
         if len(properties) != 1:
-            parser.error("A vector index is on one property: ON :Label(property)", at=begin)
+            parser.error(
+                "A vector index must be on exactly one property: ON :Label(property)", at=begin
+            )
         options = _vector_config(parser)
     elif not properties:
         properties = ("*",)  # all that have texts
@@ -367,7 +373,7 @@ def _vector_config(parser: Parser) -> MapLiteral:
         parser.expect(":")
         found[key] = parser.expression()
         if key == "metric" and found[key] not in metrics:
-            parser.error("A vector index has the metric 'cos' or 'l2sq'", at=at + 2)
+            parser.error("The metric of a vector index must be 'cos' or 'l2sq'", at=at + 2)
     parser.expect("}")
     if "dimension" not in found:
         parser.error("The configuration of a vector index needs a dimension")
@@ -525,7 +531,11 @@ def read_uniqueness(parser: Parser, entity: str, *alternatives: str) -> str:
 
 def _one(parser: Parser, properties: tuple[str, ...], at: int) -> tuple[str, ...]:
     if len(properties) > 1:
-        parser.error("Such a constraint is on one property; make one for each", at=at)
+        parser.error(
+            "This kind of constraint can be on only one property; create one constraint per "
+            "property",
+            at=at,
+        )
     return properties
 
 

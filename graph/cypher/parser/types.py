@@ -89,7 +89,7 @@ def read_type(cursor: TokenCursor) -> ValueType:
             break
         alternatives += found
     if len({each.not_null for each in alternatives}) > 1:
-        cursor.error("Either all types of a union are NOT NULL, or none is", at=begin)
+        cursor.error("Either all types of a union must be NOT NULL, or none of them", at=begin)
     return ValueType(tuple(dict.fromkeys(alternatives)))
 
 

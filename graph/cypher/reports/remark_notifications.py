@@ -103,7 +103,7 @@ class _Wording(NamedTuple):
 
 _DEPRECATED: Final = ("Statement.FeatureDeprecationWarning", "DEPRECATION", "01N01")
 _REPLACED: Final = "feature deprecated with replacement"
-_OLD: Final = "The query is written in a way that Neo4j will give up."
+_OLD: Final = "The query uses a feature that Neo4j has deprecated."
 
 _WORDS: Final[dict[str, _Wording]] = {
     "label": _Wording(
@@ -135,7 +135,7 @@ _WORDS: Final[dict[str, _Wording]] = {
         "GENERIC",
         "01N61",
         "unsatisfiable relationship type expression",
-        "No relationship can pass the expression for its type.",
+        "No relationship can satisfy this type expression.",
         "A relationship has exactly one type. Write A|B for relationships of either type.",
     ),
     "impossible": _Wording(
@@ -152,7 +152,7 @@ _WORDS: Final[dict[str, _Wording]] = {
         "01N63",
         "repeated relationship pattern variable",
         "A pattern names one relationship twice, so it finds nothing.",
-        "The relationships of a pattern differ, so `{0}` cannot stand in it twice. Give one of "
+        "The relationships of a pattern differ, so `{0}` cannot appear in it twice. Give one of "
         "them another name, or write MATCH REPEATABLE ELEMENTS.",
     ),
     "product": _Wording(

@@ -143,7 +143,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
         if self.chunk_rows <= 0:
             raise ValueError(f"chunk_rows must be positive, not {self.chunk_rows}")
         if self.deadline_s is not None and self.clock is None:
-            raise ValueError("a deadline needs a clock")
+            raise ValueError("limits with a deadline also need a clock")
 
 
 class Budget:

@@ -48,4 +48,4 @@ def missing_gds_name(name: str, known: Iterable[str]) -> str:
         wanted = wanted.replace(old, new)
     nearest = get_close_matches(wanted, sorted(names), 1, 0.0)
     hint = f" The nearest name is `{names[nearest[0]]}`." if nearest else ""
-    return f". Rayft has a part of Graph Data Science, which gds.list() shows.{hint}"
+    return f". Rayft implements a subset of Graph Data Science, which gds.list() shows.{hint}"

@@ -210,7 +210,7 @@ def format_temporal(value: Any, format: str) -> str:
 )
 def format_duration(value: Any, format: str) -> str:
     if not isinstance(value, Duration):
-        raise ValueError("the value is no duration.")
+        raise ValueError("the value is not a duration.")
     moment = plus(DateTime(_LEAP_YEAR, 1, 1, 0, 0, 0), value)
     found = fields_of(moment)
     for name, first in (("year", _LEAP_YEAR), ("month", 1), ("day", 1)):

@@ -30,7 +30,9 @@ def _found(
     name = " ".join(operator.upper().split())
     name = "=" if name == "EXACT" else name
     if name not in _OPERATORS:
-        raise ValueError(f"`{operator}` is no operator: use exact, {', '.join(_OPERATORS)}.")
+        raise ValueError(
+            f"`{operator}` is not a valid operator: use exact, {', '.join(_OPERATORS)}."
+        )
     for label, keys in given.items():
         for key in [keys] if isinstance(keys, str) else keys:
             text = (

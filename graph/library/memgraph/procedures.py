@@ -333,7 +333,7 @@ _UNITS: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400}
 
 def _seconds(unit: str) -> float:
     if unit not in _UNITS:
-        raise ValueError(f"The unit is one of {', '.join(_UNITS)}, not {unit}.")
+        raise ValueError(f"The unit must be one of {', '.join(_UNITS)}, not {unit}.")
     return _UNITS[unit]
 
 

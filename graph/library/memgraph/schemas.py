@@ -51,7 +51,7 @@ def _python(kind: str) -> str:
 )
 def llm_schema(call: Call, output: str) -> Iterator[Any]:
     if output.lower() not in ("prompt_ready", "raw"):
-        raise ValueError("The output type is 'prompt_ready' or 'raw'.")
+        raise ValueError("The output type must be 'prompt_ready' or 'raw'.")
     found = survey(call.root, call.budget)
     nodes = {
         label: _properties(found.labels.get(label, SchemaGroup(()))) for label in call.root.labels()

@@ -50,15 +50,15 @@ def _position(root: GraphReads, text: str) -> tuple[int, int]:
     try:
         version, database, number, place, timeline = _IDENTIFIER.unpack(urlsafe_b64decode(text))
     except (ValueError, struct.error):
-        raise _invalid(text, "it is none that db.cdc procedures give") from None
+        raise _invalid(text, "it was not returned by a db.cdc procedure") from None
     changes = root.changes
     if version != _VERSION or database != UUID(root.database).bytes:
-        raise _invalid(text, "it is of another database")
+        raise _invalid(text, "it belongs to another database")
     if number < changes.first - 1 or (number == changes.first - 1 and place != _AFTER_ALL):
         raise _invalid(
             text,
-            "it is too old: the changes behind it are no longer kept, or capturing them was "
-            "interrupted. Read the graph anew, and go on from db.cdc.current()",
+            "it is too old: the changes after it are no longer kept, or capturing them was "
+            "interrupted. Read the graph again, and continue from db.cdc.current()",
         )
     if not changes.has(number, timeline):
         raise _invalid(text, "this database does not have the transaction that it names")
@@ -139,7 +139,7 @@ def _records(call: Call, arguments: Row) -> Iterator[Chunk]:
     _check_enabled(root)
     number, place = _position(root, arguments[0] or "")
     if place != _AFTER_ALL:
-        raise _invalid(arguments[0], "it names a change amid a transaction")
+        raise _invalid(arguments[0], "it names a change in the middle of a transaction")
     for transaction, data in root.changes.transactions(number):
         call.budget.check()
         yield _chunk(_RECORD, [(identifier(root, transaction), data)])

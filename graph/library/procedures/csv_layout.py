@@ -46,7 +46,7 @@ def layout_notifications(
 def delimiter_advice(delimiter: str) -> str:
     """Return the end of a sentence about a file that seems to have this delimiter."""
     return (
-        f"seems to have the delimiter {delimiter!r}: add FIELDTERMINATOR {delimiter!r} behind the "
+        f"seems to have the delimiter {delimiter!r}: add FIELDTERMINATOR {delimiter!r} after the "
         f"variable, or DELIMITER {delimiter!r} in Memgraph's form"
     )
 

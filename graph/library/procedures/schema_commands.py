@@ -123,7 +123,9 @@ def _given_name(parameter: str, parameters: Mapping[str, Any]) -> str:
         raise CypherArgumentError(f"Expected parameter(s): {parameter}", code=PARAMETER_MISSING)
     name = parameters[parameter]
     if not isinstance(name, str) or not name.strip():
-        raise CypherTypeError(f"The name ${parameter} must be a String with letters, not {name!r}.")
+        raise CypherTypeError(
+            f"The name ${parameter} must be a String that is not blank, not {name!r}."
+        )
     return name
 
 
@@ -131,7 +133,8 @@ def _name(command: SchemaCommand) -> str | None:
     assert not isinstance(command.name, Parameter), "its value has taken its place"
     if command.name in INDEX_NAMES.values():
         raise SchemaError(
-            f"The name {command.name!r} belongs to time to live. DISABLE TTL drops its indexes.",
+            f"The name {command.name!r} is reserved for time to live. DISABLE TTL drops its "
+            "indexes.",
             code="Neo.ClientError.Statement.ArgumentError",
         )
     return command.name
@@ -171,8 +174,8 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
         if in_the_way is not None and not in_the_way.unique:
             if not command.lenient:
                 raise SchemaError(
-                    f"There is an index on {shown(constraint)} already, {in_the_way.info.name!r};"
-                    " drop it first, since the constraint brings its own",
+                    f"There is an index on {shown(constraint)} already, {in_the_way.info.name!r}; "
+                    "drop it first, since the constraint creates its own index",
                     code="Neo.ClientError.Schema.IndexAlreadyExists",
                 )
             if not root.database:

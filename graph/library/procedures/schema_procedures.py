@@ -204,7 +204,7 @@ def _await(call: Call, arguments: Row) -> list[Chunk]:
     for name in names or indexes:
         if not indexes[name].filled.is_set():
             raise GraphError(
-                f"The index '{name}' is not filled after {seconds} seconds.",
+                f"The index '{name}' is not populated after {seconds} seconds.",
                 code="Neo.ClientError.Procedure.ProcedureCallFailed",
             )
     return []

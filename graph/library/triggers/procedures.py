@@ -79,9 +79,9 @@ def _owned(call: Call, name: str, definition: TriggerDefinition) -> TriggerDefin
     """Check a new trigger, and return its definition with the caller as its owner."""
     size = len(name) + len(definition.statement) + sum(map(len, definition.parameters))
     if size > TRIGGER_CHARS_MAX:
-        raise too_large(ErrorText(f"A trigger has at most {TRIGGER_CHARS_MAX} characters."))
+        raise too_large(ErrorText(f"A trigger can have at most {TRIGGER_CHARS_MAX} characters."))
     if name not in _triggers(call) and len(_triggers(call)) >= TRIGGERS_MAX:
-        raise too_large(ErrorText(f"A database has at most {TRIGGERS_MAX} triggers."))
+        raise too_large(ErrorText(f"A database can have at most {TRIGGERS_MAX} triggers."))
     if not name or not name.isprintable() or _plain(definition.statement) != definition.statement:
         raise CypherArgumentError("A trigger needs a printable name, and a statement in Unicode.")
     check_definition(definition, call.execution.context.prepare)
@@ -259,8 +259,8 @@ def install(
     if phase not in _APOC_PHASES or not isinstance(given, dict):
         raise CypherArgumentError(
             ErrorText(
-                f"The phase of a trigger is one of {', '.join(_APOC_PHASES)}, and its params are "
-                "a map."
+                f"The phase of a trigger must be one of {', '.join(_APOC_PHASES)}, and its params "
+                "must be a map."
             )
         )
     parameters = tuple(encode_value(each) for pair in given.items() for each in pair)

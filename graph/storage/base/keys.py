@@ -151,8 +151,8 @@ def utf8_bytes(text: str) -> int:
     except UnicodeEncodeError as error:
         near = text[max(0, error.start - 20) : error.end][:30]
         raise CypherArgumentError(
-            f"the string {near!a} has half of a surrogate pair, which is no Unicode and cannot be "
-            "stored. Remove it, or decode the text with the right encoding"
+            f"the string {near!a} has half of a surrogate pair, which is not valid Unicode and "
+            "cannot be stored. Remove it, or decode the text with the right encoding"
         ) from None
 
 
@@ -176,7 +176,7 @@ class _NestedCopy:
         if isinstance(value, dict):
             self._enter(len(value), level)
             if not all(type(key) is str for key in value):
-                raise _not_storable("a map with a key that is no string")
+                raise _not_storable("a map with a key that is not a string")
             return {self.of(key, level): self.of(value[key], level + 1) for key in sorted(value)}
         if isinstance(value, (list, tuple)) and not isinstance(value, _SCALARS):
             self._enter(len(value), level)
@@ -186,7 +186,7 @@ class _NestedCopy:
         elif isinstance(value, (bytes, bytearray, NumberVector)):
             self.size_bytes += len(getattr(value, "data", value))
         if self.size_bytes > VALUE_BYTES_MAX:
-            raise _too_large("a map or list with so much text")
+            raise _too_large("a map or list with this much text")
         return bytes(value) if type(value) is bytearray else property_value(value)
 
     def _enter(self, members: int, level: int) -> None:

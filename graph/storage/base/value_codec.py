@@ -307,7 +307,7 @@ def _take(data: bytes | memoryview, position: int) -> tuple[bytes | memoryview, 
     (length,) = _U32.unpack_from(data, position)
     position += 4
     if length > len(data) - position:
-        raise CorruptionError(f"a value of {length} bytes goes beyond the end of its block")
+        raise CorruptionError(f"a value of {length} bytes extends beyond the end of its block")
     return data[position : position + length], position + length
 
 
@@ -317,7 +317,7 @@ def _read_list(
     (count,) = _U32.unpack_from(data, position)
     position += 4
     if depth >= NESTED_LEVELS_MAX or count * (1 if tag == _LIST else 8) > len(data) - position:
-        raise CorruptionError(f"a list of {count} elements goes beyond the end of its block")
+        raise CorruptionError(f"a list of {count} elements extends beyond the end of its block")
     if tag == _LIST:
         values = []
         for _ in range(count):
@@ -332,7 +332,7 @@ def _read_map(data: bytes | memoryview, position: int, depth: int) -> tuple[dict
     (count,) = _U32.unpack_from(data, position)
     position += 4
     if depth >= NESTED_LEVELS_MAX or count > len(data) - position:
-        raise CorruptionError(f"a map of {count} members goes beyond the end of its block")
+        raise CorruptionError(f"a map of {count} members extends beyond the end of its block")
     members = {}
     for _ in range(count):
         raw, position = _take(data, position)
@@ -392,7 +392,7 @@ def _read_zone(
     raw = data[position + 2 : position + 2 + length]
     position += 2 + length
     if len(raw) != length:
-        raise CorruptionError("the name of a time zone goes beyond the end of its block")
+        raise CorruptionError("the name of a time zone extends beyond the end of its block")
     name = str(raw, "ascii")
     try:
         if tag == _ZONE_ZONEINFO:

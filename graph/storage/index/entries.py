@@ -98,8 +98,8 @@ class Index:
         if not self.filled.is_set():
             if not _waiting.acquire(blocking=False):
                 raise GraphError(
-                    f"The index '{self.info.name}' is being filled ({self.built:.0f}%), and "
-                    f"{_WAITING_MAX} searches wait for that already. Try again in a moment.",
+                    f"The index '{self.info.name}' is being populated ({self.built:.0f}%), and "
+                    f"{_WAITING_MAX} searches are already waiting for it. Try again in a moment.",
                     code="Neo.TransientError.General.DatabaseUnavailable",
                 )
             try:
@@ -107,9 +107,9 @@ class Index:
                     check()
                     if self.lacks_memory:
                         raise LimitError(
-                            f"The server has no memory to fill the index '{self.info.name}' beyond "
-                            f"{self.built:.0f}%. It goes on when there is room. Drop an index, or "
-                            "restart the servers with a higher --memory_limit."
+                            f"The server has no memory to populate the index '{self.info.name}' "
+                            f"beyond {self.built:.0f}%. It resumes when memory is free. Drop an "
+                            "index, or restart the servers with a higher --memory_limit."
                         )
             finally:
                 _waiting.release()

@@ -77,7 +77,7 @@ class CatalogChange:
                 fields.append(data[position : position + length])
                 position += length
             if position != len(data):
-                raise ValueError("its length does not fit")
+                raise ValueError("its length is wrong")
             texts = [text.decode("utf-8", "surrogatepass") for text in fields[: count - added]]
             parts = dict(zip(texts[2 + removed :], fields[count - added :], strict=True))
             names = tuple(texts[2 : 2 + removed])
@@ -138,7 +138,7 @@ class ProjectionCatalog:
         if len(entries) > PROJECTIONS_MAX:
             raise LimitError(
                 ErrorText(
-                    f"A database has at most {PROJECTIONS_MAX} projections.",
+                    f"A database can have at most {PROJECTIONS_MAX} projections.",
                     "Drop some with gds.graph.drop.",
                 )
             )
@@ -166,7 +166,7 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
     parts.update(change.added)
     if len(parts) > PARTS_MAX:
         raise LimitError(
-            ErrorText(f"A projection has at most {PARTS_MAX} labels, types and properties.")
+            ErrorText(f"A projection can have at most {PARTS_MAX} labels, types and properties.")
         )
     return StoredProjection(change.owner, change.name, change.identity, change.time_ms, parts)
 
@@ -185,4 +185,4 @@ def with_catalog_part(catalog: ProjectionCatalog, data: bytes) -> ProjectionCata
     try:
         return catalog.changed([CatalogChange.decode(data)])
     except (ConflictError, LimitError) as error:
-        raise CorruptionError("the parts of the graph catalog do not fit together") from error
+        raise CorruptionError("the parts of the graph catalog are inconsistent") from error

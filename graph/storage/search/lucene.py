@@ -183,7 +183,7 @@ class _LuceneParser:
     def group(self, field: str | None, depth: int) -> LuceneQuery:
         """Parse clauses up to a closing bracket or the end."""
         if depth > _DEPTH_MAX:
-            raise CypherArgumentError(f"A query may be nested {_DEPTH_MAX} levels deep.")
+            raise CypherArgumentError(f"A query may be nested at most {_DEPTH_MAX} levels deep.")
         clauses: list[BooleanClause] = []
         while not clauses or self.kind not in ("end", "close"):
             joined = ""
@@ -202,7 +202,7 @@ class _LuceneParser:
             clauses.append(BooleanClause(occur, self._clause(field, depth)))
             self._count += 1
             if self._count > _CLAUSES_MAX:
-                raise CypherArgumentError(f"A query may have {_CLAUSES_MAX} clauses.")
+                raise CypherArgumentError(f"A query may have at most {_CLAUSES_MAX} clauses.")
         if len(clauses) == 1 and clauses[0].occur is not Occur.NOT:
             return clauses[0].query
         return BooleanQuery(field, clauses=tuple(clauses))

@@ -95,10 +95,10 @@ def _parsed(data: memoryview, size: int) -> RunArrays:
         position += arrays[-1].nbytes + -arrays[-1].nbytes % 8
     keys, relationships, neighbours, *stored = arrays
     if position != len(data) or keys.view(np.uint32).max(initial=0) >> TYPE_BITS + CHUNK_BITS:
-        raise ValueError("a wrong length or key")
+        raise ValueError("an adjacency block has a wrong length or key")
     offsets = stored[0] if stored else offsets_of(keys)
     if offsets[0] or offsets[-1] != size or (offsets[1:] < offsets[:-1]).any():
-        raise ValueError("offsets that lead out of the run")
+        raise ValueError("an adjacency block has offsets that are out of bounds")
     return RunArrays(offsets, keys, relationships, neighbours, only_type)
 
 

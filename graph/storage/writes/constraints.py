@@ -92,7 +92,7 @@ def _claimed_twice(root: IndexReads, steps: Sequence[Step], rule: ConstraintInfo
         for key, owner, *values in zip(_keys(root, rows), rows.ids, *columns, strict=True):
             if complete(key) and first.setdefault(key, (int(owner), values))[0] != owner:
                 return _taken(root.schema.indexes[rule.name], *first[key])
-    raise AssertionError("no key is claimed twice")
+    raise AssertionError("a duplicate key was expected, but none was found")
 
 
 def _taken(index: Index, owner: int, values: list[Any]) -> ConstraintError:

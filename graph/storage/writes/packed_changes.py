@@ -80,7 +80,7 @@ def unpack(data: bytes) -> tuple[list[Any], tuple[TriggerChange, ...]]:
     """Decode the packed form into steps and changes of triggers. Raises ``CorruptionError``."""
     end = -_CHECKSUM.size
     if data[end:] != _CHECKSUM.pack(zlib.crc32(data[:end])):
-        raise CorruptionError("a write set is damaged: its checksum does not fit")
+        raise CorruptionError("a write set is damaged: its checksum does not match")
     try:
         return _DECODER.decode(data[len(_MAGIC) : end])
     except (DecodeError, struct.error, ValueError, IndexError, OverflowError) as error:

@@ -129,7 +129,8 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
             counters.constraints_removed += changed is not schema
         else:
             raise GraphError(
-                "a transaction changes the schema or data, not both; use two transactions",
+                "a transaction can change either the schema or data, not both; use two "
+                "transactions",
                 code="Neo.ClientError.Transaction.ForbiddenDueToTransactionType",
             )
         if isinstance(op, (CreateIndex, CreateConstraint)) and op.spec.label:
@@ -351,7 +352,7 @@ def _check_spec(
         )
     if len(set(properties)) != len(properties):
         raise SchemaError(
-            f"{what} has different properties, not {list(properties)}",
+            f"{what} must have distinct properties, not {list(properties)}",
             code="Neo.ClientError.Schema.RepeatedPropertyInCompositeSchema",
         )
     if spec.kind != RANGE and any(map(is_path, properties)):
@@ -363,7 +364,7 @@ def _check_spec(
     if not least <= len(properties) <= most:
         count = f"{least}" if least == most else f"{least} to {most}"
         raise SchemaError(
-            f"{what} of kind {spec.kind!r} has {count} properties, not {len(properties)}",
+            f"{what} of kind {spec.kind!r} must have {count} properties, not {len(properties)}",
             code=_ARGUMENT_ERROR,
         )
 
@@ -377,6 +378,7 @@ def _check_room(schema: Schema, *, is_dependent: bool = False) -> None:
         )
     if not is_dependent and schema.count - schema.dependent_count >= INDEXES_MAX:
         raise LimitError(
-            f"a graph can have {INDEXES_MAX} indexes and constraints; drop one that is not needed",
+            f"a graph can have at most {INDEXES_MAX} indexes and constraints; drop one that is "
+            "not needed",
             code="Neo.ClientError.General.LimitReached",
         )

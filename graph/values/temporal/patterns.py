@@ -274,7 +274,10 @@ class DatePattern:
             raise ValueError(f"Text '{text[:_TEXTS_MAX]}' could not be parsed at index 0")
         unread = {letter for letter, _ in self._letters} & _ONLY_WRITTEN if self.strict else None
         if unread:
-            raise ValueError(f"Dates can be written with {min(unread)}, but not read.")
+            raise ValueError(
+                f"The pattern letter {min(unread)} can be used to format dates, but not to parse "
+                "them."
+            )
         fields: Fields = {"offset": 0} if self._instant else {}
         for (letter, count), value in zip(self._letters, found.groups(), strict=True):
             if value is not None and self.strict and letter in _INDIRECT:
@@ -349,14 +352,17 @@ def _resolve(fields: Fields) -> None:
     if fields.keys() >= {"year", "month", "day"}:
         for letter in fields.keys() & {"Y", "w", "Q"}:
             if fields[letter] != (_number if letter == "Q" else _week_number)(letter, fields):
-                raise ValueError(f"The date does not fit {fields[letter]} for {letter}.")
+                raise ValueError(
+                    f"The date conflicts with the value {fields[letter]} of the pattern letter "
+                    f"{letter}."
+                )
     if "part of day" in fields and fields.keys() & {"hour", "hour of half"}:
         early = fields.pop("hour of half", 0) % 12
         clock = {"minute": 0, "second": 0, "nano": 0} | fields
         hours = [fields["hour"]] if "hour" in fields else [early, early + 12]
         fitting = [hour for hour in hours if _part_of_day(hour, clock) == fields["part of day"]]
         if not fitting:
-            raise ValueError(f"The hour does not fit '{fields['part of day']}'.")
+            raise ValueError(f"The hour conflicts with '{fields['part of day']}'.")
         fields["hour"] = fitting[0]
 
 

@@ -158,6 +158,6 @@ def refuse_wide(value: Any, purpose: str) -> None:
     date = value.date() if isinstance(value, DateTime) else value
     if type(date) is WideDate:
         raise CypherArgumentError(
-            f"A date of the year {date.year} cannot be {purpose}: drivers know the years 1 to 9999."
-            " Use toString()."
+            f"A date of the year {date.year} cannot be {purpose}: drivers support only the years "
+            "1 to 9999. Use toString()."
         )

@@ -111,7 +111,7 @@ def erase_what_a_trigger_holds(life: Life) -> None:
         with _backlogs_held():
             run("MATCH (n) DELETE n")
             assert erase() == ["BACKLOG.", "ERRORS."]
-            assert_stuck(site, "in shop, the trigger `t` has given up runs")
+            assert_stuck(site, "in shop, the trigger `t` has abandoned failed runs")
             run("ALTER TRIGGER t DISCARD BACKLOG")
             run("ALTER TRIGGER t DISCARD ERRORS")
         assert erase() == []
@@ -130,7 +130,7 @@ def fill_a_quota_with_backlogs(life: Life) -> None:
                 f"CREATE TRIGGER {name} ON DELETE AFTER COMMIT EXECUTE UNWIND deletedVertices AS v "
                 "CREATE (:Audit {text: apoc.text.repeat(v.text, 11)})"
             )
-        with pytest.raises(Neo4jError, match=r"runs of triggers that wait.*memoryLimit"):
+        with pytest.raises(Neo4jError, match=r"backlog of trigger runs.*memoryLimit"):
             for number in range(5):
                 run("CREATE ({text: $text})", text=f"{number}{text}")
                 run("MATCH (n) DELETE n")
@@ -214,9 +214,11 @@ def lose_the_owner_of_a_trigger(life: Life) -> None:
         user = _create_as_new_user(life, AUDIT.format("AFTER"))
         life.run(f"DROP USER {user}" if is_dropped else f"ALTER USER {user} SET STATUS SUSPENDED")
         _order(run, range(3))
-        assert_stuck(site, "`audit` has 3 runs waiting, because its owner is suspended or no user")
+        assert_stuck(
+            site, "`audit` has 3 runs waiting, because its owner is suspended or does not exist"
+        )
         _order(run, range(3, 5))
-        assert_stuck(site, "`audit` has given up runs")
+        assert_stuck(site, "`audit` has abandoned failed runs")
         if is_dropped:
             run("ALTER TRIGGER audit OWNER TO CURRENT USER")
         else:
@@ -252,10 +254,12 @@ def commit_with_an_endless_trigger(life: Life) -> None:
         with site.driver_of().session(database="shop") as session:
             transaction = session.begin_transaction(metadata)
             transaction.run("CREATE ()").consume()
-            with pytest.raises(ClientError, match="longer than a trigger may"):
+            with pytest.raises(ClientError, match="exceeded the time limit for triggers"):
                 transaction.commit()
         assert added, "the trigger has run in the thread that executes all writes"
-        assert_stuck(site, "`endless` has refused writes, because it ran longer")
+        assert_stuck(
+            site, "`endless` has refused writes, because it exceeded the time limit for triggers"
+        )
 
 
 @step(0.2)

@@ -282,15 +282,15 @@ def test_answers_to_the_wrong_thing() -> None:
     connection = ServerConnection()
     connection.receive_data(opening((5, 4)))
     connection.next_event()
-    with pytest.raises(LocalProtocolError, match="no answer to a handshake"):
+    with pytest.raises(LocalProtocolError, match="not a valid response to a handshake"):
         connection.send(Success({}))
     connection.send(HandshakeReply())
     connection.receive_data(HELLO)
     connection.next_event()
     for response in (HandshakeReply(), Ignored()):
-        with pytest.raises(LocalProtocolError, match="no answer to HELLO"):
+        with pytest.raises(LocalProtocolError, match="not a valid response to HELLO"):
             connection.send(response)
-    with pytest.raises(LocalProtocolError, match="could have more"):
+    with pytest.raises(LocalProtocolError, match="cannot have has_more"):
         connection.send(Success({"has_more": True}))
     assert connection.next_event() is PAUSED
     connection.send(Success({}))
@@ -449,7 +449,7 @@ def test_reset_does_not_spare_an_authentication() -> None:
     for tag in ("HELLO", "LOGON"):
         connection.next_event()
         assert connection.interrupt_pending
-        with pytest.raises(LocalProtocolError, match=f"no answer to {tag}"):
+        with pytest.raises(LocalProtocolError, match=f"not a valid response to {tag}"):
             connection.send(Ignored())
         connection.send(Success({}))
     assert connection.state is S.INTERRUPTED

@@ -201,9 +201,9 @@ def test_choice_from_the_manifest(data: str, choice: Any) -> None:
 @pytest.mark.parametrize(
     ("data", "match"),
     [
-        ("00000505 00", "no version"),
-        ("00000000 00", "no version"),
-        ("00010405 00", "no version"),
+        ("00000505 00", "not a version"),
+        ("00000000 00", "not a version"),
+        ("00010405 00", "not a version"),
         ("00000405 01", "capabilities"),
         ("00000405 8001", "capabilities"),
         ("00000405" + "80" * 10, "capabilities"),

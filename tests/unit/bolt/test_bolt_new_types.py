@@ -61,7 +61,7 @@ def test_what_older_clients_find_in_their_place() -> None:
     ("wire", "match"),
     [
         ("B2 56 CC 01 C7 CC 01 00", "no type"),
-        ("B2 56 CC 01 C9 CC 01 00", "1 bytes are not"),
+        ("B2 56 CC 01 C9 CC 01 00", "size of 1 bytes"),
         ("B2 56 CC 01 C8 CC 00", "1 to 4096"),
         ("B2 56 CC 01 C6 CC 04 7FC00000", "finite"),
         ("B2 56 CC 01 C1 CC 08 7FF0000000000000", "finite"),

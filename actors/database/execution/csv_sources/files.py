@@ -115,7 +115,7 @@ def _split(
             check()
             if len(rest := text.readline(LINE_CHARS_MAX)) == LINE_CHARS_MAX:
                 line = done + piece.count("\n") + 1
-                _fail(name, f"line {line} has {LINE_CHARS_MAX} characters or more")
+                _fail(name, f"line {line} is too long: it has {LINE_CHARS_MAX} characters or more")
             yield _with_doubled_quotes(piece + rest, form)
 
     numbers, rows, chars = list[int](), list[list[str]](), 0

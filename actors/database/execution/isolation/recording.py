@@ -315,9 +315,9 @@ class Recording:
             most = f"{limits.RECORDING_BYTES_MAX >> 20} MiB"
             if self.serializable:
                 raise LimitError(
-                    f"The queries and parameters of a serializable transaction may take {most}, "
-                    "each query at least 1 KiB. Nothing of the transaction was done. Divide it, or "
-                    "use the isolation level 'snapshot'.",
+                    "The queries and parameters of a serializable transaction may take at most "
+                    f"{most}, and each query counts as at least 1 KiB. Nothing of the transaction "
+                    "was done. Divide it, or use the isolation level 'snapshot'.",
                     code="Neo.ClientError.General.LimitReached",
                 )
             self._obstacle = f"its queries and parameters take more than {most}"
@@ -395,8 +395,8 @@ class Recording:
         if obstacle := self.obstacle:
             raise ConflictError(
                 "Another transaction changed the same nodes, relationships or unique keys since "
-                f"this one began. This one cannot move to the newer state, because {obstacle}. "
-                "Nothing of it was done; run it again."
+                "this one began. This one cannot be replayed on the newer data, because "
+                f"{obstacle}. Nothing of it was done; run it again."
             )
 
     def move_to(self, root: Root, *, only_if_small: bool = False) -> bool:
@@ -495,9 +495,9 @@ class Recording:
             work.code_generation = ALWAYS if statement.generated else NEVER
             result = (work.run_small if only_if_small else work.run)(statement.prepared, parameters)
             if result is not None and result.counters != statement.counters:
-                raise _conflict(number, statement, "make another number of changes")
+                raise _conflict(number, statement, "make a different number of changes")
             if result is not None and not statement.rows().are_first_of(result):
-                raise _conflict(number, statement, "return other rows")
+                raise _conflict(number, statement, "return different rows")
         except (ConflictError, LimitError):
             raise
         except (GraphError, BoltError) as error:

@@ -45,22 +45,21 @@ NO_LEADER = (
     "done; try again."
 )
 NO_CURRENT_READ = (
-    "A read must show every write that was acknowledged before it, and without a majority of the "
-    "cluster's servers nobody can say which these are. Nothing was done; try again. To read the "
-    "data that a server has, however old it is, set rayft.read: local in the transaction's "
-    "metadata."
+    "A linearizable read needs a majority of the cluster's servers, and no majority is reachable. "
+    "Nothing was done; try again. To read one server's data, which may be stale, set rayft.read: "
+    "local in the transaction's metadata."
 )
 INTERRUPTED = (
-    "The client stopped the request with a RESET. A write that was no part of a transaction may be "
-    "done all the same; read the data to find out."
+    "The client stopped the request with a RESET. An autocommit write may have been committed "
+    "anyway; read the data to find out."
 )
 NO_PARTS = (
-    "Only a query that reads the graph can be read in parts, and no statement about the servers or "
-    "users. Nothing was done."
+    "Only a query that reads the graph can be read in parts. Commands about servers or users "
+    "cannot. Nothing was done."
 )
 PARTS_LOST = (
-    "The server that kept the state of the graph for this read was lost, or does not answer. Begin "
-    "the read again."
+    "The server that held the snapshot for this read was lost, or does not answer. Begin the read "
+    "again."
 )
 LEAVING = (
     "This server is being stopped, or leaves the cluster. Nothing was done; use another server."
@@ -76,16 +75,16 @@ ROWS_LOST = (
     "not run it again; read the data with another query."
 )
 STALE = (
-    "No server that can be reached from here is up to date: they have not heard from a leader "
-    "for some time, so their data may be old. Nothing was done; use another server. To read that "
-    "data all the same, set rayft.read: local in the transaction's metadata."
+    "No server that can be reached from here is up to date: they have not heard from a leader for "
+    "some time, so their data may be stale. Nothing was done; use another server. To read that "
+    "data anyway, set rayft.read: local in the transaction's metadata."
 )
-NOT_ANSWERED = "The leader has not said in time what the outcome is. Ask again."
+NOT_ANSWERED = "The leader did not report the transaction's outcome in time. Ask again."
 MAY_RUN = "The transaction's timeout has passed; SHOW TRANSACTIONS shows whether it still runs."
 REFUSED = "The server cannot take this request at the moment. Nothing was done; try again."
 UNKNOWN_CHANGE = (
-    "It is unknown whether this was done, because no leader has confirmed it in time, for which a "
-    "majority of the servers is needed. SHOW SERVERS shows whether it was."
+    "It is unknown whether this was done, because no leader has confirmed it in time. That needs "
+    "a majority of the servers. Check the result with SHOW SERVERS."
 )
 ISOLATED = (
     "This server has lost its connection to a majority of the cluster, and does not lead any more. "
@@ -93,8 +92,8 @@ ISOLATED = (
 )
 TERMINATED = "The transaction was terminated. Nothing of it was done."
 STATE_GONE = (
-    "This transaction has to go on at its server, which no longer has the state on which it began. "
-    "Nothing of it was done; run it again."
+    "This transaction must continue on its server, which no longer has the snapshot on which it "
+    "began. Nothing of it was done; run it again."
 )
 READER_LOST = (
     "The reader process that ran this query has ended, and another one is being started. Nothing "
@@ -128,7 +127,10 @@ def in_group(group: int, text: str) -> str:
 
 def gateway_full(what: str) -> str:
     """The error text of a gateway that has too many requests outstanding."""
-    return f"This gateway is already waiting for {what}. Nothing was done; try again."
+    return (
+        f"This gateway is overloaded: it is already waiting for {what}. Nothing was done; try "
+        "again."
+    )
 
 
 def no_leader_because(silent: Mapping[int, int | None]) -> str:
@@ -145,12 +147,15 @@ NO_GRAPH = (
     "The database 'system' has no graph: it answers SHOW commands and statements about servers. "
     "Open the session on another database for this query. Nothing was done."
 )
-NO_HOME = "No server answers that could name your home database. Nothing was done; try again."
+NO_HOME = (
+    "Your home database cannot be determined, because no server answers. Nothing was done; try "
+    "again."
+)
 
 
 def two_databases(one: str, another: str) -> str:
     """The message for a query or a transaction that asks for two databases."""
     return (
-        f"A transaction uses one database, and this one asks for both '{one}' and '{another}'. A "
-        "query without USE asks for the database of its session. Nothing was done."
+        f"A transaction can use only one database, and this one asks for both '{one}' and "
+        f"'{another}'. A query without USE asks for the database of its session. Nothing was done."
     )

@@ -104,9 +104,9 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
         problems = dict(zip(tries, await asyncio.gather(*tries.values()), strict=True))
     if late := sorted(group for group in awaited if problems.get(group)):
         raise GraphError(
-            f"The change is recorded, but may not hold in group {' and '.join(map(str, late))} "
-            f"yet. {problems[late[0]]} A group takes the change by itself when it is in reach "
-            "again; SHOW GROUPS then calls it 'online'.",
+            "The change is recorded, but may not be in effect in group "
+            f"{' and '.join(map(str, late))} yet. {problems[late[0]]} A group applies the change "
+            "automatically when it is reachable again; SHOW GROUPS then lists it as 'online'.",
             code=codes.COMMIT_OUTCOME_UNKNOWN,
         )
 

@@ -151,7 +151,7 @@ def database_rows(
             current = [status, ""]
             if server not in view.servers or server in view.unresponsive:
                 away = f"Server {server}" if server else f"Group {record.group}"
-                current = ["unknown", f"{away} is out of reach."]
+                current = ["unknown", f"{away} is unreachable."]
             row = [*first, *place, status, *current, *roles]
             if with_details:
                 row += [record.uuid or None, str(server), readable, len(places) - readable]

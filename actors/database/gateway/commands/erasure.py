@@ -34,13 +34,21 @@ __all__ = ["FUNCTIONS"]
 DELETION_SECONDS = 10.0
 # The timeout for one server's erasure.
 SECONDS_MAX: Final = 6 * 3600.0
-_AWAY: Final = "It is away, or has not answered. Try again when it is back, or destroy its disk."
+_AWAY: Final = (
+    "The server is down, or has not answered. Try again when it is back, or destroy its disk."
+)
 _REMOVED: Final = "It was removed from the cluster. Destroy its data directory."
-_NEW_LEADER: Final = "Its term has ended meanwhile, so old files may have been sent. Try again."
+_NEW_LEADER: Final = (
+    "The leader changed during the erasure, so old files may have been copied between servers. "
+    "Try again."
+)
 _NO_LEADER: Final = "It has no leader, or has not finished. Try again when it is online."
-_DROPPED: Final = "It is away, and may have a dropped group's files. Start it, or destroy its disk."
+_DROPPED: Final = (
+    "The server is down, and may have a dropped group's files. Start it, or destroy its disk."
+)
 _NOT_DELETED: Final = (
-    "It could not delete {}, of a dropped group. Delete that, and what it links to."
+    "It could not delete {}, which belongs to a dropped group. Delete it, and the target of any "
+    "symbolic link."
 )
 _MOVED: Final = "It was moving between groups meanwhile. Try again when it has arrived."
 

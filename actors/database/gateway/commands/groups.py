@@ -186,7 +186,7 @@ async def _check_unused(caller: Caller, host: int) -> None:
             await read_status(caller)  # which refuses a user who may not know of servers
             raise refused(
                 f"The host of server {host} also runs a server of group {number}, which would end "
-                f"with it. Remove or replace that one first, in the database `system@{number}`"
+                f"with it. Remove or replace that server first, in the database `system@{number}`"
             )
 
 

@@ -73,7 +73,7 @@ async def _move(context: CommandContext, action: c.MoveDatabase) -> Table:
     for earlier in map((await read_catalog(cluster)).move_of, records):
         if earlier is not None and earlier.id and earlier.source == action.group:
             with suppress(*FAILURES):  # the source's answer is enough
-                await moving.MoveDriver(cluster, earlier).end("It was called off")
+                await moving.MoveDriver(cluster, earlier).end("The move was cancelled")
             records = await _records(cluster, [name])
     return await _execute(context.caller, records, dict.fromkeys(records, action.group))
 
@@ -112,7 +112,7 @@ async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -
         if exists and not await await_leader(cluster.in_group(group)):
             raise GraphError(
                 f"Group {group} has no leader, or has lost its directories, so no database was "
-                "moved. Run the statement again when SHOW GROUPS calls it 'online'.",
+                "moved. Run the statement again when SHOW GROUPS lists it as 'online'.",
                 code=_FAILED,
             )
     while some := dict(islice(waiting, MOVES_MAX // 2)):
@@ -121,12 +121,14 @@ async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -
         if left := [now[n] for n, target in some.items() if n in now and now[n].group != target]:
             reasons = {move.database: move.failure for move in catalog.failed_moves}
             last = max(left, key=lambda one: one.number in reasons)
-            reason = reasons.get(last.number, "Another statement has given it another group")
+            reason = reasons.get(
+                last.number, "Another statement has assigned it to a different group"
+            )
             others = f" Nor have {len(left) - 1} others." if len(left) > 1 else ""
             raise GraphError(
-                f"The database '{last.name}' has not moved, and group {last.group} goes on serving "
+                f"The database '{last.name}' has not moved, and group {last.group} still serves "
                 f"it.{others} {reason.removesuffix('.')}. Run the statement again when that is "
-                "mended.",
+                "fixed.",
                 code=_FAILED,
             )
     await publish(cluster)
@@ -155,7 +157,8 @@ async def _await_moves(cluster: Caller, numbers: set[int]) -> tuple[Catalog, _Re
         await asyncio.sleep(_POLL_SECONDS)
     raise GraphError(
         f"A move is recorded, but group {min(leaderless, default=FIRST_GROUP)} has no leader. The "
-        "move ends by itself when that is back. SHOW MOVES and SHOW GROUPS show how things stand.",
+        "move completes automatically when that group is back. SHOW MOVES and SHOW GROUPS show "
+        "the progress.",
         code=codes.COMMIT_OUTCOME_UNKNOWN,
     )
 

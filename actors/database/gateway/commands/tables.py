@@ -69,7 +69,7 @@ async def run_engine(
             return asked.result(ENGINE_SECONDS_MAX)
         except TimeoutError:
             asked.cancel()
-            text = "The command met its timeout while privileges were checked. Try again."
+            text = "The command timed out while privileges were checked. Try again."
             raise LimitError(text, code=codes.TRANSACTION_TIMED_OUT) from None
 
     @cache

@@ -57,7 +57,7 @@ _OUTCOMES: Final = {
 _UNSEEN: Final = (NOT_FOUND, READER_SILENT)
 _IN_DOUBT: Final = (
     "The transaction's server was lost, and it is not known yet whether the transaction was "
-    "committed. It is not sent again."
+    "committed. It will not be retried."
 )
 _GATEWAY_SILENT: Final = (
     "The transaction's server has stopped it. Its gateway did not answer, and may have sent it to "
@@ -105,8 +105,8 @@ async def _join(
             _, found = await transaction_rows(context, ids, await default_language(context.caller))
         if not step.ids and len(rows) * len(found) > _JOINED_ROWS_MAX:
             raise GraphError(
-                f"{len(rows)} rows with {len(found)} transactions each are too many. Choose with "
-                "WHERE before the next command.",
+                f"{len(rows)} rows with {len(found)} transactions each are too many. Filter them "
+                "with WHERE before the next command.",
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
         place = columns.index("transactionId")
@@ -280,7 +280,7 @@ def _outcome_of(
     unheard = {server for (_, server), answer in answers.items() if answer is None}
     silent = ", ".join(map(str, sorted(unheard)))
     if silent and place is not None:
-        return f"Server {silent} did not answer, and may be running it. It is not sent again."
+        return f"Server {silent} did not answer, and may be running it. It will not be retried."
     if silent:
         return f"{NOT_FOUND} Server {silent} did not answer, and may be running it."
     return READER_SILENT if known else NOT_FOUND

@@ -152,15 +152,15 @@ async def _hash_of(context: CommandContext, settings: c.UserSettings) -> str | N
         return await _hash(password)
     if not is_own_hash(password):
         raise refused(
-            "An encrypted password must be one that SHOW USERS AS COMMANDS of Rayft gave. "
-            "Those of Neo4j cannot be used: set a new password"
+            "An encrypted password must come from Rayft's SHOW USERS AS COMMANDS. Neo4j's "
+            "password hashes cannot be used: set a new password"
         )
     return password
 
 
 async def _hash(password: str) -> str:
     if not is_allowed(password):
-        raise refused(f"A password has 1 to {PASSWORD_BYTES_MAX} bytes")
+        raise refused(f"A password must have 1 to {PASSWORD_BYTES_MAX} bytes")
     return await hash_aside(password)
 
 

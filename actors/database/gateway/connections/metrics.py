@@ -70,7 +70,7 @@ _STORAGE = {
         "rayft_trigger_failures",
         "Runs of triggers that have failed on this server since it started",
     ),
-    "stuck": ("rayft_stuck", "Triggers and schedules of time to live whose work does not go on"),
+    "stuck": ("rayft_stuck", "Triggers and schedules of time to live whose work does not continue"),
     "readers": ("rayft_readers", "Reader processes that take reads"),
     "reader_memory": ("rayft_reader_memory_bytes", "Memory of the server's readers"),
     "reader_queries": ("rayft_reader_queries", "Queries that run in readers"),

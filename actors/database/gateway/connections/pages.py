@@ -234,7 +234,9 @@ def health(path: str, view: ClusterView) -> tuple[int, str]:
     """The HTTP status and the explanation for a path below /health/."""
     question = path.removeprefix("/health/")
     if question not in ("alive", "ready", "writable"):
-        return NOT_FOUND, "Below /health/ are alive, ready, writable, server and caught-up.\n"
+        return NOT_FOUND, (
+            "The endpoints under /health/ are alive, ready, writable, server and caught-up.\n"
+        )
     why = "" if question == "alive" else _why_not(view, writes=question == "writable")
     return _verdict(path, why)
 

@@ -111,7 +111,7 @@ def _problem(servers: list[Row], server_id: int, target: int) -> str:
     if row is None or row["role"] in ("joining", "removed", "waiting"):
         return f"Server {server_id} is not a full member of the cluster."
     if row["health"] != "up":
-        return f"The leader does not hear server {server_id}."
+        return f"The leader gets no response from server {server_id}."
     # One damaged database must not take all servers out of a load balancer.
     if troubles := [note for note in obstacles(row) if note.kind != NoteKind.DAMAGE]:
         return f"Server {server_id}: {joined(troubles)}."

@@ -129,7 +129,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
             elif not isinstance(event, Frame):
                 continue  # responses are for clients
             elif event.opcode is Opcode.TEXT:
-                self._frames.fail(UNSUPPORTED_DATA, "Bolt is sent in binary frames")
+                self._frames.fail(UNSUPPORTED_DATA, "Bolt must be sent in binary frames")
                 break
             elif event.opcode in (Opcode.BINARY, Opcode.CONT):
                 payloads.append(bytes(event.data))

@@ -191,4 +191,4 @@ def _checked(message: Any) -> dict[str, Any]:
         return message.metadata
     if isinstance(message, Failure):
         raise BoltFailure(message.code, message.message)
-    raise AssertionError(f"{type(message).__name__} is no answer to this request")
+    raise AssertionError(f"{type(message).__name__} is not a valid response to this request")

@@ -177,7 +177,9 @@ class HttpExchange(asyncio.Protocol):
     async def _read_head(self) -> None:
         request = await self._next()
         if not isinstance(request, h11.Request):
-            raise HttpRefusal(400, "Neo.ClientError.Request.Invalid", "This is no request of HTTP.")
+            raise HttpRefusal(
+                400, "Neo.ClientError.Request.Invalid", "This is not a valid HTTP request."
+            )
         self.method = request.method.decode("ascii")
         self.path = request.target.decode("ascii", "replace").partition("?")[0]
         for name, value in request.headers:

@@ -69,12 +69,12 @@ class QueryApi:
         if path is None:
             raise _invalid(
                 404,
-                "There is nothing here. Queries go to /db/neo4j/query/v2.",
+                "This path does not exist. Queries go to /db/neo4j/query/v2.",
             )
         database, is_upload, explicit, transaction_id, commits = path.groups()
         rolls_back = exchange.method == "DELETE" and transaction_id and not commits
         if exchange.method != "POST" and not rolls_back:
-            raise _invalid(405, f"{exchange.method} is not possible here. Use POST.")
+            raise _invalid(405, f"{exchange.method} is not allowed here. Use POST.")
         if reason := self._origins.refusal(exchange.header("Origin"), exchange.header("Host")):
             raise HttpRefusal(403, codes.FORBIDDEN, reason)
         client = await self._log_on(exchange)
@@ -262,8 +262,8 @@ def _token(authorization: str) -> dict[str, str]:
         raise HttpRefusal(
             401,
             codes.REQUEST_INVALID_FORMAT,
-            "The Authorization header cannot be read. It is: Basic, a blank, and name:password in "
-            "base64.",
+            "The Authorization header cannot be read. It must consist of Basic, a space, and "
+            "name:password in base64.",
             _CHALLENGE,
         )
     return {"scheme": "basic", "principal": name, "credentials": password}

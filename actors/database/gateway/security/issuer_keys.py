@@ -63,7 +63,7 @@ class IssuerKeys:
         """The keys that the issuer has now. Raises ``NotDone`` if it does not give them."""
         if await self._shared_fetch():
             raise NotDone(
-                "The token cannot be checked, because its issuer does not give its keys. The "
+                "The token cannot be checked, because its issuer's keys cannot be fetched. The "
                 "server's log says why. Try again."
             )
         return self._keys
@@ -119,7 +119,9 @@ def _keys_of(settings: OidcSettings, deadline: float) -> list[Key]:
         # Otherwise an issuer elsewhere could make this server send requests to its own host.
         is_plain = urlsplit(url).scheme != "https"
         if url_problem(url) or (is_plain and settings.discovery_url.startswith("https:")):
-            raise ValueError(f"discovery gives {url[:200]!r} for the keys, which is no https URL")
+            raise ValueError(
+                f"discovery gives {url[:200]!r} for the keys, which is not an https URL"
+            )
     listed = _document(url, deadline).get("keys")
     found_keys = listed if isinstance(listed, list) else []
     keys = [key for key in found_keys if isinstance(key, dict) and key.get("use", "sig") == "sig"]

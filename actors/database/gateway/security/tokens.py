@@ -71,7 +71,7 @@ class TokenVerifier:
             keys = await self._keys.renewed()
             claims = await asyncio.to_thread(self._verified, token, header, keys)
         if claims is None:
-            raise _refused("no key of the issuer has signed it")
+            raise _refused("it is not signed by any key of the issuer")
         name = _claim(claims, self._settings.username_claim)
         if not (isinstance(name, str) and 1 <= len(name) <= NAME_CHARS_MAX and name.isprintable()):
             raise _refused(f"its claim '{self._settings.username_claim}' is not a user's name")
@@ -97,7 +97,7 @@ class TokenVerifier:
         if header.get("alg") not in ALGORITHMS:
             raise _refused(f"its algorithm is none of {', '.join(ALGORITHMS)}")
         if issuer != self._settings.issuer:
-            raise _refused("it is from another issuer than --auth_oidc_issuer names")
+            raise _refused("its issuer differs from --auth_oidc_issuer")
         return header
 
     def _verified(
@@ -126,7 +126,7 @@ class TokenVerifier:
             except (jwt.InvalidSignatureError, jwt.InvalidKeyError):
                 continue
             except jwt.InvalidAudienceError:
-                raise _refused("it is for another audience than --auth_oidc_audience") from None
+                raise _refused("its audience differs from --auth_oidc_audience") from None
             except (jwt.PyJWTError, TypeError, OverflowError) as error:
                 raise _refused(str(error).rstrip(".")) from None
         return None

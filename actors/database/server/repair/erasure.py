@@ -131,7 +131,9 @@ class Erasure:
                     branches = {one.name for one in self._chosen(wanted) if one.is_branch}
                     yield from self._space.checkpoint()
                 del purged  # which keeps the old files open
-            remedy = "It has the blocks that its parent had. Drop it, or reset or merge it."
+            remedy = (
+                "The branch still shares old data with its parent. Drop it, or reset or merge it."
+            )
             holders += [["branch", name, remedy] for name in sorted(branches)]
         clean = yield from self._space.punch_files(self._runner)
         names = _names(self._disk, self._snapshots.directory)

@@ -92,7 +92,7 @@ class Fetching:
             if done == len(names) or not found.blocks:
                 return
             if len(begun) > limits.TRANSACTION_BYTES_MAX:
-                raise GraphError(f"server {peer} sends a block without an end")
+                raise GraphError(f"server {peer} has sent a block that exceeds the size limit")
 
     def offer(self, peer: int, databases: list[int], at_least: int) -> Job[CheckpointOffered]:
         """Wait until a peer has some of the databases in a checkpoint that is new enough."""
@@ -106,7 +106,7 @@ class Fetching:
                 return offered
             while self._clock() - now < REPEAT_SECONDS / 4:
                 yield
-        raise GraphError(f"server {peer} writes no checkpoint")
+        raise GraphError(f"server {peer} has not written a checkpoint")
 
 
 class PartialCopy:

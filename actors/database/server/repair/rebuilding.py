@@ -127,6 +127,6 @@ class Rebuilder:
         until = self._clock() + STEP_SECONDS
         while side.applied_index < applied and self._clock() < until:
             if not entries or entries[0].index > side.applied_index + 1:
-                raise GraphError("too much was written meanwhile")
+                raise GraphError("too many writes arrived during the rebuild")
             side.apply(entries[side.applied_index + 1 - entries[0].index])
         return side.applied_index == applied

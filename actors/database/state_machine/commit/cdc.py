@@ -76,9 +76,9 @@ def check_not_following(root: Root) -> None:
     source = root.changes.following
     if source:
         raise GraphError(
-            f"This database follows the one at {source}, and takes no other writes. Write "
-            "there; or end the following with 'rayft follow --take-over'. Nothing was "
-            "done.",
+            f"This database is a standby that follows the one at {source}, and accepts no other "
+            "writes. Write there, or promote the standby with 'rayft follow --take-over'. Nothing "
+            "was done.",
             code=READ_ONLY,
         )
 
@@ -121,13 +121,13 @@ def _follow(head: Root, since: str, records: list[Any]) -> WriteSets:
     found = []
     if not head.changes.following or identifier(head, head.changes.next - 1) != since:
         raise GraphError(
-            "These changes do not come next here: they were applied before, or this database "
-            "does not follow another one. Nothing was done.",
+            "These changes are out of sequence: they were applied before, or this database does "
+            "not follow another one. Nothing was done.",
             code=_ARGUMENT_ERROR,
         )
     for record in records:
         write_set = decode(record) if isinstance(record, bytes) else WriteSet()
         if not write_set.capture or write_set.log_settings:
-            raise CorruptionError("this is no transaction of a change log")
+            raise CorruptionError("the data is not a valid transaction of the change log")
         found.append((write_set, record))
     return found

@@ -240,7 +240,7 @@ class Firer:
         share = database.record.memory_bytes_max // limits.AWAITED_BACKLOG_PARTS
         is_large = share and pending_bytes(database.record, root) + len(firing.events) > share
         if (is_full or is_large) and (obstacle := self.users.obstacle(database, trigger)):
-            reason = f"Its backlog is full, so a run was given up. {obstacle.message}"
+            reason = f"Its backlog is full, so a run was discarded. {obstacle.message}"
             return Fail(trigger.name, _noted(obstacle.code, reason))
         if is_full:
             raise GraphError(
@@ -385,7 +385,9 @@ class Firer:
         if transaction.aborted is not None:
             return transaction.aborted()
         error = for_client(cause)
-        reason = "It ran longer than a trigger may." if error.code == TIMED_OUT else error.message
+        reason = (
+            "It exceeded the time limit for triggers." if error.code == TIMED_OUT else error.message
+        )
         may_pass = may_pass or error.code.startswith("Neo.TransientError")
         passes = may_pass and not isinstance(error, LimitError)  # a retry would hit it again
         record = WriteSet(triggers=(Fail(trigger.name, _noted(error.code, reason)),))

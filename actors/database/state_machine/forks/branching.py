@@ -187,8 +187,8 @@ class Branching:
             raise no_room(self._writer.room.disk_refusal)
         if source := parent.head.changes.following:
             raise refused(
-                f"The database '{parent.name}' follows the one at {source}, which gives out its "
-                "ids. Create the branch there"
+                f"The database '{parent.name}' follows the one at {source}, which allocates its "
+                "entity ids. Create the branch there"
             )
 
     # ----------------------------------------------------------------- merging

@@ -101,7 +101,10 @@ class PastStates:
             elif len(self._waiting) < WAITING_MAX:
                 self._waiting.append(wanted)
             else:
-                raise no_room(f"{WAITING_MAX} requests wait for states of the past on this server.")
+                raise no_room(
+                    f"{WAITING_MAX} requests are already waiting for past states on this server, "
+                    "which is the limit."
+                )
         except Exception as error:
             self._executor.fail(context, error)
 

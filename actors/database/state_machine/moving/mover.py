@@ -154,7 +154,7 @@ class Mover:
         family, now = self._replica.databases.with_branches(database), self._clock()
         running = [one for one in self._executor.transactions.all() if one.database in family]
         if any(one.is_batched and one.running for one in running):
-            return "A statement with CALL IN TRANSACTIONS has been running all the time"
+            return "A statement with CALL IN TRANSACTIONS is still running"
         copied = inf if self._export is None else self._export.round_bytes
         if data_bytes(database.recent_root()) - copied > GROWTH_BYTES_MAX:
             return "It grows faster than it can be copied"

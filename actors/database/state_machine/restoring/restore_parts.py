@@ -105,7 +105,7 @@ class RestoreParts:
     def branch(self, top: bytes, lend: Lender) -> Root:
         """Another graph among the uploaded blocks. Raises ``CorruptionError``."""
         if (blocks := self._blocks) is None:
-            raise CorruptionError("its branches have not come as blocks")
+            raise CorruptionError("the backup's branches were not uploaded in block format")
         root = open_root(top, blocks, lend=lend)
         root.changes = ChangeLog()
         return root

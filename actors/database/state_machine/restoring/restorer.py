@@ -211,7 +211,7 @@ class Restorer:
         """Propose a part of an image in entries, and answer when the last one commits."""
         _check_order(upload, part)
         if not part.offset and part.data.startswith(BLOCKS_MAGIC):
-            raise _damaged("it does not begin as such a file does")
+            raise _damaged("it does not have the header of a backup file")
         self._writer.room.reserve(len(part.data))
         for start in range(0, len(part.data), ENTRY_BYTES):
             is_last = start + ENTRY_BYTES >= len(part.data)
@@ -249,12 +249,15 @@ class Restorer:
     def _end(self, context: RequestContext, upload: _Upload) -> None:
         if upload.blocks is None and upload.received != upload.size:
             raise _refused(
-                f"{upload.received} of {upload.size} bytes are here", codes.STATEMENT_ARGUMENT_ERROR
+                f"Only {upload.received} of {upload.size} bytes of the backup were received",
+                codes.STATEMENT_ARGUMENT_ERROR,
             )
         if upload.splitter.rest or not upload.proposed:
             raise _refused("The last block is not complete", codes.STATEMENT_ARGUMENT_ERROR)
         if len(upload.tops) != 2 * len(upload.asked.branches):
-            raise _refused("$tops needs two names for each branch", codes.STATEMENT_ARGUMENT_ERROR)
+            raise _refused(
+                "$tops must have two block names for each branch", codes.STATEMENT_ARGUMENT_ERROR
+            )
         upload.loading = True
         gathered = self._replica.restore_parts
         parts = gathered.parts
@@ -379,8 +382,8 @@ def _check_order(upload: _Upload, part: PartOfRestore) -> None:
     end = part.offset + len(part.data)
     if part.offset != upload.received or (upload.blocks is None and end > upload.size):
         raise _refused(
-            f"Bytes {part.offset} to {end} do not follow the {upload.received} of "
-            f"{upload.size} that are here",
+            f"Bytes {part.offset} to {end} do not follow the {upload.received} of {upload.size} "
+            "bytes received so far",
             codes.STATEMENT_ARGUMENT_ERROR,
         )
 
@@ -395,7 +398,10 @@ def _check_target(database: ServerDatabase, asked: BeginRestore) -> None:
         return
     root = database.head
     if asked.follows and not root.changes.following:
-        raise _refused(f"The database '{database.name}' has taken over", codes.REQUEST_INVALID)
+        raise _refused(
+            f"The database '{database.name}' has taken over, and is no longer a standby",
+            codes.REQUEST_INVALID,
+        )
     schema = len(root.indexes()) + len(root.constraints())
     if asked.replace or not (root.node_count or schema):
         return

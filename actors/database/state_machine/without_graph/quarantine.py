@@ -141,9 +141,9 @@ def _write(disk: Disk, cases: Sequence[DivergenceRecord]) -> None:
 def _too_often(cases: Sequence[DivergenceRecord]) -> str:
     folders = ", ".join(case.folder for case in cases[:-1])
     return (
-        f"This server's state has been found wrong {len(cases)} times, the last time because "
-        f"{cases[-1].found}. Its memory or its disk may be faulty. Replace the server under a "
-        f"new id (REPLACE SERVER). Or, when you know the cause and it is gone, keep {folders} "
+        f"This server's state has diverged {len(cases)} times, the last time because "
+        f"{cases[-1].found}. Its memory or its disk may be faulty. Replace the server under a new "
+        f"id (REPLACE SERVER). Or, when you know the cause and it is gone, keep {folders} "
         f"elsewhere, remove all but the last case from {_FILE}, and start it again."
     )
 

@@ -243,7 +243,7 @@ class StandbyCluster:
             try:
                 return step()
             except CopyOutdated as error:
-                self._outdated[name] = f"it is being copied anew, because {error}"
+                self._outdated[name] = f"it is being copied again, because {error}"
                 self._say(name, self._outdated[name])
         self._check_not_taken_over(name)
         self._lags[name] = Lag(name, reason=self._outdated[name])

@@ -218,7 +218,7 @@ class Standby:
         except Neo4jError as error:
             if error.code != DISABLED:
                 raise
-            raise CopyOutdated("it has no position in the source's changes") from None
+            raise CopyOutdated("it has no recorded position in the source's change log") from None
         records = self._read_changes(partial(_records, since=since))
         if records:
             self._apply(since, records)

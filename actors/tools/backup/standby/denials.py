@@ -54,7 +54,7 @@ class Denials:
             remedies = sorted(_deny_commands(self._there) - _deny_commands(self._here))
         if not remedies:
             return None
-        return _lag(f"denials of the source do not hold here without {listed(remedies)}")
+        return _lag(f"denials of the source are not enforced here without {listed(remedies)}")
 
     def _carry(self, names: Collection[str]) -> list[str]:
         """Returns the statements that the standby needs for the source's roles with denials."""

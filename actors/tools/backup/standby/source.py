@@ -69,7 +69,7 @@ def check_source(
     code = hashlib.sha256(f"{wanted.source_cluster_id} {case}".encode()).hexdigest()[:8]
     if danger and confirmed != code:
         raise NotFollowing(
-            f"{danger}. To give up the data here for that of {wanted.source}, run the command "
+            f"{danger}. To replace the data here with that of {wanted.source}, run the command "
             f"once with --replace --confirm {code}"
         )
 

@@ -38,7 +38,7 @@ class TakenOver:
         if not self.reports:
             uncopied = (name for name in self.sources if name not in self.positions)
             return [
-                "nothing says how far it is behind",
+                "its lag is unknown",
                 *(f"{n} may have no copy" for n in uncopied),
             ]
         found: list[str] = []

@@ -40,7 +40,7 @@ class ArrayMethods:
             graph = db.subgraph("Airport", "ROUTE", features=["code", "embedding"])
 
         Args:
-            labels, types: a name, or several of which one must fit. By default all.
+            labels, types: a name, or several of which any one must match. By default all.
             features, edge_features: the properties of nodes and of relationships to read. A
                 mapping gives each a default for where it is missing, or None for no default.
                 Lists of numbers and vectors become one matrix of their stored type.
@@ -65,7 +65,7 @@ class ArrayMethods:
         timeout: float | None = None,
         **more: Any,
     ) -> ray.data.Dataset:
-        """Return a Dataset as ``read`` does, in whose batches embeddings are one matrix.
+        """Return a Dataset as ``read`` does, but with embeddings as one matrix per batch.
 
         A column that is a matrix in ``Result.to_numpy`` is a tensor of that type in all blocks.
         """

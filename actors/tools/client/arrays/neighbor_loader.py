@@ -50,7 +50,7 @@ def seed_nodes(input_nodes: Any, node_ids: Array) -> tuple[Array, Array]:
             " To convert values of id(n), use sampler.node_ids().searchsorted(ids)"
         )
     if len(distinct(chosen)) < len(chosen):
-        raise ValueError("input_nodes has a node twice, but a sample starts at different nodes")
+        raise ValueError("input_nodes contains a node twice, but the seed nodes must be distinct")
     return node_ids[chosen.astype(np.int64)], np.arange(len(chosen))
 
 

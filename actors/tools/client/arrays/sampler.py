@@ -66,7 +66,8 @@ class SamplerMethods:
 
         Args:
             nodes: ``id(n)`` of different nodes. They come first in the sample, in this order.
-            fan_outs: for each hop, the most relationships of a node: up to 1,000, or -1 for all.
+            fan_outs: for each hop, the maximum number of relationships per node: up to 1,000, or -1
+                for all.
             seed: an integer that is not negative.
             direction: whether a node's incoming or outgoing relationships are drawn, or both.
 
@@ -123,7 +124,8 @@ class SamplerMethods:
         values of Cypher's ``id``.
 
         Args:
-            num_neighbors: for each hop, the most neighbours of a node: up to 1,000, or -1 for all.
+            num_neighbors: for each hop, the maximum number of neighbours per node: up to 1,000, or
+                -1 for all.
             input_nodes: the numbers of the nodes to start from, or a Boolean mask. By default all.
             batch_size, shuffle, drop_last: as in PyTorch's ``DataLoader``.
             x, y, edge_attr: the sampler's features, as in ``Subgraph.to_torch_geometric``.
@@ -194,7 +196,7 @@ class SamplerMethods:
             return self._selection.read(self.database._runner, level, procedure, **options)
         except QueryError as error:
             if self._is_frozen and error.code == codes.DATABASE_NOT_FOUND:
-                error.add_note("The sampler was closed, or its time (expires_in) is over.")
+                error.add_note("The sampler was closed, or has expired (expires_in).")
             raise
 
     def _warn_of_writes(self) -> None:
@@ -202,8 +204,8 @@ class SamplerMethods:
         with suppress(RayftError):  # it may have expired
             if self.database.query(_ANY_CHANGE, read=True).all():
                 warnings.warn(
-                    "What was written through sampler.database is discarded with the sampler. To "
-                    "keep results, write them through the handle that has made the sampler.",
+                    "Data written through sampler.database is discarded with the sampler. To keep "
+                    "results, write them through the handle that has made the sampler.",
                     stacklevel=3,
                 )
 

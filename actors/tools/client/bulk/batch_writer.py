@@ -96,7 +96,7 @@ class BatchWriter:
         if self._work is not None:
             self._work.may_have_written = True
             if is_batch and self._work.given_up:
-                raise RayftError("the coroutine was cancelled; earlier batches stay")
+                raise RayftError("the coroutine was cancelled; earlier batches stay committed")
 
 
 class _HandleScriptTransaction:

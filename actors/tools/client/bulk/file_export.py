@@ -40,7 +40,7 @@ def export(
     form = form or form_of(target)
     if form is None or form not in ENDINGS.values():
         forms = ", ".join(sorted(set(ENDINGS.values())))
-        raise ValueError(f"the file's ending, or the argument format, must be one of {forms}")
+        raise ValueError(f"the file extension, or the argument format, must be one of {forms}")
     try:
         with (
             replacing(target, replace, "pass replace=True") as new,

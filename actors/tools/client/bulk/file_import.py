@@ -158,7 +158,7 @@ def _location(given: str | os.PathLike[str]) -> Location:
 
 
 _INTERRUPTED: Final = (
-    "Rayft: earlier batches of the import stay. The same call goes on with it, and "
+    "Rayft: earlier batches of the import stay committed. The same call resumes the import, and "
     "import_files(undo=True) deletes what it has created."
 )
 
@@ -192,7 +192,7 @@ def _clean(database: ImportTarget, arguments: Mapping[str, Any]) -> list[str]:
         if undone.scripts:
             raise FileProblem(
                 f"a script cannot be undone: a part of {', '.join(undone.scripts)} is committed, "
-                "and stays. Import it again to go on, or pass --forget to give it up"
+                "and stays. Import it again to continue, or pass --forget to abandon it"
             )
         return [f"deleted {undone.nodes:,} imported nodes; {undone.updated:,} updates stay"]
     if arguments["forget"]:
@@ -213,7 +213,10 @@ def _plan(
     nested = stores_nested(database)
     if arguments["mapping"]:
         if options != MappingOptions() or any(named):
-            raise FileProblem("a mapping says what the tables mean; edit it instead of adding more")
+            raise FileProblem(
+                "a mapping cannot be combined with arguments that describe tables; edit the "
+                "mapping instead"
+            )
         saved = MappingFile(Path(arguments["mapping"]).expanduser())
         options = saved.options
         files = saved.open_files(paths, options, nested, external)

@@ -35,7 +35,7 @@ _MULTIPLICITY: Final = re.compile(r"(ONE|MANY)_(ONE|MANY)")
 _MARKS: Final = re.compile(r"""`[^`]*`|'(?:[^'\\]|\\.)*'|"[^"]*"|[(),;]""", re.DOTALL)
 _NOT_IMPORTED: Final = {
     "CREATE MACRO": "macros",
-    "CREATE SEQUENCE": "sequences, so SERIAL numbers no new rows",
+    "CREATE SEQUENCE": "sequences, so SERIAL columns do not number new rows",
     " DEFAULT ": "default values for new rows",
     "_INDEX(": "indexes other than those of primary keys",
     " INDEX ": "indexes other than those of primary keys",
@@ -75,11 +75,12 @@ def read_export(folder: Path) -> tuple[list[DeclaredTable], list[str]]:
             tables += [_located(one, folder, copies) for one in _declared(text, nodes)]
         except (KeyError, ValueError):
             raise FileProblem(
-                f"{folder / SCHEMA_FILE}: this is not as EXPORT DATABASE writes it: {text[:200]}"
+                f"{folder / SCHEMA_FILE}: this statement is not in the format of EXPORT DATABASE: "
+                f"{text[:200]}"
             ) from None
         nodes |= {table.name: table for table in tables[-1:] if table.key}
     others = dict.fromkeys(what for sign, what in _NOT_IMPORTED.items() if sign in schema + index)
-    return tables, [f"{folder}: not imported are its {what}" for what in others]
+    return tables, [f"{folder}: its {what} were not imported" for what in others]
 
 
 def parts(text: str, separator: str = ",") -> list[str]:
@@ -97,7 +98,7 @@ def members(texts: list[str]) -> dict[str, str]:
     """The names and types in texts such as ``born DATE``. Raises ``ValueError``."""
     found = [member for member in map(_MEMBER.fullmatch, texts) if member]
     if len(found) < len(texts):
-        raise ValueError("a name has no type")
+        raise ValueError("a column or field has no type")
     return {member[1].strip("`"): member[2] for member in found}
 
 
@@ -111,14 +112,14 @@ def _text(path: Path) -> str:
 def _declared(text: str, nodes: dict[str, DeclaredTable]) -> Iterator[DeclaredTable]:
     table = _TABLE.fullmatch(text)
     if table is None:
-        raise ValueError("it is no table")
+        raise ValueError("it does not define a table")
     name, body = table[2].strip("`"), parts(table[3])
     rules = (_ENDS, _KEY, _MULTIPLICITY)
     types = members([part for part in body if not any(rule.fullmatch(part) for rule in rules)])
     if table[1] == "NODE":
         (key,) = (found[1].strip("`") for found in map(_KEY.fullmatch, body) if found)
         if key not in types:
-            raise ValueError("its key is no column")
+            raise ValueError("its primary key is not one of its columns")
         yield DeclaredTable(name, types, key)
     for pair in filter(None, map(_ENDS.fullmatch, body)):
         ends = tuple(nodes[end.strip("`")] for end in pair.groups())

@@ -38,7 +38,9 @@ class KuzuTable(Table):
             self._file = ParquetTable([path], nested=True)
             count = self._file.row_count
             if len(self._file.header) != len(types):
-                raise FileProblem(f"{path} has not the columns {', '.join(types)} of its schema")
+                raise FileProblem(
+                    f"{path} does not have the columns {', '.join(types)} of its schema"
+                )
         else:
             self._file = TextFile(path)
             count, self.is_counted = self._file.lines - 1, False

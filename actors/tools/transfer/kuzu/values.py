@@ -68,7 +68,7 @@ def _member(parse: Parser, text: str) -> Any:
 def _split(text: str, brackets: str, separator: str, *, is_flat: bool) -> list[str]:
     """The members between two brackets. Unless ``is_flat``, they may have brackets themselves."""
     if text[:1] + text[-1:] != brackets:
-        raise ValueError(f"{text!r} is not within {brackets}")
+        raise ValueError(f"{text!r} is not enclosed in {brackets}")
     found: list[str] = []
     depth = 0
     for piece in text[1:-1].split(separator) if text[1:-1] else ():
@@ -92,7 +92,7 @@ def _map(parse: Parser, text: str) -> dict[str, Any]:
 def _struct(form: re.Pattern[str], parsers: dict[str, Parser], text: str) -> dict[str, Any]:
     found = form.fullmatch(text)
     if found is None:
-        raise ValueError(f"{text!r} has not the fields {', '.join(parsers)}")
+        raise ValueError(f"{text!r} does not have the fields {', '.join(parsers)}")
     pairs = zip(parsers.items(), found.groups(), strict=True)
     return {name: parse(cell) if cell else None for (name, parse), cell in pairs}
 
@@ -100,7 +100,7 @@ def _struct(form: re.Pattern[str], parsers: dict[str, Parser], text: str) -> dic
 def _interval(text: str) -> Duration:
     found = _INTERVAL.fullmatch(text)
     if found is None:
-        raise ValueError(f"{text!r} is no interval")
+        raise ValueError(f"{text!r} is not an interval")
     years, months, days, hours, minutes, seconds = (int(found[n] or 0) for n in (1, 2, 3, 5, 6, 7))
     nanos = ((hours * 60 + minutes) * 60 + seconds) * 10**9 + int((found[8] or "").ljust(9, "0"))
     return Duration(

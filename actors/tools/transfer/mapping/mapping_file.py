@@ -106,14 +106,16 @@ class MappingFile:
             document = msgspec.convert(yaml.safe_load(path.read_bytes()), _MappingDocument)
         except yaml.MarkedYAMLError as error:  # its text quotes the line, which may hold a password
             line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
-            raise FileProblem(f"{path} is no mapping: {error.problem}{line}") from None
+            raise FileProblem(
+                f"{path} is not a valid mapping file: {error.problem}{line}"
+            ) from None
         except (yaml.YAMLError, msgspec.ValidationError) as error:
-            raise FileProblem(f"{path} is no mapping: {error}") from None
+            raise FileProblem(f"{path} is not a valid mapping file: {error}") from None
         self._entries = document.tables
         for entry in self._entries:
             entry.files = entry.files or tuple(filter(None, [document.source]))
         if {document.dialect, *(entry.dialect for entry in self._entries)} - {"", *DIALECTS}:
-            raise FileProblem(f"{path}: the dialect is one of {', '.join(DIALECTS)}")
+            raise FileProblem(f"{path}: the dialect must be one of {', '.join(DIALECTS)}")
         self.options = MappingOptions(
             document.delimiter, document.encoding, document.dialect, document.ignore_extra_columns
         )
@@ -249,7 +251,7 @@ def save_mapping(
     Raises ``FileProblem`` if another kind of file is there, as when the flag's value was forgotten.
     """
     if path.is_file() and path.stat().st_size and not _is_mapping(path):
-        raise FileProblem(f"{path} exists already, and is no mapping; choose another name")
+        raise FileProblem(f"{path} exists already, and is not a mapping; choose another name")
     entries = []
     for table, mapping in tables:
         values: dict[str, Any] = msgspec.to_builtins(replace(mapping, columns={}))

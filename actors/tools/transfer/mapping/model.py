@@ -95,9 +95,9 @@ class TableMapping:
             "relationships need both a start and an end": not self.ends
             and bool(self.start or self.end or self.type or self.type_column),
             "relationships need a type": bool(self.ends) and not (self.type or self.type_column),
-            "relationships have no labels and no references": bool(self.ends)
+            "a table of relationships cannot have labels or references": bool(self.ends)
             and bool(self.labels or self.label_columns or self.references),
-            "a reference with properties needs create": any(
+            "a reference with properties needs the option create": any(
                 one.properties and not one.create for one in references
             ),
             "each reference needs a type": not all(one.type for one in self.references),

@@ -277,7 +277,7 @@ class TableProfile:
             starts, ends = ([*cells[:_SAMPLE_ROWS]] for cells in block.columns[:2])
             are_nodes = {*header[:2]} <= {*starts, *ends} and bool({*starts} & {*ends} - {None})
             if are_nodes or header[0] == starts[0]:
-                raise self._no_header(f"{header[0]!r} of its first row also stands below")
+                raise self._no_header(f"{header[0]!r} of its first row also occurs in later rows")
         # Names of a wide table may be numbers or dates, but then they are a series of one form.
         for form in _VALUE_FORMS:
             places = [place for place, name in enumerate(header) if form.fullmatch(name)]
@@ -329,7 +329,7 @@ def _signs_of_data(header: Sequence[str], block: TableBlock) -> Iterator[str]:
     for name, column in zip(header, block.columns, strict=True):
         cells = [str(cell).strip() for cell in column[:_SAMPLE_ROWS] if cell]
         if name in cells and len(name) > 1:
-            yield f"{name!r} of its first row also stands below"
+            yield f"{name!r} of its first row also occurs in later rows"
         elif _CODE.fullmatch(name) and {*map(_pattern, cells)} == {_pattern(name)}:
             yield f"{name!r} of its first row is a code like those below"
 

@@ -49,7 +49,10 @@ _IMPLIED_LABEL: Final = "Node"
 _IMPLIED_KEY: Final = "id"
 _EDGE_TABLES: Final = ("edge", "link", "relationship", "relation", "rel")
 _WAYS: Final = {
-    "decimal": {",": "the comma parts fractions", ".": "the point parts fractions"},
+    "decimal": {
+        ",": "the comma is the decimal separator",
+        ".": "the point is the decimal separator",
+    },
     "dates": {"dmy": "the day is first", "mdy": "the month is first"},
 }
 
@@ -422,7 +425,7 @@ class _Proposer:
         known = self._graph.properties.get(label)
         if known and not key:
             raise FileProblem(
-                f"the nodes :{label} have no key. Say {label}.PROPERTY, with one of "
+                f"the nodes :{label} have no key. Write {label}.PROPERTY, with one of "
                 f"{', '.join(known)}"
             )
         has_nodes = known is not None or any(label in draft.labels for draft in self._drafts)
@@ -467,7 +470,7 @@ class _Proposer:
                     self._ask_for_target(draft, column, candidates, "reference")
             elif names.is_pointer(column) and not is_key and len(self._drafts) > 1:
                 draft.profile.notes.append(
-                    f"{column!r} fits no key, and stays a property; --reference says otherwise"
+                    f"{column!r} matches no key, and stays a property; --reference overrides this"
                 )
         order = {name: place for place, name in enumerate(table.header)}
         places = sorted(draft.references, key=lambda name: order.get(name, len(order)))

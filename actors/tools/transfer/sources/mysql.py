@@ -80,7 +80,9 @@ class MysqlConnection:
         self._type_names = {getattr(driver.FIELD_TYPE, name): name for name in _TYPES}
         parameters = {name.replace("-", "_"): value for name, value in address.parameters.items()}
         if parameters.keys() - {*_PARAMETERS, "user", "password", "charset"}:
-            raise FileProblem(f"an address of MySQL takes only {', '.join(_PARAMETERS)}")
+            raise FileProblem(
+                f"a MySQL address accepts only the parameters {', '.join(_PARAMETERS)}"
+            )
         if not address.path.strip("/"):
             raise FileProblem(f"{address} names no database: add /NAME after the host")
         server = urlsplit(f"//{address.host}")
@@ -160,7 +162,7 @@ def _encryption(parameters: dict[str, str]) -> dict[str, Any]:
     default = "VERIFY_CA" if "ssl_ca" in parameters else "PREFERRED"
     mode = parameters.get("ssl_mode", default).upper()
     if mode not in _SSL_MODES:
-        raise FileProblem(f"ssl_mode is one of {', '.join(_SSL_MODES)}")
+        raise FileProblem(f"ssl_mode must be one of {', '.join(_SSL_MODES)}")
     if mode == "DISABLED" or (mode == "PREFERRED" and "ssl_cert" not in parameters):
         return {"ssl_disabled": mode == "DISABLED"}
     context = ssl.create_default_context(cafile=parameters.get("ssl_ca"))

@@ -66,7 +66,9 @@ class ParquetTable(Table):
                     if _PANDAS_INDEX.fullmatch(one.name) and self._arrow.types.is_integer(one.type)
                 ]
                 if len(set(fields.names)) < len(fields):
-                    raise FileProblem(f"{path}: several columns have one name; rename all but one")
+                    raise FileProblem(
+                        f"{path}: several columns have the same name; rename all but one"
+                    )
                 names |= dict.fromkeys((*_range_index(file), *fields.names))
                 schemas.add(frozenset(fields.names))
             names |= dict.fromkeys(self._partitions[path])

@@ -208,7 +208,7 @@ class ImportColumn:
         if self.type in (NATIVE, JSON) or self.is_list or type_of(value) == self.type:
             return value
         if isinstance(value, (list, dict, bytes)):
-            raise ValueError(f"a list, map or byte array is no {self.type}")
+            raise ValueError(f"a list, map or byte array cannot be converted to {self.type}")
         return parse_scalar(text_of(value), self.type, replace(self.reading, decimal="."))
 
 
@@ -315,7 +315,7 @@ def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
         if " " in text or not name:  # "Time: start" is a name
             return ImportColumn(text, "", "string", reading=reading)
         raise FileProblem(
-            f"{file}: the type {kind!r} of column {text!r} is unknown; known are "
+            f"{file}: the type {kind!r} of column {text!r} is unknown; the valid ones are "
             f"{', '.join(sorted(TYPES))}, and these with [] for lists"
         )
     zone = _option(options, "timezone")

@@ -68,7 +68,7 @@ class CsvDialect:
 _CSV: Final = CsvDialect("csv", True, False, "")
 _MYSQL: Final = CsvDialect("mysql", True, True, f"a backslash is an escape{_OTHERWISE}")
 _TEXT: Final = CsvDialect(
-    "text", False, True, f"a backslash is an escape, a quote text{_OTHERWISE}"
+    "text", False, True, f"a backslash is an escape, and quotes are plain text{_OTHERWISE}"
 )
 _PLAIN: Final = CsvDialect("plain", False, False, f"quotes are part of the text{_OTHERWISE}")
 _LEGACY: Final = CsvDialect("legacy", True, True, "", escape=re.compile(r'\\(["\\])'))

@@ -57,7 +57,7 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
         if filled >= max(usual - 1, 1 if usual == 1 else 2) or has_index or _names_graph(cells):
             notes = []
             if line != found[0][0]:
-                notes.append(f"the header is in line {line}; what stands above it was left out")
+                notes.append(f"the header is in line {line}; the lines above it were left out")
             return CsvLayout(delimiter, cells, line, notes)
     return CsvLayout(delimiter, found[0][1], found[0][0])
 

@@ -53,9 +53,9 @@ class _JsonTable(Table):
             if isinstance(row, dict):
                 names.update(dict.fromkeys(row if nested else _flat(row)))
             if len(names) > COLUMNS_MAX:
-                raise FileProblem(f"{origin} is no table: it has over {COLUMNS_MAX:,} columns")
+                raise FileProblem(f"{origin} is not a table: it has over {COLUMNS_MAX:,} columns")
         if not names:
-            raise FileProblem(f"{origin} is no table: it needs an object for each row")
+            raise FileProblem(f"{origin} is not a table: it needs an object for each row")
         self._names = list(names)
         super().__init__(name, origin, self._names, count, [path])
 
@@ -66,11 +66,11 @@ class _JsonTable(Table):
         if isinstance(row, ValueError):
             return f"this line is not JSON: {row}"
         if not isinstance(row, dict):
-            return "this row is no object of JSON"
+            return "this row is not a JSON object"
         try:
             return list(map(self._members(row).get, self._names))
         except RecursionError:
-            return "this row is too deep"
+            return "this row is nested too deeply"
 
 
 def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
@@ -89,7 +89,7 @@ def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
     lists = {key: rows for key, rows in members if _is_rows(rows)}
     if not lists or path.name.lower().removesuffix(".gz").endswith(("jsonl", "ndjson")):
         if isinstance(document, dict) and all(isinstance(row, dict) for row in document.values()):
-            raise FileProblem(f"{path} is no table: write its rows as a list of objects")
+            raise FileProblem(f"{path} is not a table: write its rows as a list of objects")
         rows = document if isinstance(document, list) else [document]
         return [_JsonTable(name, str(path), path, partial(enumerate, rows, 1), nested)]
     tables: list[Table] = []
@@ -110,7 +110,7 @@ def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
         elif by_position and key == "nodes":
             tables[-1].primary_key, tables[-1].is_numbered = (_POSITION,), True
     if others := [key for key in document if key not in lists]:
-        tables[0].notes.append(f"{', '.join(others)} beside it are no tables, and were left out")
+        tables[0].notes.append(f"{', '.join(others)} beside it are not tables, and were left out")
     return tables
 
 

@@ -31,7 +31,7 @@ def native_value(cell: Any, nested: bool = False) -> Any:
     except GraphError as error:
         raise ValueError(str(error)) from None
     except RecursionError:
-        raise ValueError("its maps or lists are too deep") from None
+        raise ValueError("its maps or lists are nested too deeply") from None
 
 
 def _converted(cell: Any) -> Any:

@@ -67,7 +67,7 @@ class _SqliteTable(Table):
         """Decode a cell. SQLite stores whatever bytes a program has given it as text."""
         with suppress(UnicodeError):
             return data.decode()
-        note = "some text is not UTF-8, and is read as Windows-1252; --encoding says otherwise"
+        note = "some text is not UTF-8, and is read as Windows-1252; --encoding overrides this"
         if not self._encoding and note not in self.notes:
             self.notes.append(note)
         try:

@@ -260,7 +260,7 @@ class TypeGuess:
         name, nulls = column.name, column.reading.nulls
         if not is_typed and self._seen:
             if self._natives:
-                return f"{name!r} has text beside other values; each stays what it is"
+                return f"{name!r} mixes text with other values; each keeps its type"
             form = max(self._fitting, key=lambda one: self._fitting[one])
             if 2 * self._fitting[form] >= min(self._seen, _SAMPLE) and form in self._misfits:
                 line, cell = self._misfits[form]
@@ -278,7 +278,7 @@ class TypeGuess:
                 f"{name!r} has {_listed(kept)}, which stays text; --null makes it a missing value"
             )
         if nulls - {""}:
-            return f"in {name!r}, {_listed(nulls - {''})} is a missing value; --null says otherwise"
+            return f"in {name!r}, {_listed(nulls - {''})} is a missing value; --null overrides this"
         return ""
 
 

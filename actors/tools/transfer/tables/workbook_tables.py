@@ -43,7 +43,7 @@ class _Sheet(Table):
         names = [None if cell is None else str(cell) for cell in header]
         super().__init__(name, origin, names, len(self._rows), [path])
         if first:
-            self.notes.append(f"the header is in row {line}; what stands above it was left out")
+            self.notes.append(f"the header is in row {line}; the rows above it were left out")
 
     def blocks(self) -> Iterator[TableBlock]:
         return blocks_of(self._rows, len(self.header))
@@ -61,7 +61,7 @@ def workbook_tables(path: Path) -> list[Table]:
             hidden = {sheet.name for sheet in book.sheets_metadata if sheet.visible != visible}
     except python_calamine.CalamineError as error:
         raise FileProblem(
-            f"{path} is no workbook that can be read ({error}). If it is an archive, unpack it"
+            f"{path} is not a workbook that can be read ({error}). If it is an archive, unpack it"
         ) from None
     filled = {name: rows for name, rows in sheets.items() if rows}
     if not filled:
@@ -77,7 +77,7 @@ def workbook_tables(path: Path) -> list[Table]:
         if name in hidden:
             table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
         tables.append(table)
-    tables[0].notes += [f"the sheet {name!r} is no table, and was left out" for name in remarks]
+    tables[0].notes += [f"the sheet {name!r} is not a table, and was left out" for name in remarks]
     tables[0].notes += _cells_without_values(path)
     return tables
 

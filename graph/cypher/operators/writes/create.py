@@ -109,7 +109,7 @@ def one_type(names: tuple[str, ...]) -> str:
     """The only name; a relationship cannot have several types, or none."""
     if len(names) != 1:
         raise CypherTypeError(
-            f"A relationship has exactly one type, but $(...) names {len(names)}."
+            f"A relationship must have exactly one type, but $(...) names {len(names)}."
         )
     return names[0]
 

@@ -76,7 +76,7 @@ def read_load_csv(parser: Parser) -> CallProcedure | None:
     if not memgraph:
         delimiter = _option(parser, "FIELDTERMINATOR", delimiter)
     if parser.kinds[parser.at] in _ENDS:
-        parser.error("A query cannot end with LOAD CSV: go on with RETURN, CREATE, MERGE, ...")
+        parser.error("A query cannot end with LOAD CSV: continue with RETURN, CREATE, MERGE, ...")
     arguments = (file, Literal(headers), delimiter, quote, empty, Literal(ignore))
     words = zip(parser.tokens.values, parser.kinds[1:], strict=False)
     asked = {value.lower() for value, follows in words if follows == "("}

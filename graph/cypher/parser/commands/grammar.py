@@ -188,6 +188,6 @@ def without_secrets(error: CypherSyntaxError, text: str) -> CypherSyntaxError:
         return error
     return UnquotedError(
         f"This {start.command} has a quote or a comment that is not closed, an unknown character, "
-        "or other text before or behind it. Nothing was done.",
+        "or other text before or after it. Nothing was done.",
         code=error.code,
     )

@@ -119,10 +119,12 @@ def _on_elements(
                 "Write GRANT READ, UPDATE ON NODES CONTAINING LABELS :A, for which one is enough",
             )
         if len(words) != 1 or words[0] not in _LEVELS:
-            reader.error(f"Before ON {place} stands one of NOTHING, {', '.join(_LEVELS)}")
+            reader.error(f"ON {place} must be preceded by one of NOTHING, {', '.join(_LEVELS)}")
         change = replace(change, verb="GRANT ONLY", keys=_LEVELS[words[0]])
     if not change.keys or not set(change.keys) <= set(_PERMISSIONS):
-        reader.error(f"Before ON {place} stand *, NOTHING, or some of {', '.join(_PERMISSIONS)}")
+        reader.error(
+            f"ON {place} must be preceded by *, NOTHING, or some of {', '.join(_PERMISSIONS)}"
+        )
     if reader.accept("MATCHING EXACTLY"):
         _refuse("MATCHING EXACTLY", "Grant one label, and GRANT NOTHING on the others")
     reader.accept("MATCHING ANY")
@@ -181,7 +183,9 @@ def _show_privileges(reader: CommandReader) -> Action:
         _refuse("FOR CURRENT USER", "Write SHOW USER PRIVILEGES")
     kind, name = _kind(reader), reader.identifier()
     if reader.accept("ON"):
-        _refuse("SHOW PRIVILEGES ... ON", "Leave it out; SHOW DATABASE PRIVILEGES names the places")
+        _refuse(
+            "SHOW PRIVILEGES ... ON", "Leave it out; SHOW DATABASE PRIVILEGES lists the databases"
+        )
     return ShowPrivilegesFor(name, kind, only_databases="DATABASE" in reader.keywords)
 
 

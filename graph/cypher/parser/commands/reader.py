@@ -164,7 +164,7 @@ class CommandReader:
         self._yielded += [variable for _, variable in selection.yields or ()]
         kinds = parser.kinds[begin : parser.at]
         if self.at_end() and ("{", "MATCH") in pairwise(kinds):
-            self.error(f"A subquery behind SHOW {what.upper()} cannot read the graph")
+            self.error(f"A subquery after SHOW {what.upper()} cannot read the graph")
         return selection
 
     def _parameter(self) -> Parameter | None:

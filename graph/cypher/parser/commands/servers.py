@@ -61,7 +61,7 @@ def _server_id(reader: CommandReader) -> int:
         name = reader.dashed_name()
         digits = name[len(name.rstrip("0123456789")) :] if isinstance(name, str) else ""
         if not 1 <= len(digits) <= 9:
-            reader.error("The name does not end in a number, which would be the server's id")
+            reader.error("The name must end in a number, which is used as the server's id")
         server_id = int(digits)
     if not server_id:
         reader.error("0 is not a server id: ids count from 1")

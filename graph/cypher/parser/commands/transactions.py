@@ -46,7 +46,9 @@ def _steps(reader: CommandReader) -> Action | None:
     if len(steps) > 1 and not all(
         each and (each.yields or each.all_columns) for each in selections
     ):
-        reader.error("Each of several commands about transactions needs YIELD")
+        reader.error(
+            "When SHOW and TERMINATE TRANSACTIONS commands are combined, each one needs YIELD"
+        )
     if any(step.terminates for step in steps):
         return TerminateTransactions(tuple(steps))
     # Before other clauses, SHOW TRANSACTIONS is a clause of a query.

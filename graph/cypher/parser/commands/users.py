@@ -97,7 +97,9 @@ def _settings(reader: CommandReader) -> UserSettings:
         if not in_braces and reader.accept("AUTH"):
             reader.accept("PROVIDER")
             if reader.string() != "native":
-                reader.error("There is no other provider than SET AUTH 'native' { ... }")
+                reader.error(
+                    "The only supported authentication provider is SET AUTH 'native' { ... }"
+                )
             reader.expect("{")
             in_braces = True
             continue

@@ -58,7 +58,7 @@ BAD_COORDINATION: dict[str, tuple[str, str, str, str]] = {
     "a number": ("7", "", "not a list of servers but a number", "[1, "),
     "a truth value": ("true", "", "not a list of servers but a truth value", "[1, "),
     "null": ("null", "", "not a list of servers but null", "[1, "),
-    "duplicate key": ('[{"a": 1, "a": 2}]', '"a"', "there twice", "remove one"),
+    "duplicate key": ('[{"a": 1, "a": 2}]', '"a"', "occurs twice", "remove one"),
     "empty list": ("[]", "", "empty", "[1, "),
     "nested without end": ("[" * 100_000, "", "nested too deeply", "configuration file"),
     "number without end": (f"[{'9' * 5000}]", "", "too many digits", "ports"),
@@ -77,19 +77,19 @@ BAD_COORDINATION: dict[str, tuple[str, str, str, str]] = {
         "1 is already used by entry 1",
         "to 3",
     ),
-    "ids from zero": (three_with(2, [0, "3.0.0.3", 1]), "entry 3", "nobody has id 3", "1 to 3"),
-    "id negative": (three_with(0, [-1, "3.0.0.4", 1]), "entry 1", "nobody has id 1", "1 to 3"),
-    "a gap in ids": (three_with(2, [4, "3.0.0.3", 1]), "entry 3", "nobody has id 3", "1 to 3"),
+    "ids from zero": (three_with(2, [0, "3.0.0.3", 1]), "entry 3", "no server has id 3", "1 to 3"),
+    "id negative": (three_with(0, [-1, "3.0.0.4", 1]), "entry 1", "no server has id 1", "1 to 3"),
+    "a gap in ids": (three_with(2, [4, "3.0.0.3", 1]), "entry 3", "no server has id 3", "1 to 3"),
     "two gaps in ids": (
         servers([7, "a", 1], [9, "b", 1], [1, "c", 1]),
         "entry 1",
-        "nobody has id 2, 3",
+        "no server has id 2, 3",
         "add --join if these are the servers of a cluster that runs already",
     ),
     "ten servers": (
         servers(*([i, f"10.0.0.{i}", 7001] for i in range(1, 11))),
         "entry 10",
-        "9 are the most",
+        "at most 9 are allowed",
         "3 or 5",
     ),
     "address a number": (three_with(0, [1, 10, 7001]), "entry 1", "10 is not a string", "10.0.0.1"),
@@ -169,7 +169,7 @@ BAD_RAFT: dict[str, tuple[str, str, str, str]] = {
     "duplicate key": (
         raft_with()[:-1] + ', "heartbeat_interval": 5}',
         '"heartbeat_interval"',
-        "there twice",
+        "occurs twice",
         "remove one",
     ),
     "a key misspelled": (
@@ -345,7 +345,7 @@ def test_values_built_in_python_are_checked_too() -> None:
         dataclasses.replace(SEED_RAFT, heartbeat_interval=500).validate()
     with pytest.raises(ConfigurationError, match="already used by entry 1"):
         Coordination((Member(1, "a", 1), Member(1, "b", 1))).validate()
-    with pytest.raises(ConfigurationError, match="9 are the most"):
+    with pytest.raises(ConfigurationError, match="at most 9 are allowed"):
         local_coordination(10)
     with pytest.raises(ConfigurationError, match="65536"):
         local_coordination(3, rpc_port=65534)
@@ -366,7 +366,7 @@ def test_members_are_ordered_by_id() -> None:
     [
         (["a", "b"], "a cluster of 2 servers survives 0 failures, no more than one of 1"),
         (["a", "b", "c", "d"], "a cluster of 4 servers survives 1 failures, no more than one of 3"),
-        (["a"], "no spare"),
+        (["a"], "no redundancy"),
         (["a", "b", "127.0.0.1"], "server 3 has a loopback address"),
     ],
 )

@@ -21,7 +21,7 @@ RAFT = str(ROOT / "raft.json")
 @pytest.mark.parametrize(
     ("members", "said"),
     [
-        ([[1, "203.0.113.1", 1], [2, "203.0.113.2", 1]], "203.0.113.2) is one of this host"),
+        ([[1, "203.0.113.1", 1], [2, "203.0.113.2", 1]], "203.0.113.2) belongs to this host"),
         ([[1, "127.0.0.1", 1], [2, "127.0.0.1", 2]], "can only be reached from their own machine"),
         ([[1, "127.0.0.1", 1], [2, "127.0.0.2", 1], [3, "203.0.113.1", 1]], "several servers for"),
     ],

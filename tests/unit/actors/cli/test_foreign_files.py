@@ -140,6 +140,6 @@ def test_a_mapping_replaces_only_a_mapping(db: Any, capsys: Any) -> None:
         Path(name).write_text("id,name\n1,x\n")
     before, arguments = contents(), ["cities.csv", "--address", db.serve()]
     assert import_files(["--save-mapping", "people.csv", *arguments]) == 1
-    assert "is no mapping" in capsys.readouterr().err and contents() == before
+    assert "is not a mapping" in capsys.readouterr().err and contents() == before
     for _ in range(2):
         assert import_files(["--save-mapping", "mapping.yaml", *arguments]) == 0

@@ -193,7 +193,7 @@ def test_a_state_that_was_found_wrong_is_no_ground_to_build_on(
 ) -> None:
     open_case(FileDisk(ground.path), Divergence(1, 1, "it differs"), "20260101T000000Z")
     assert recover([str(ground.path), "--yes-lose-data", ground.cluster_id]) == 1
-    assert "found wrong" in capsys.readouterr().err
+    assert "has diverged" in capsys.readouterr().err
 
 
 def test_interrupted_anywhere_it_can_be_finished(

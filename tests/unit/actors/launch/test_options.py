@@ -131,7 +131,11 @@ BAD_FILES: dict[str, tuple[str, str | None, list[str]]] = {
     "coordination empty": ("c.json", "[]", ["empty", "list each server"]),
     "coordination pairs": ("c.json", '[[1, "a"]]', ["entry 1", "a list of 2", "write it like"]),
     "id twice": ("c.json", '[[1,"a",1],[1,"b",1]]', ["entry 2", "already used", "number the 2"]),
-    "ids with a gap": ("c.json", '[[1,"a",1],[3,"b",1]]', ["entry 2", "nobody has id 2", "1 to 2"]),
+    "ids with a gap": (
+        "c.json",
+        '[[1,"a",1],[3,"b",1]]',
+        ["entry 2", "no server has id 2", "1 to 2"],
+    ),
     "id a string": ("c.json", '[["1","a",1]]', ["entry 1", "not an integer", "number the servers"]),
     "bad address": ("c.json", '[[1,"1.2.3.4.5",1]]', ["entry 1", "neither", "write the address"]),
     "unreachable": ("c.json", '[[1,"0.0.0.0",1]]', ["entry 1", "every address", "write the add"]),
@@ -194,7 +198,7 @@ class TestDirectories:
 
     def test_dangling_link(self, here: Path, capsys: pytest.CaptureFixture[str]) -> None:
         (here / "rayft_data").symlink_to("nowhere")
-        assert "rayft_data is a symbolic link that leads nowhere" in refusal(capsys, here)
+        assert "rayft_data is a broken symbolic link" in refusal(capsys, here)
 
     def test_link_to_itself(self, here: Path, capsys: pytest.CaptureFixture[str]) -> None:
         (here / "rayft_data").symlink_to("rayft_data")

@@ -302,5 +302,5 @@ def test_an_index_on_all_properties_sees_what_each_root_has() -> None:
 
 def test_a_pattern_that_would_fill_the_memory_is_refused():
     graph = Graph("CREATE FULLTEXT INDEX i FOR (n:A) ON EACH [n.a]")
-    with pytest.raises(GraphError, match="repeats written out"):
+    with pytest.raises(GraphError, match="repetitions expanded"):
         graph.run("CALL db.index.fulltext.queryNodes('i', '/((a{999}){999}){999}/')")

@@ -55,12 +55,12 @@ def test_writes_go_on_and_searches_wait(gate: threading.Event, create: str) -> N
     graph.run("MATCH (n:A {id: 4}) SET n.text = 'other', n.vector = null")
     graph.run("CREATE (:A {id: 10, text: 'word', vector: [1.0, 0.0]})")
     late = graph.transaction(limits=QueryLimits(clock=time.monotonic))
-    with pytest.raises(GraphError, match="'i' is not filled after 0 seconds"):
+    with pytest.raises(GraphError, match="'i' is not populated after 0 seconds"):
         late.run(graph.engine.prepare("CALL db.awaitIndexes(0)")).rows()
     with ThreadPoolExecutor() as threads:
         searches = [threads.submit(graph.fork().run, INDEXES[create]) for _ in range(3)]
         (refused,) = wait(searches, 60, FIRST_COMPLETED).done
-        with pytest.raises(GraphError, match="2 searches wait for that already"):
+        with pytest.raises(GraphError, match="2 searches are already waiting for it"):
             refused.result()
         gate.set()
         searches.remove(refused)
@@ -80,7 +80,7 @@ def test_filling_pauses_while_there_is_no_memory(monkeypatch: Any, create: str) 
         room = [True]
         patched.setattr(SPARE_MEMORY, "may_fill_index", lambda: bool(room and room.pop()))
         graph.run(create)
-        with pytest.raises(GraphError, match="no memory to fill the index 'i' beyond 40%"):
+        with pytest.raises(GraphError, match="no memory to populate the index 'i' beyond 40%"):
             graph.run(INDEXES[create])
         graph.run("CREATE (:A {id: 10, text: 'word', vector: [1.0, 0.0]})")
     assert graph.root.schema.indexes["i"].filled.wait(60)

@@ -121,10 +121,10 @@ def test_a_small_change_of_a_part_is_generated() -> None:
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ("SET n.s.x = 1", "`s`, because it is no Map but of type String"),
-        ("REMOVE n.a.list.x", "`a.list`, because it is no Map but of type List"),
+        ("SET n.s.x = 1", "`s`, because it is not a Map but of type String"),
+        ("REMOVE n.a.list.x", "`a.list`, because it is not a Map but of type List"),
         ("SET n.a.list[n.a.list[0]] = 1", "must be strings"),
-        ("SET n.a[n.a.list].x = 1", "is a String, not List"),
+        ("SET n.a[n.a.list].x = 1", "must be a String, not List"),
         ("SET n.none += {x: 1}", "`none`, which does not exist"),
         ("SET n.a += n.s", "takes a Map"),
         ("SET n.a.x = [{y: n}]", "primitive types"),

@@ -150,8 +150,8 @@ _REFUSED = [
     ("MATCH ((a)-->(b))* RETURN 1", "must have at least one node or relationship"),
     ("MATCH (a)-->{0}(b) RETURN 1", "must allow at least one repetition"),
     ("MATCH (a)-->{3,1}(b) RETURN 1", "has a lower bound above its upper bound"),
-    ("MATCH (a)-[*]->+(b) RETURN 1", "takes one of * and a quantifier"),
-    ("MATCH (a)(b) RETURN 1", "cannot stand side by side"),
+    ("MATCH (a)-[*]->+(b) RETURN 1", "can have either * or a quantifier"),
+    ("MATCH (a)(b) RETURN 1", "must be connected by a relationship, or separated by a comma"),
     ("MATCH ((a)-->(b)) (c) RETURN 1", "needs a quantifier here"),
     ("MATCH ((x)-->(y))+(x) RETURN 1", "`x` occurs both inside and outside"),
     ("MATCH ((x)-->(y))+ ((x)-->(z))+ RETURN 1", "`x` occurs in more than one"),
@@ -172,7 +172,7 @@ _REFUSED = [
     ("MATCH SHORTEST 1 (a)-->+(b), (c) RETURN 1", "must be the only path of its MATCH"),
     ("MATCH shortestPath((a)-->+(b)) RETURN 1", "write SHORTEST 1"),
     ("MATCH shortestPath((a)-[*2..]->(b)) RETURN 1", "a minimal length of 0 or 1"),
-    ("MATCH (a) RETURN shortestPath((a)-[*]->(b))", "needs nodes that are bound"),
+    ("MATCH (a) RETURN shortestPath((a)-[*]->(b))", "needs both of its end nodes to be bound"),
 ]
 
 

@@ -149,7 +149,7 @@ def test_words_are_found_beyond_the_best_of_the_index(graph: Graph, monkeypatch)
         (f"MATCH (b) SEARCH b AMONG MATCHES ({NEAR} WHERE b.id = 1 LIMIT 1)", "WHERE of MATCH"),
         (f"MATCH (a)-->(b) {AMONG.replace('[1, 0]', 'a.e')}", "`a` in an earlier MATCH"),
         (f"MATCH (b) WITH b {AMONG}", "write WITH DISTINCT b SEARCH"),
-        (f"MATCH (b) MATCH (b) {AMONG}", "`b` has a value already"),
+        (f"MATCH (b) MATCH (b) {AMONG}", "`b` is already bound"),
         (f"MATCH ()-[b*]->() {AMONG}", "among: list"),
         (f"MATCH ANY SHORTEST ()-->(b)-->+() {AMONG}", "among: list"),
         (f"MATCH (b) WHERE rand() < 0.5 {AMONG}", "among: list"),

@@ -134,7 +134,7 @@ _REFUSED = [
     ("MATCH (a)-[*bfs (r, n | 1)]->(b) RETURN 1", "Boolean"),
     ("MATCH (a)-[rs *bfs (r, n | rs = [])]->(b) RETURN 1", "Variable `rs` not defined"),
     ("MATCH (a)-[*wshortest (r, n | 1) a]->(b) RETURN 1", "Variable `a` already declared"),
-    ("MATCH (a)-[*bfs (r, n | (n)--())]->(b) RETURN 1", "A pattern or subquery cannot stand"),
+    ("MATCH (a)-[*bfs (r, n | (n)--())]->(b) RETURN 1", "A pattern or subquery cannot appear"),
     ("CREATE (a)-[:R *bfs]->(b)", "Variable length relationships cannot be used"),
     (
         "MATCH (a)-[x * (r, n | size(y) > 0)]->(b)-[y * (r, n | size(x) > 0)]->(c) RETURN 1",

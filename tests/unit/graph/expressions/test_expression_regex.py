@@ -72,7 +72,7 @@ def test_error(pattern):
 
 @pytest.mark.parametrize("pattern", ["point({x: 1}).*", "x{,2}", "{a}", "(a{b)"])
 def test_a_brace_that_repeats_nothing_is_a_mistake(pattern):
-    with pytest.raises(CypherArgumentError, match=r"write .{ for the character"):
+    with pytest.raises(CypherArgumentError, match=r"write .{ for a literal brace"):
         matches_regex("a", pattern, nothing)
 
 

@@ -54,7 +54,7 @@ def test_value(text, expected):
 def test_wide_dates_are_neither_stored_nor_returned():
     for text in ("date('+10000-01-01')", "localdatetime({year: 0})", "[date({year: -5})]"):
         wide = value(text)
-        with pytest.raises(CypherArgumentError, match="drivers know the years 1 to 9999"):
+        with pytest.raises(CypherArgumentError, match="drivers support only the years 1 to 9999"):
             materialise({"a": wide}, None)
         with pytest.raises(CypherArgumentError, match="cannot be stored"):
             property_value(wide)

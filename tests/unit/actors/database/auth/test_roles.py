@@ -205,7 +205,7 @@ def test_the_last_administrator_cannot_be_locked_out(statements: list[str]) -> N
     ("statement", "said"),
     [
         ("CREATE ROLE r", "There is a role 'r' already"),
-        ("CREATE ROLE `a b`", "no blanks"),
+        ("CREATE ROLE `a b`", "must not contain spaces"),
         ("CREATE ROLE s AS COPY OF t", "There is no role 't'"),
         ("CREATE OR REPLACE ROLE s IF NOT EXISTS", "exclude each other"),
         ("DROP ROLE PUBLIC", "Every user has"),

@@ -95,7 +95,7 @@ def test_the_operators_administrator_is_made_where_there_is_none(
     ("change", "why"),
     [
         (CreateUser("bob", TWO), "There is a user 'bob' already"),
-        (CreateUser("a:b", TWO), "no blanks, quotes, commas, colons or slashes"),
+        (CreateUser("a:b", TWO), "must not contain spaces, quotes, commas, colons or slashes"),
         (CreateUser("", TWO), "1 to 64 characters"),
         (AlterUser("nobody", TWO), "There is no user 'nobody'"),
         (RenameUser("bob", "ada"), "There is a user 'ada' already"),

@@ -76,5 +76,5 @@ def test_a_retention_is_read_as_people_write_it(value: object, seconds: int) -> 
 
 @pytest.mark.parametrize("value", [-1, True, "", "1 month", "500 ms", "0.1 s", Duration(months=1)])
 def test_what_is_no_retention_is_refused(value: object) -> None:
-    with pytest.raises(GraphError, match="from a second to 100 years"):
+    with pytest.raises(GraphError, match="from one second to 100 years"):
         read_options([("pastRetention", value)])

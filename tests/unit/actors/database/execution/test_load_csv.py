@@ -256,7 +256,7 @@ def test_quotes_before_another_delimiter(tmp_path: Path) -> None:
 def test_a_line_without_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(files, "LINE_CHARS_MAX", 100)
     (tmp_path / "a.gz").write_bytes(gzip.compress(b"a\n" + b"a," * 100_000))
-    with pytest.raises(GraphError, match="line 2 has 100 characters or more"):
+    with pytest.raises(GraphError, match="line 2 is too long: it has 100 characters or more"):
         run(tmp_path, "LOAD CSV FROM 'a.gz' AS row RETURN row")
 
 

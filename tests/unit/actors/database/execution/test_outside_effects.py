@@ -56,7 +56,8 @@ def test_such_an_autocommit_write_goes_ahead_of_a_lock(db: rayft.Database, tmp_p
 
 
 @pytest.mark.parametrize(
-    ("rows", "last", "error"), [(900, "0", ""), (900, "c.n", "other rows"), (11_000, "0", "large")]
+    ("rows", "last", "error"),
+    [(900, "0", ""), (900, "c.n", "different rows"), (11_000, "0", "large")],
 )
 def test_rows_that_travel_as_columns_are_compared(
     db: rayft.Database, rows: int, last: str, error: str

@@ -67,7 +67,7 @@ def test_all_conflicts_are_listed_with_labels_keys_and_values(site: Site) -> Non
     ]
     with pytest.raises(ClientError, match=r"(?s)5 conflicts.*node 0 \(:P {k: 1}\) `x`.*base 0"):
         site.ask("ada", "MERGE BRANCH b", name)
-    with pytest.raises(ClientError, match=r"(?s)1 conflict .*Neither side can win.*`named`"):
+    with pytest.raises(ClientError, match=r"(?s)1 conflict .*ON CONFLICT cannot resolve.*`named`"):
         site.ask("ada", "MERGE BRANCH b ON CONFLICT KEEP BRANCH", name)
     site.ask("ada", "MATCH (r:R) SET r.name = 'r'", f"{name}@b")
     site.ask("ada", "MERGE BRANCH b ON CONFLICT KEEP BRANCH", name)

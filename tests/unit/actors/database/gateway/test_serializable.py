@@ -52,7 +52,9 @@ def both_leave(driver, metadata):
             second.commit()
         except TransientError as error:
             assert error.code == "Neo.TransientError.Transaction.Outdated"
-            assert f"query 1 of this one would now return other rows: {ON_CALL}" in error.message
+            assert (
+                f"query 1 of this one would now return different rows: {ON_CALL}" in error.message
+            )
             return False
         return True
 

@@ -85,10 +85,10 @@ def test_tokens_that_are_not_valid(issuer: Issuer) -> None:
         None: "not a JSON Web Token",
         jwt.encode(claims, None, "none"): "algorithm",
         jwt.encode(claims, "a shared secret of sufficient length", "HS256"): "algorithm",
-        f"{head}.{issuer.token(sub='ada').split('.')[1]}.{signature}": "no key",
-        issuer.token(iss="https://example.org"): "another issuer",
-        issuer.token(aud="other"): "another audience",
-        issuer.token(aud="other", exp=1): "another audience",
+        f"{head}.{issuer.token(sub='ada').split('.')[1]}.{signature}": "any key",
+        issuer.token(iss="https://example.org"): "its issuer differs",
+        issuer.token(aud="other"): "its audience",
+        issuer.token(aud="other", exp=1): "its audience",
         issuer.token(aud=None): "aud",
         issuer.token(exp=None): "exp",
         issuer.token(exp="soon"): "exp",
@@ -119,7 +119,7 @@ def test_keys_are_kept_and_follow_the_issuers_rotation(issuer: Issuer) -> None:
     assert len(issuer.asked) == 2
     del issuer.keys["second"]
     verifier.now += issuer_keys.FRESH_SECONDS
-    with pytest.raises(RequestFailed, match="no key"):
+    with pytest.raises(RequestFailed, match="any key"):
         verifier.user(withdrawn)
 
 
@@ -140,7 +140,7 @@ def test_kept_keys_count_for_a_day_while_the_issuer_is_down(issuer: Issuer) -> N
     verifier.now += issuer_keys.FRESH_SECONDS
     verifier.user(issuer.token())
     verifier.now += issuer_keys.KEPT_SECONDS_MAX
-    with pytest.raises(NotDone, match="does not give its keys"):
+    with pytest.raises(NotDone, match="keys cannot be fetched"):
         verifier.user(issuer.token())
 
 

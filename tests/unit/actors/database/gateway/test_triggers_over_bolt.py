@@ -206,7 +206,9 @@ def test_runs_without_an_owner_leave_the_quota_to_the_writes(db: Tenant) -> None
     for number in range(12):
         db.run("MATCH (n) SET n.text = $text", text=f"{number}{text}")
     assert db.run("SHOW TRIGGERS YIELD backlog") == [1]
-    assert f"in {db.name}, the trigger `t` has given up runs" in str(db.site.status().problems)
+    assert f"in {db.name}, the trigger `t` has abandoned failed runs" in str(
+        db.site.status().problems
+    )
     db.run("DROP TRIGGER t")
 
 

@@ -411,10 +411,10 @@ def test_users_and_their_roles_can_be_made_again_from_their_commands(cluster: Bo
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
-        ("SET ENCRYPTED PASSWORD '1,9188f322,2d83859f'", "Those of Neo4j cannot be used"),
-        ("SET ENCRYPTED PASSWORD '$scrypt$ln=99,r=8,p=5$AAAA$AAAA'", "must be one that SHOW USERS"),
-        ("SET ENCRYPTED PASSWORD '$scrypt$ln=4,r=8,p=5$A$A'", "must be one that SHOW USERS"),
-        ("SET AUTH 'ldap' { SET ID 'x' }", "no other provider"),
+        ("SET ENCRYPTED PASSWORD '1,9188f322,2d83859f'", "password hashes cannot be used"),
+        ("SET ENCRYPTED PASSWORD '$scrypt$ln=99,r=8,p=5$AAAA$AAAA'", "must come from Rayft"),
+        ("SET ENCRYPTED PASSWORD '$scrypt$ln=4,r=8,p=5$A$A'", "must come from Rayft"),
+        ("SET AUTH 'ldap' { SET ID 'x' }", "only supported authentication provider"),
         ("SET AUTH 'native' { SET PASSWORD 'x'", "Write it as"),
     ],
 )

@@ -127,7 +127,7 @@ def test_a_transaction_has_one_database(driver: neo4j.Driver, second: str) -> No
         tx = session.begin_transaction()
         tx.run("USE sales CREATE (:First)")
         assert where(tx, f"USE latest {WHERE}") == "sales"
-        with pytest.raises(ClientError, match="A transaction uses one database"):
+        with pytest.raises(ClientError, match="A transaction can use only one database"):
             tx.run(second)
         tx.close()
         assert session.run("USE sales MATCH (n:First) RETURN count(n)").single()[0] == 0

@@ -51,7 +51,7 @@ def test_a_revocation_is_not_acknowledged_without_a_group(cluster, monkeypatch):
     assert cluster.run("RETURN 1", "meanwhile", "eve") == [[1]]
     monkeypatch.setattr(publishing, "AWAITED_SECONDS", 0.3)
     for _ in range(2):  # the second one changes nothing
-        with pytest.raises(DatabaseError, match=r"may not hold in group .*2 yet"):
+        with pytest.raises(DatabaseError, match=r"may not be in effect in group .*2 yet"):
             cluster.run("REVOKE ROLE editor FROM bob")
     assert cluster.run("SHOW GROUPS YIELD status")[2] == ["no leader"]
     cluster.set_majority(2, True)
@@ -75,7 +75,7 @@ def test_grants_that_narrow_memgraphs_rules_are_revocations(cluster, monkeypatch
     with monkeypatch.context() as patch:
         patch.setattr(publishing, "AWAITED_SECONDS", 0.3)
         for grant in grants * 2:
-            with pytest.raises(DatabaseError, match="may not hold in group"):
+            with pytest.raises(DatabaseError, match="may not be in effect in group"):
                 cluster.run(grant)
     cluster.set_majority(2, True)
     cluster.run(grants[0])

@@ -270,11 +270,11 @@ def test_a_cluster_with_one_group_stores_nothing_of_groups():
         (g.CreateGroup("b", HOSTS, (1, 1)), "different servers"),
         (g.CreateGroup("b", HOSTS, (7,)), "--server_id 7 --join"),
         (g.CreateGroup("b", {1: "", 2: ""}), "Fewer than 3 hosts"),
-        (g.DropGroup(0), "never dropped"),
+        (g.DropGroup(0), "cannot be dropped"),
         (g.DropGroup(1), "has the databases sales"),
         (g.DropGroup(2), "no group 2"),
         (d.CreateDatabase("other", group=2), "no group 2"),
-        (d.CreateDatabase("neo4j", d.IfTaken.REPLACE, group=1), "its own group"),
+        (d.CreateDatabase("neo4j", d.IfTaken.REPLACE, group=1), "its current group"),
     ],
 )
 def test_refusals(change, told):

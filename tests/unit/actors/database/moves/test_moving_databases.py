@@ -272,11 +272,11 @@ def test_changes_of_a_frozen_database_are_not_lost(cluster):
     assert (cluster.run(VALUES, "renamed@old"), cluster.run(VALUES, "renamed@new")) == ([[1]], [])
 
 
-@pytest.mark.parametrize("reason", ["called off", "wait for too long"])
+@pytest.mark.parametrize("reason", ["cancelled", "wait for too long"])
 def test_a_move_that_cannot_finish_gives_the_writes_back(cluster, monkeypatch, reason):
     name = cluster.create()
     with cluster.held_before(MoveStage.LEFT, name, 2) as moved:
-        if reason == "called off":
+        if reason == "cancelled":
             assert cluster.move(name, 1) == []
         else:
             monkeypatch.setattr(mover, "FROZEN_SECONDS_MAX", 0.0)

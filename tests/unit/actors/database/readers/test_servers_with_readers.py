@@ -628,7 +628,10 @@ def test_a_server_does_not_deny_the_transactions_of_a_paused_reader() -> None:
     transaction, (reader,) = begun(cluster, server, COUNT), cluster.readers(server)
     name = shown(cluster)[0]["transaction"]
     reader.pause()
-    assert "reader did not answer" in value_of(cluster.ask(requests.Terminate, names=[name]))[name]
+    assert (
+        "reader process did not answer"
+        in value_of(cluster.ask(requests.Terminate, names=[name]))[name]
+    )
     reader.pause(False)
     cluster.settle()
     assert code_of(transaction.run, COUNT) == codes.TRANSACTION_TERMINATED

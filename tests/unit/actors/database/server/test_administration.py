@@ -85,7 +85,7 @@ BAD = [
     ("REPLACE SERVER 2 BY 2 AT 'h:7001'", "never used"),
     ("REPLACE SERVER 2 AT 'h:7001'", "expected BY"),
     ("SET SERVER 2 TO FOLLOWER", "expected LEADER"),
-    ("SET INSTANCE main TO MAIN", "does not end in a number"),
+    ("SET INSTANCE main TO MAIN", "must end in a number"),
     ("REGISTER INSTANCE instance_4 WITH CONFIG {}", "quotes"),
     ('REGISTER INSTANCE instance_4 WITH CONFIG {"bolt_server": "h:1"}', "neither"),
     ('REGISTER INSTANCE instance_4 WITH CONFIG {"management_server": "h:1"', "expected '}'"),

@@ -499,7 +499,7 @@ def test_open_transactions_outlast_an_erasure_and_keep_their_conflicts(
 
             db.query("CREATE (:Copy {text: 'later'})").consume()
             overtaken.query(add, i=2, more=" second").consume()
-            with pytest.raises(rayft.QueryError, match="return other rows"), stack.pop_all():
+            with pytest.raises(rayft.QueryError, match="return different rows"), stack.pop_all():
                 stale.query(add, i=3, more=" second").consume()
         found = db.query("MATCH (n) WHERE n:Copy OR n.i IN [2, 3, 100] RETURN n.text")
         texts = ["later", "open1", "open100!", "open2 first second", "open3 first"]

@@ -249,7 +249,7 @@ def test_free_bytes_of_a_real_disk(tmp_path: Any) -> None:
     disk = FileDisk(tmp_path / "data")
     assert disk.free_bytes() > 0
     (tmp_path / "data").rmdir()
-    with pytest.raises(DiskFailure, match="cannot look at the disk"):
+    with pytest.raises(DiskFailure, match="cannot read the free space"):
         disk.free_bytes()
 
 

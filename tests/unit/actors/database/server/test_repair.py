@@ -351,7 +351,7 @@ def test_status_names_an_index_that_waits_for_memory(monkeypatch) -> None:
     with monkeypatch.context() as patched:
         patched.setattr(SPARE_MEMORY, "may_fill_index", lambda: False)
         cluster.write(WORDS, database="one")
-        assert b"no memory to fill" in cluster.write(NEEDLES, database="one").body
+        assert b"no memory to populate" in cluster.write(NEEDLES, database="one").body
         assert "in one, the index `words` waits for memory" in machine.stuck()[0]
     assert machine.replica.databases.named("one").head.schema.indexes["words"].filled.wait(60)
     assert machine.stuck() == []

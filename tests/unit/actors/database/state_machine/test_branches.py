@@ -280,7 +280,7 @@ def test_branches_follow_the_names_of_their_parent(bench: Branches) -> None:
         (c.CreateBranch("more", TRIAL), "cannot have branches"),
         (c.CreateBranch("more", "system"), "has no graph"),
         (c.CreateBranch("more", "none"), "does not exist"),
-        (c.CreateBranch("two@more", "one"), "is no branch of 'one'"),
+        (c.CreateBranch("two@more", "one"), "is not a branch of 'one'"),
         (c.CreateBranch("a b", "one"), "cannot be the name"),
         (c.CreateBranch("", "one"), "cannot be the name"),
         (c.CreateBranch("more", "one"), "which is the limit"),

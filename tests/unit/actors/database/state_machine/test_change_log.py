@@ -193,7 +193,11 @@ def test_identifiers_that_are_not_valid() -> None:
     machines.done(ask(machines, mode="OFF"))
     run(machines, "CREATE (:A)")  # which nobody will hear of
     machines.done(ask(machines, mode="FULL"))
-    for since, said in ((old, "too old"), ("nonsense", "none that"), (old[:-8] + "A" * 8, "old")):
+    for since, said in (
+        (old, "too old"),
+        ("nonsense", "was not returned by a"),
+        (old[:-8] + "A" * 8, "old"),
+    ):
         with pytest.raises(GraphError, match=said) as error:
             changes(machines, since)
         assert error.value.code == "Neo.ClientError.ChangeDataCapture.InvalidIdentifier"

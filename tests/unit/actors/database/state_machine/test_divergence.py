@@ -349,7 +349,7 @@ def test_a_snapshot_with_a_damaged_head_is_refused() -> None:
     _, victim, path = with_snapshots()
     data = victim.disk.files[path]
     victim.disk.overwrite(path, data[:30] + b"x" + data[31:])
-    with pytest.raises(DirectoryRefused, match="head does not check"):
+    with pytest.raises(DirectoryRefused, match="header has a wrong checksum"):
         victim.start()
 
 

@@ -184,7 +184,7 @@ def test_a_position_that_cannot_be_read_is_refused_with_its_cause(bench: History
         ("one@rayft:v1:999", "PastUnavailable", "is in the future"),
         (f"two@{bench.moment()}", "PastUnavailable", "does not keep its past"),
         ("one@2026-12-26T14:05", "DatabaseNotFound", "has no time zone"),
-        ("one@at:noon", "DatabaseNotFound", "neither a moment nor a bookmark"),
+        ("one@at:noon", "DatabaseNotFound", "neither a timestamp nor a bookmark"),
         (f"none@{bench.moment()}", "DatabaseNotFound", "does not exist"),
     ]:
         refusal = bench.query(name, NAMES)

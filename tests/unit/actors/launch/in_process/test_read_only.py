@@ -110,7 +110,10 @@ def test_readers_and_writers_keep_each_other_out(tmp_path):
     ("arguments", "words"),
     [
         ({"directory": "missing", "read_only": True}, "holds no database"),
-        ({"directory": "missing", "read_only": True, "shared": True}, "open for writing"),
+        (
+            {"directory": "missing", "read_only": True, "shared": True},
+            "opens the directory for writing",
+        ),
         ({"read_only": True}, "needs a directory"),
         ({"shared": True}, "needs a directory"),
     ],

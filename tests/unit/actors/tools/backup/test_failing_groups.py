@@ -394,7 +394,7 @@ def test_a_group_of_the_last_release_never_gets_a_conditional_grant(other):
     other.run("CREATE ROLE staff")
     other.run(f"GRANT {rule} TO staff")
     other._settings["newest_format"] = formats.PROPERTY_RULES - 1
-    with pytest.raises(GraphError, match="Group 1 cannot take privileges FOR a pattern"):
+    with pytest.raises(GraphError, match="Group 1 does not support privileges FOR a pattern"):
         other.add_group()
     other.run(f"REVOKE {rule} FROM staff")
     assert other.run("SHOW GROUPS YIELD status") == [["online"]] * 2

@@ -236,7 +236,7 @@ def test_who_stood_still_for_long_gives_up(folder: Folder) -> None:
             now[0] += leases.LIFE_SECONDS / 3
             lease.renew()
         now[0] += leases.LIFE_SECONDS
-        with pytest.raises(BackupRefused, match="stood still"):
+        with pytest.raises(BackupRefused, match="was stalled"):
             lease.renew()
 
 

@@ -309,7 +309,7 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
     world.archiver = world.new_archiver()
     world.gone = len(world.machines.log) - 1
     leader.archiving.lost = leader.replica.archived.index
-    assert "a part behind that is lost" in leader.unhealthy()[1][0].text
+    assert "a later part is lost" in leader.unhealthy()[1][0].text
     monkeypatch.setattr(world.place, "write", write)
     world.archiver.turn()
     assert "has a gap: the servers dropped a part of the log" in world.said[-1]

@@ -94,7 +94,7 @@ def test_a_database_is_copied_anew(
         pair.until()
         source.run(f"RESET DATABASE {name} TO '{bookmark}'")
         pair.until()
-        assert seen[-1][0] == 3 and f"{name} is behind: it is being copied anew" in seen[-1][1]
+        assert seen[-1][0] == 3 and f"{name} is behind: it is being copied again" in seen[-1][1]
         assert (pair.count(name), pair.problems()) == (2, "")
     monkeypatch.setattr(standby, "RECORD_BYTES_MAX", 10_000)
     source.run("CREATE ({text: $text})", "sales", text="x" * 20_000)

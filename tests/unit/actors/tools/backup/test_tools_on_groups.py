@@ -350,7 +350,7 @@ def test_a_standby_follows_across_moves_on_both_sides(
     site.move("one", 2)
     other.move("one", 1)
     catch_up("after")
-    assert not any("anew" in line for line in said)
+    assert not any("copied again" in line for line in said)
     assert only or other.texts() == site.texts()
     with pytest.raises(ClientError):
         other.write("one", "too early")

@@ -106,7 +106,7 @@ def test_an_export_that_fails_changes_no_file(db: rayft.Database, tmp_path: Path
         db.export(file, "RETURN 1", format="graphml", replace=True)
     with pytest.raises(ValueError, match="one of csv, cypher"):
         db.export(tmp_path / "rows.xls")
-    with pytest.raises(FileExistsError, match="no export"):
+    with pytest.raises(FileExistsError, match="not from an export"):
         db.export(tmp_path, replace=True)
     assert list(tmp_path.iterdir()) == [file] and file.read_text().split() == ["text", "'=1"]
 
@@ -120,7 +120,7 @@ def test_an_export_replaces_no_folder_of_the_user(
     (project := tmp_path / "project").mkdir()
     for name in ("schema.cypher", "customers.csv"):
         (project / name).write_text("mine")
-    with pytest.raises(FileExistsError, match=r"no export, such as customers\.csv"):
+    with pytest.raises(FileExistsError, match=r"not from an export, such as customers\.csv"):
         db.export(project, replace=True)
     assert [file.read_text() for file in project.iterdir()] == ["mine", "mine"]
 

@@ -34,6 +34,8 @@ def test_all_gateways_share_one_deadline(waits, monkeypatch):
         SimpleNamespace(address=f"db{n}.invalid:7687", secret="s", certificate="") for n in range(9)
     ]
     monkeypatch.setattr(discovery.ray_registry, "entries_at", lambda _: entries)
-    with pytest.raises(NotReachable, match=r"db8\.invalid:7687: no time was left"):
+    with pytest.raises(
+        NotReachable, match=r"db8\.invalid:7687: not tried, because the timeout had passed"
+    ):
         discovery.find("head.invalid:6379", None)
     assert sum(waits) == discovery.SEARCH_SECONDS_MAX

@@ -49,7 +49,7 @@ def test_an_export_of_kuzu_keeps_its_keys_and_types(command: Command, folder: st
     command("x", status=1)
     assert "add --column Post.grid=:IGNORE" in command.said and not command.nodes()
     command(f"x {FLAT} --save-mapping x.yaml")
-    assert "not imported are its sequences" in command.said
+    assert "its sequences" in command.said
     for arguments in (f"x {FLAT}", "--mapping x.yaml"):  # the second finds everything again
         command(arguments)
         ada, other = command.nodes("Person")
@@ -68,7 +68,11 @@ def test_an_export_of_kuzu_keeps_its_keys_and_types(command: Command, folder: st
     ("file", "text", "said"),
     [
         ("Post.csv", None, "has no file with the rows of the table Post"),
-        ("schema.cypher", "CREATE NODE TABLE A (id INT64);", "not as EXPORT DATABASE writes it"),
+        (
+            "schema.cypher",
+            "CREATE NODE TABLE A (id INT64);",
+            "not in the format of EXPORT DATABASE",
+        ),
         ("KNOWS_Person_Person.csv", "1,2,x\n", "csv:1: column 'since': 'x' is no whole number"),
     ],
 )

@@ -58,7 +58,7 @@ def test_a_member_with_the_whole_log(monkeypatch: pytest.MonkeyPatch, row: Any) 
     [
         (NoLeader("no leader"), "No leader answers"),
         ((15, {}), "lacks 5 entries"),
-        ((10, {"health": "down", "match_index": None}), "does not hear"),
+        ((10, {"health": "down", "match_index": None}), "gets no response from"),
         ((10, {"role": "joining"}), "not a full member"),
         ((10, {"id": 3}), "not a full member"),
         (
