@@ -478,7 +478,7 @@ class ServerConnection:
             if self._streams:
                 return States.TX_STREAMING
         elif state in _AT_REST:
-            # BEGIN, COMMIT, ROLLBACK, RESET: numbering starts anew.
+            # BEGIN, COMMIT, ROLLBACK, RESET: numbering restarts.
             self._streams.clear()
             self._last_qid = -1
         return state
@@ -491,7 +491,7 @@ class ServerConnection:
             self._streams.clear()
 
     def _defunct(self, error: RemoteProtocolError) -> RemoteProtocolError:
-        """Close for good; give ``error`` the bytes that tell the client why."""
+        """Close permanently; give ``error`` the bytes that tell the client why."""
         if self._state is not States.HANDSHAKE and error.sends_failure:
             error.farewell = encode_message(Failure(error.code, error.message), self.dialect)
         self._clean = False
@@ -505,7 +505,7 @@ class ServerConnection:
         self._resets = 0
 
 
-# Tuples, because ``Pull | Discard`` would be made anew for every request.
+# Tuples, because ``Pull | Discard`` would be made again for every request.
 _READS = (Pull, Discard)
 _OF_TRANSACTIONS = (Run, Pull, Begin, Commit, Discard)
 _IN_TRANSACTION = (States.TX_READY, States.TX_STREAMING)

@@ -43,7 +43,7 @@ NO_VERSION = b"\x00\x00\x00\x00"
 MANIFEST = (0xFF, 1)  # as if it were a version
 _MANIFEST = b"\x00\x00\x01\xff"
 _VERSION_BYTES = 4
-_VARINT_BYTES_MAX = 10  # of 64 bits
+_VARINT_BYTES_MAX = 10  # enough for 64 bits
 
 _HTTP_VERBS = (b"GET ", b"POST", b"HEAD", b"PUT ", b"OPTI", b"DELE", b"PATC", b"CONN", b"PRI ")
 

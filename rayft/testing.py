@@ -25,7 +25,7 @@ __all__ = [
     "rayft_graph",
 ]
 
-# The branch of a run that was killed stays so long. It leaves time for a pause in a debugger.
+# The lifetime of a test's branch if the run is killed. It allows for a pause in a debugger.
 BRANCH_SECONDS = 3600.0
 
 

@@ -64,7 +64,7 @@ SERVERS_MAX = 9
 
 # The hosts of all groups together. Every gateway watches every server.
 HOSTS_MAX = 256
-# The fourth part of an entry whose host is no member of the first group at the cluster's start.
+# The fourth element of an entry whose host is not a founding member of the first group.
 JOIN = "join"
 
 # Each id is used once: enough for a server replaced every day for 27 years. Larger ones are ports
@@ -394,7 +394,7 @@ def load_coordination(path: str | os.PathLike[str], *, gaps: bool = False) -> Co
 class RaftConfig:
     """The constants of the protocol: the contents of the raft file. Times in milliseconds."""
 
-    # A follower that hears nothing campaigns after a time drawn anew from min to max, both
+    # A follower that hears nothing campaigns after a time drawn again from min to max, both
     # included (Raft section 5.2).
     election_timeout_min: int
     election_timeout_max: int

@@ -53,12 +53,12 @@ class Fault(NamedTuple):
 class Records:
     """A batch of consecutive records. Empty lines do not count as records."""
 
-    cells: list[Any]  # of one record after another
+    cells: list[Any]  # the cells of all records, concatenated
     widths: IntArray
     first_lines: IntArray
     last_lines: IntArray
     faults: dict[int, Fault]  # by the record's index
-    chars: int  # of their text
+    chars: int  # the total length of the records' text
 
     def rows(self) -> list[list[Any]]:
         """The cells of each record."""
@@ -87,7 +87,7 @@ def read_records(
     if delimiter == quote:
         raise BadRecord(1, f"{quote!r} cannot be both the delimiter and the quote")
     line, text, pieces = 1, "", iter(pieces)
-    # A record that goes on in the next piece is read again, each time with twice as much text.
+    # A record that continues in the next piece is read again, each time with twice as much text.
     while len(text) <= RECORD_CHARS_MAX and (more := _at_least(pieces, len(text) + 1)):
         records, line, text = _split(text + more, line, delimiter, quote, lenient, trims)
         yield records

@@ -154,7 +154,8 @@ class OwnLog:
 
     def __init__(self, path: Path, server_id: int) -> None:
         self._file = logging.StreamHandler(_RotatingFile(path))
-        self._file.handleError = lambda record: None  # type: ignore[method-assign]  # it would print
+        # The default handler would print to stderr.
+        self._file.handleError = lambda record: None  # type: ignore[method-assign]
         self._server_id = server_id
         self._repetitions = Repetitions()
 

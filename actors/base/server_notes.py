@@ -16,7 +16,7 @@ class NoteKind(StrEnum):
     DAMAGE = "damage"  # some databases have damaged blocks; the server serves the others
     MEMORY = "memory"
     STANDBY = "standby"  # this cluster does not follow its source well
-    STUCK = "stuck"  # work in a database or a gateway does not go on, whichever server leads
+    STUCK = "stuck"  # background work in a database or a gateway is stalled, whichever server leads
     AUTHENTICATION = "authentication"  # the server asks for no password
 
 

@@ -362,7 +362,7 @@ class _FolderBackups:
 
 
 def _say(text: str, *, err: bool = False) -> None:
-    with suppress(OSError):  # a schedule goes on when the disk with its output is full
+    with suppress(OSError):  # a schedule continues when the disk with its output is full
         click.echo(text, err=err)
 
 
@@ -379,7 +379,7 @@ def _into_folder(
     log: bool,
     forget: bool,
 ) -> None:
-    """Make one backup in a folder, or with ``every`` go on making them until stopped."""
+    """Make one backup in a folder, or with ``every`` continue making them until stopped."""
     metrics = BackupMetrics(metrics_address)
     if log and every:
         maker.archiver = ClusterArchiver(

@@ -49,7 +49,7 @@ class ServerStatus:
     clients: int | None  # Bolt connections
     waiting: int | None  # statements that wait for their turn
     readers: int | None  # reader processes that take reads
-    may_be_stopped: bool  # writes go on without it
+    may_be_stopped: bool  # a majority remains without this server
     bolt_address: str
     note: str
 
@@ -64,7 +64,7 @@ class DatabasesStatus:
 
     @property
     def summary(self) -> str:
-        """In words; empty for a single database that takes writes."""
+        """Describe the databases; empty if there is only one, and it accepts writes."""
         states = ("Stopped", self.stopped), ("Read-only", self.read_only)
         told = [f"{state}: {listed(names)}." for state, names in states if names]
         return " ".join([f"There are {self.count:,} databases."] * (self.count > 1) + told)

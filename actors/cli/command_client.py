@@ -207,7 +207,8 @@ def served(address: str, *, writes: bool) -> str:
     """
     if not address.startswith("/"):
         return address
-    from rayft.actors.cli.directory_port import directory_port  # it imports the whole server
+    # Imported late, because it loads the whole server.
+    from rayft.actors.cli.directory_port import directory_port
 
     root, context = Path(address), click.get_current_context()
     is_new = not any(root.glob("server_*"))

@@ -43,7 +43,7 @@ def directory_port(root: Path, *, writes: bool) -> Iterator[str]:
         try:
             yield f"bolt://{HOST}:{listening.getsockname()[1]}"
         finally:
-            with suppress(OSError):  # it wakes the thread
+            with suppress(OSError):  # this wakes the thread
                 listening.shutdown(socket.SHUT_RDWR)
 
 
@@ -66,7 +66,7 @@ def _is_own(peer: tuple[str, int], port: tuple[str, int]) -> bool:
 def _relay(client: socket.socket, pool: DirectoryPool) -> None:
     with client, suppress(OSError, RayftError):  # the driver reports the lost connection
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        pool.give(pool.take(CONNECT_SECONDS_MAX))  # it waits for a take-over
+        pool.give(pool.take(CONNECT_SECONDS_MAX))  # this waits until another process has taken over
         with pool.open_socket() as server:
             server.settimeout(None)
             answers = threading.Thread(target=_copy, args=(server, client), daemon=True)

@@ -185,9 +185,9 @@ def report(line: str) -> None:
 class End(Enum):
     """Why a command has stopped its servers."""
 
-    STOPPED = auto()  # it was told to, or they were removed from their cluster
+    STOPPED = auto()  # a stop was requested, or the servers were removed from their cluster
     LOST = auto()  # its server must not take part any more as it is
-    RENEWAL = auto()  # an operator wants it to be started anew
+    RENEWAL = auto()  # an operator has requested a restart
     RAY_NODE_DIED = auto()  # the Ray node beneath has ended, and with it all that was on it
     CUT_OFF = auto()  # something has died, and cannot be started without Ray's head
 

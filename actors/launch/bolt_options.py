@@ -31,7 +31,7 @@ def _advertised(flag: str, text: str) -> tuple[str, int]:
     try:
         return parse_address(text)
     except ValueError:
-        host = text.strip("[]")  # it may have no port
+        host = text.strip("[]")  # the address may have no port
     problem = host_problem(host)
     if problem is not None:
         refuse_flag(flag, problem, "write it like db1.example.org or db1.example.org:7687")

@@ -79,7 +79,8 @@ class PeerPorts:
         self._chosen = chosen
         self._ports: dict[int, int] = {}  # by server id
         if file is not None:
-            with suppress(OSError, ValueError, TypeError, AttributeError):  # it is only a hint
+            # The file is only a hint.
+            with suppress(OSError, ValueError, TypeError, AttributeError):
                 self._ports = {int(k): int(v) for k, v in json.loads(file.read_bytes()).items()}
 
     def candidates(self, rpc_port: int) -> set[int]:

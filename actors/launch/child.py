@@ -48,8 +48,8 @@ class Child:
     process: psutil.Process | None = None
     born_at: float = field(default_factory=time.monotonic)
     watch: Any = None  # a call that ends with the child; None while the child is unreachable
-    restart: Any = None  # of a server: the call that returns when it is to be restarted
-    _probe: Any = None  # of a gateway: a call that its event loop answers
+    restart: Any = None  # for a server: the call that returns when a restart is requested
+    _probe: Any = None  # for a gateway: a call that its event loop answers
     _probed_at: float = 0.0
     missed_probes: int = 0
 
@@ -66,7 +66,7 @@ class Child:
         self.watch = handle.watch.remote()
 
     def verdict(self, seconds: float) -> dict[str, str] | None:
-        """Why the child has ended for good; None if it runs, or has died."""
+        """Why the child has ended permanently; None if it runs, or has died."""
         with suppress(RayError):
             verdict: dict[str, str] | None = self.watch and ray.get(self.watch, timeout=seconds)
             return verdict

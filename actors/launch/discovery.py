@@ -106,7 +106,7 @@ class Discovery:
 
     def _found_apart(self, server_id: int, endpoint: str, found: list[Introduction]) -> None:
         if not found or found[0].server_id != server_id:
-            return  # it has not started yet, or another server of that machine has the port
+            return  # the server has not started yet, or another server of that machine has the port
         now = {
             (one.kind, one.group, one.key or one.incarnation): one
             for one in as_seen_from_afar(found, endpoint)

@@ -29,7 +29,7 @@ START_SECONDS_MAX = OPEN_SECONDS_MAX + 180.0
 STOP_SECONDS_MAX = 45.0
 POLL_SECONDS = 0.02
 LOG = "embedded.log"  # in the data directory: what the command said
-# Of Ray's variables, which a program inside a Ray cluster has many of, the child is given these.
+# The Ray variables that the child inherits. A program inside a Ray cluster has many others.
 _KEPT = ("RAY_TMPDIR", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_PATH")
 
 

@@ -90,7 +90,7 @@ __all__ = [
 
 Mode = Literal["local-default", "all", "one"]
 
-BAD_CONFIGURATION_STATUS = 2  # what shells and click use for a command that was called wrongly
+BAD_CONFIGURATION_STATUS = 2  # the usual exit status for a usage error
 LOCAL_SERVERS = 3  # the smallest cluster that survives a failure
 LOCAL_SERVERS_MAX = 7
 LOCAL_RPC_PORT = 7001
@@ -164,7 +164,7 @@ class LaunchPlan:
     mode: Mode
     coordination: Coordination  # the whole cluster, by id
     raft: RaftConfig
-    servers: tuple[ServerPlan, ...]  # what this command starts of it, by id
+    servers: tuple[ServerPlan, ...]  # the servers that this command starts, by id
     bolt_address: str  # where Bolt listens on each host
     warnings: tuple[str, ...]  # to be shown to whoever started the command
     port: int = 7687  # as in Options
@@ -429,7 +429,8 @@ def parse(argv: Sequence[str] | None = None) -> LaunchOptions:
 
 def read_options(arguments: Sequence[str]) -> LaunchOptions:
     """Do what ``parse`` does for a program: a wrong value raises ``ConfigurationError``."""
-    with _command.make_context(program_name(), list(arguments)) as context:  # it empties the list
+    # Click empties the list.
+    with _command.make_context(program_name(), list(arguments)) as context:
         options = _command.invoke(context)
     assert isinstance(options, LaunchOptions)
     return options
@@ -536,7 +537,7 @@ def _new_servers(
 
 
 def _joining(server_id: int, options: LaunchOptions) -> ServerPlan:
-    """A server on this machine that is no founder of its cluster."""
+    """Plan a server on this machine that joins an existing cluster."""
     member = Member(server_id, LOCAL_HOST, LOCAL_RPC_PORT + server_id - 1)
     directory = _directory_of(options.durability_directory, server_id)
     return ServerPlan(member, directory, _added_bolt_port(options.port, server_id), joins=True)

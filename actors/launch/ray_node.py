@@ -309,7 +309,7 @@ class RayNode:
             node._join(head, mark, output)
             keep_token(gcs_directory.parent)
         except BaseException as error:
-            if isinstance(error, _TooSlow) and is_running():  # the next try joins Ray anew
+            if isinstance(error, _TooSlow) and is_running():  # the next try joins Ray again
                 stop_ray()
             node.stop()
             raise

@@ -17,12 +17,12 @@ class ServerPlan:
     member: Member
     directory: Path  # absolute, on the server's own host, and nobody else's
     bolt_port: int
-    # It is no member of a new cluster: it waits until the log makes it a member, or has done so.
+    # The server is not a founding member. It waits until the log makes it a member.
     joins: bool = False
     address: str = ""  # host:rpc_port that it tells the others; "" leaves what they know
     process: int = 0  # the number of a gateway process
     channel_port: int = 0  # where it listens for other hosts; 0: there are none
-    # Of a server in a further group: its number, its first voters, and who is to lead it.
+    # For a server in a further group: the group's number, first voters and preferred leaders.
     group: int = 0
     founders: tuple[int, ...] = ()
     preferred_leaders: tuple[int, ...] = ()

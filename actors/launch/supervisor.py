@@ -143,14 +143,15 @@ class Supervisor:
         self._deaths: dict[tuple[str, int, int, int], int] = {}
         self._pending = 0  # children that are being started again, or ended
         self._search = plan.mode == "one"
-        self._members = len(plan.coordination.founders)  # of the cluster, as far as is known
+        # The number of cluster members, as far as it is known.
+        self._members = len(plan.coordination.founders)
         self._said: set[str] = set()  # refusals that the operator has been told of
         self._noticed = not plan.bolt.authentication.enabled  # see ``report_notice``
         # Servers that are being started again, or that ADD SERVER asked for.
         self._starting: set[int] = set()
         self._served: set[int] = set()  # servers whose Bolt port is this command's
         self.verdicts: dict[int, dict[str, str]] = {}  # why servers of ours were retired
-        self.renewal = False  # whether the whole command is to be started anew
+        self.renewal = False  # whether the whole command is to be restarted
         self.cut_off = False  # likewise, because a child has died while Ray's head is down
         self._lock = threading.Lock()
         # Further gateway processes start one at a time, or a server would wait behind them in Ray.
@@ -294,7 +295,7 @@ class Supervisor:
             ray.kill(handle)
         for thread in threads:
             thread.join(max(0.0, deadline - time.monotonic()))
-        self._end_children()  # those that came to life meanwhile
+        self._end_children()  # ends the children that have started meanwhile
 
     def _end_children(self) -> None:
         with self._lock:
@@ -499,7 +500,7 @@ class Supervisor:
     # ----------------------------------------------------------------- replacing
 
     def _ended(self, child: Child) -> None:
-        """Handle a child that is out of reach, has died, or has ended because it must not go on."""
+        """Handle a child that is unreachable, has died, or has stopped permanently."""
         try:
             verdict = ray.get(child.watch, timeout=1)
         except RayError:
@@ -607,7 +608,7 @@ class Supervisor:
                 wait = BACKOFF_SECONDS[-1]
 
     def _reaches_head(self, for_server: bool) -> bool:
-        """Whether Ray can make actors; if not, this command is to be started anew without it.
+        """Whether Ray can make actors; if not, this command is to be restarted without it.
 
         That ends what still runs here, so it is put off for a gateway: clients find another one.
         """
@@ -845,7 +846,7 @@ def _endpoint_of(plan: LaunchPlan) -> str:
 
 
 def _ports_of(plan: LaunchPlan) -> PeerPorts:
-    """What a command with one server knows of the ports of other hosts."""
+    """Load the other hosts' channel ports, for a command that runs one server."""
     if not _endpoint_of(plan):
         return PeerPorts()
     server = plan.servers[0]

@@ -23,8 +23,8 @@ _OPTIONS = (
     "lg_tcache_max:12",
     "dirty_decay_ms:2000",  # for gateways, which never ask for free pages to be returned
     f"oversize_threshold:{32 * 2**20}",  # the pages of smaller arrays are used again, as by glibc
-    # The record of a slab is never returned. With slabs of one page, those of a large query would
-    # take 3% of its memory for good.
+    # jemalloc never frees a slab's metadata. With one-page slabs, a large query would permanently
+    # leave 3% of its memory behind.
     "slab_sizes:1-512:8",
 )
 

@@ -30,8 +30,8 @@ __all__ = ["BETWEEN_SERVERS", "loads", "use_released_names"]
 BETWEEN_SERVERS = {
     "actors.transport": {"Introduction": "rayft.actors.database.rpc.introduction"},
     "actors.rpc.bridge": {"RemoteActor": "rayft.actors.database.rpc.bridge"},
-    # What a command tells the servers and gateways that it starts, maybe on hosts with another
-    # version, or where another one was installed meanwhile.
+    # The actors that a command starts, and their arguments. The receiving host may have another
+    # version installed.
     "actors.server_actor": {"ServerActor": "rayft.actors.database.server.server_actor"},
     "actors.gateway_actor": {"GatewayActor": "rayft.actors.database.gateway.gateway_actor"},
     "actors.assembly": {"ServerSettings": "rayft.actors.database.server.server_settings"},

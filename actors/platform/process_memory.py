@@ -133,7 +133,7 @@ def _configure_malloc() -> None:
         library.mallctl(b"opt.oversize_threshold", *read, None, ctypes.c_size_t(0))
         if value.value:
             library.mallctl(b"arena.0.oversize_threshold", None, None, *write)
-    elif hasattr(library, "malloc_trim"):  # that of glibc
+    elif hasattr(library, "malloc_trim"):  # glibc's allocator
         library.mallopt(_M_ARENA_MAX, 1)
 
 

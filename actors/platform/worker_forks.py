@@ -69,7 +69,7 @@ class ForkServer:
         )
 
     def listen(self, path: str) -> str:
-        """Have it take requests at ``path``, unless it has a path already. Returns its path.
+        """Accept requests at ``path``, unless a path is set already. Return the path in use.
 
         If the socket cannot be made, for example because its path is too long, the fork server
         ends, and workers start by themselves.
@@ -93,7 +93,7 @@ class _Forks:
     def __init__(self, listener: socket.socket, modules: Sequence[str]) -> None:
         """Imports what workers need. Requests wait meanwhile."""
         self._listener = listener
-        gc.disable()  # it would visit the growing heap again and again, and find little
+        gc.disable()  # the collector would repeatedly scan the growing heap, and free little
         for module in modules:
             import_module(module)
         self._imported = _module_files()

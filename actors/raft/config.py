@@ -47,7 +47,8 @@ class CoreConfig:
     # Appends sent to one peer and not yet answered: messages and bytes.
     inflight_messages_max: int = 16
     inflight_bytes_max: int = 4 * _MIB
-    # With so many in flight, entries gather, unless the last Append was half full. 0: never.
+    # With this many Appends in flight, new entries are batched, unless the last Append was half
+    # full. 0 disables the batching.
     inflight_messages_gathering: int = 0
     # Bytes in a leader's log after its commit index; proposals beyond are refused.
     uncommitted_bytes_max: int = 64 * _MIB
@@ -56,7 +57,7 @@ class CoreConfig:
     unapplied_bytes_max: int = 16 * _MIB
     # Linearizable reads waiting for a leader's confirmation; more fail at once.
     pending_reads_max: int = 16_384
-    # What followers promise the leader with each round of reads (``lease.py``); 0: nothing.
+    # The lease that followers grant the leader with each read round (``lease.py``); 0 for none.
     read_lease_ms: int = 0
     # Heartbeat rounds for reads under way at once; reads beyond wait for the next round.
     read_rounds_max: int = 2
@@ -66,7 +67,8 @@ class CoreConfig:
     # Data bytes in one SnapshotChunk, and when an unanswered one is sent again.
     snapshot_chunk_bytes: int = 256 * _KIB
     snapshot_retry_ms: int = 1000
-    # Chunks double, up to three times, after each so many bytes that were answered promptly.
+    # The chunk size doubles, up to three times, whenever this many bytes were acknowledged
+    # promptly.
     snapshot_doubling_bytes: int = 8 * _MIB
     # A leader whose disk answers nothing for longer steps down.
     persist_stall_max_ms: int = 10_000

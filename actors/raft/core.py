@@ -90,7 +90,7 @@ class RaftCore:
         config.validate()
         self._state = State(config, restored, random, now_ms)
         self.steps = 0  # messages taken: without a new one there is nothing new to do
-        self._done_steps = -1  # all that follows from so many has been handed out
+        self._done_steps = -1  # the step count up to which all output has been handed out
 
     def __repr__(self) -> str:
         state = self._state
@@ -102,7 +102,7 @@ class RaftCore:
     # Input
 
     def advance_clock(self, now_ms: int) -> None:
-        """Tell the time without acting on it. A time before the newest one is ignored."""
+        """Set the clock without firing timers. An earlier time is ignored."""
         if now_ms > self._state.now_ms:
             self._state.now_ms = now_ms
 
@@ -133,8 +133,9 @@ class RaftCore:
             state.drop()
             return
         if type(message) in _ANSWERS and not _is_known(state, message.sender):
-            # Of a server that was removed, or not added after all. Requests of strangers are
-            # considered, because they may know a newer membership than this server does.
+            # The message is from a server that was removed, or never added. Requests from
+            # non-members are still handled, because they may know a newer membership than this
+            # server.
             return
         if message.term < state.term:
             _answer_old_term(state, message)
@@ -149,7 +150,7 @@ class RaftCore:
             return None
         state = self._state
         log, config, leadership = state.log, state.config, state.leadership
-        # These go on by themselves, a step for each Ready.
+        # These continue by themselves, a step for each Ready.
         goes_on = leadership is not None and (leadership.errands or leadership.handover is not None)
         if leadership is not None:
             leader.prepare(state, leadership)
@@ -173,7 +174,7 @@ class RaftCore:
         if writes or (state.after_persist and state.persistence.busy):
             sequence = state.persistence.issue(log.written_index, hard_state, state.now_ms)
         elif state.after_persist:
-            # All that they promise is durable already.
+            # The state that these messages rely on is already durable.
             state.outbox += state.after_persist
             state.after_persist = []
         ready = Ready(sequence, entries=entries, committed=committed)
@@ -221,7 +222,7 @@ class RaftCore:
 
     @property
     def removed(self) -> bool:
-        """Whether this server has applied an entry that says that it is no member any more."""
+        """Whether this server has applied an entry that removes it from the cluster."""
         return self._state.removed
 
     @property

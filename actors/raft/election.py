@@ -215,7 +215,7 @@ def _is_electable(state: State, request: PreVoteRequest | VoteRequest) -> bool:
 
 
 def handle_pre_vote_request(state: State, message: PreVoteRequest) -> None:
-    """Say whether this server would vote so. Promises nothing.
+    """Answer whether this server would grant the vote. The answer is not binding.
 
     Whoever says yes then leaves the other a heartbeat interval to ask for the vote itself, and of
     two that ask one another at once the one with the higher id stands back. Otherwise servers that

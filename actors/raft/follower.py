@@ -86,7 +86,7 @@ def handle_append(state: State, message: Append) -> None:
     previous_index, previous_term = message.previous_index, message.previous_term
     entries = message.entries
     if previous_index < log.commit_index:
-        # What is committed here is the same there: begin after it.
+        # Committed entries match the leader's, so skip them.
         known = log.commit_index - previous_index
         if len(entries) >= known and entries[known - 1].term != log.term_at(log.commit_index):
             state.drop()
@@ -204,7 +204,7 @@ def handle_snapshot_chunk(state: State, message: SnapshotChunk) -> None:
 
 
 def handle_snapshot_skipped(state: State, message: SnapshotSkipped) -> None:
-    """Ask the leader to go on further ahead, unless the transfer has ended or begun anew."""
+    """Ask the leader to skip ahead, unless the transfer has ended or restarted."""
     receiving, chunk = state.receiving, message.chunk
     assert message.offset < chunk.total, "the last chunk of a snapshot was skipped"
     if receiving is None or not receiving.offset < message.offset:
@@ -233,7 +233,7 @@ def handle_snapshot_restored(state: State, message: SnapshotRestored) -> None:
 
 
 def handle_snapshot_refused(state: State, message: SnapshotRefused) -> None:
-    """The snapshot was no good: wait until the leader asks, and take it from the beginning."""
+    """The snapshot was invalid: restart its transfer when the leader next asks."""
     installing = state.installing
     assert installing is not None, f"{message}: no snapshot is being installed"
     assert installing.mark == SnapshotMark(message.index, message.term), message

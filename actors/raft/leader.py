@@ -114,7 +114,7 @@ def tick(state: State, leadership: Leadership) -> None:
     membership_changes.forget_removed(state, leadership)
     for progress in leadership.progress.values():
         transfers.expire(progress, now_ms)
-    # Rounds under way may be lost for good: fresh reads need not wait behind them.
+    # Rounds under way may be lost permanently: fresh reads need not wait behind them.
     _start_reads(state, leadership, rounds_max=leadership.reads.rounds + 1)
     _broadcast_heartbeats(state, leadership)
 
@@ -245,7 +245,7 @@ def handle_heartbeat_reply(state: State, message: HeartbeatReply) -> None:
 
 
 def handle_peer_reset(state: State, message: PeerReset) -> None:
-    """Probe a restarted peer anew, because nothing in flight to it will arrive."""
+    """Probe a restarted peer again, because nothing in flight to it will arrive."""
     if state.leadership is not None and message.peer in state.leadership.progress:
         state.leadership.progress[message.peer].become_probe()
 

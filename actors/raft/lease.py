@@ -43,7 +43,7 @@ _ROUNDING_MS = 2
 
 
 def wanted_ms(state: State, leadership: Leadership) -> int:
-    """What a round of reads asks followers to promise; 0: nothing.
+    """The lease duration that a read round requests from followers; 0 for none.
 
     A witness is about to hand over for as long as it leads.
     """

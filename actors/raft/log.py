@@ -34,7 +34,7 @@ from rayft.actors.raft.ready import Restored, SnapshotMark
 
 __all__ = ["ENTRY_OVERHEAD_BYTES", "UNKNOWN_TERM", "Configuration", "RaftLog"]
 
-# What an entry costs beyond its data, in memory and on the wire, for all limits in bytes.
+# The overhead per entry, in memory and on the wire, which counts towards all byte limits.
 ENTRY_OVERHEAD_BYTES = 64
 
 # Term of an index that the log does not have; equal to no term.
@@ -192,7 +192,7 @@ class RaftLog:
         self.membership = self.configuration.membership
 
     def configuration_at(self, index: int) -> Configuration:
-        """What was in force at ``index``, which is not before ``base_index``."""
+        """The configuration in force at ``index``, which must not be before ``base_index``."""
         for configuration in reversed(self._configurations):
             if configuration.index <= index:
                 return configuration
@@ -314,7 +314,7 @@ class RaftLog:
         self.base_index, self.base_term, self._base_offset = index, term, offset
 
     def reset(self, mark: SnapshotMark, membership: Membership | None = None) -> None:
-        """Empty the log: it goes on after a snapshot, and its membership, just installed.
+        """Empty the log: it continues after a snapshot, and its membership, just installed.
 
         A snapshot that brings none cannot take back one that was committed before its end.
         """

@@ -50,7 +50,7 @@ _MEMBER = Struct(">IBIH")
 
 
 class MemberRole(IntEnum):
-    """What a member takes part in."""
+    """A member's role in elections and replication."""
 
     # Counts in every majority: votes, commits, reads.
     VOTER = 1
@@ -72,7 +72,7 @@ class MemberEntry:
     role: MemberRole
     address: str = ""
     replaces: int = 0
-    # It keeps the log and votes, but applies nothing, so it cannot serve as leader.
+    # A witness keeps the log and votes, but applies nothing, so it cannot serve as leader.
     witness: bool = False
 
 
@@ -85,7 +85,7 @@ class Membership:
     # Ids of those who vote, and of all others. Kept, because every acknowledgement asks.
     voters: tuple[int, ...] = field(init=False, repr=False, compare=False)
     learners: tuple[int, ...] = field(init=False, repr=False, compare=False)
-    # Of either kind, those without a state.
+    # The voters and learners that have no state machine.
     witnesses: tuple[int, ...] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

@@ -114,7 +114,7 @@ def _added(membership: Membership, change: AddMember) -> Membership | RefusalRea
     if change.server_id < lowest_id or change.server_id in membership.ids:
         return RefusalReason.ID_USED
     if change.role is MemberRole.VOTER:
-        # It has nothing yet: as a voter it would only be in the way until it has everything.
+        # Its log is empty, so as a voter it would delay commits until it has caught up.
         return RefusalReason.NOT_CAUGHT_UP
     if (
         change.server_id > SERVER_ID_MAX
@@ -138,7 +138,7 @@ def _added(membership: Membership, change: AddMember) -> Membership | RefusalRea
 
 
 def _voters_to_be(membership: Membership) -> set[int]:
-    """Who will vote when all that join have joined and all that are replaced have gone."""
+    """The voters after all pending joins and replacements have completed."""
     wanted = {m.server_id for m in membership.members if m.role is not MemberRole.LEARNER}
     return wanted - {m.replaces for m in membership.members}
 
@@ -284,7 +284,7 @@ def drive(state: State, leadership: Leadership) -> None:
 def _errand(
     state: State, leadership: Leadership, member: MemberEntry
 ) -> Membership | RefusalReason | None:
-    """What is to be done about one member now, if anything, or why it has to wait.
+    """The next membership step for one member, if any, or the reason why it must wait.
 
     The server to be replaced goes last, so that no vote is missing in between; but if it is
     dead, first: then no majority ever counts both it and a newcomer that may fail as well.

@@ -63,7 +63,7 @@ __all__ = [
 
 
 class EntryKind(IntEnum):
-    """What an entry is for. The core looks inside CONFIG entries alone."""
+    """The kind of a log entry. The core decodes only CONFIG entries."""
 
     # Appended by each new leader, so that entries of earlier terms can commit (paper, 5.4.2).
     NOOP = 0

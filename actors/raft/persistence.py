@@ -69,7 +69,7 @@ class Persistence:
             write.last_index = min(write.last_index, index - 1)
 
     def postpone(self, lost_ms: int, now_ms: int) -> None:
-        """Count the writes under way as issued so much later, but not after ``now_ms``."""
+        """Shift the start times of pending writes forward, but not beyond ``now_ms``."""
         for write in self._writes:
             write.issued_ms = min(write.issued_ms + lost_ms, now_ms)
 

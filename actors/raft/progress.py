@@ -109,7 +109,7 @@ class Progress:
         )
 
     def become_probe(self) -> None:
-        """Start anew from what the follower certainly has."""
+        """Restart replication from the last index that is known to match."""
         self.state = ProgressState.PROBE
         self.next_index = self.match_index + 1
         self._forget_flight()

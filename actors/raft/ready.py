@@ -46,7 +46,7 @@ __all__ = [
 
 
 class Role(IntEnum):
-    """What a server is at the moment."""
+    """A server's current Raft role."""
 
     FOLLOWER = 0
     PRE_CANDIDATE = 1
@@ -76,7 +76,7 @@ class RefusalReason(IntEnum):
     CHANGE_IN_PROGRESS = 3
     # The new leader's own first entry is not committed yet: try again in a moment.
     NOT_READY = 4
-    # That id is, or was, a member's, or is below one: take one above ``last_used_id``.
+    # The id is not above all ids ever used: choose one above ``last_used_id``.
     ID_USED = 5
     UNKNOWN_MEMBER = 6
     # Nobody would be left to vote.
@@ -174,7 +174,7 @@ _NO_SNAPSHOT = SnapshotMark(0, 0)
 
 @dataclass(frozen=True, slots=True)
 class Restored:
-    """What a server found on its disk: input of a new core.
+    """The persistent state that a server has read from disk, from which a new core starts.
 
     ``entries`` follow ``snapshot`` without a gap. ``membership`` is what is stored with the
     snapshot; None if there is no snapshot, or no CONFIG entry came before its end. Everything up to
@@ -224,11 +224,11 @@ class Restored:
 
 @dataclass(slots=True)
 class Ready:
-    """All that a server has to do now. The module's docstring gives the order."""
+    """The effects that a server must perform now. The module's docstring gives their order."""
 
     sequence: int = 0
     hard_state: HardState | None = None
-    # The stored log is to be emptied and goes on after this snapshot.
+    # The stored log is to be emptied and continues after this snapshot.
     log_reset: SnapshotMark | None = None
     # Append from entries[0].index, dropping what is stored there and after it.
     entries: tuple[Entry, ...] = ()
@@ -305,5 +305,5 @@ class RaftStatus:
     removed: bool
     # Whom a leader is handing over to; 0: nobody.
     transferring_to: int
-    # Of a leader: each member but itself, and for a moment those just removed.
+    # On a leader: the progress of each other member, and briefly of those just removed.
     progress: tuple[ProgressStatus, ...]

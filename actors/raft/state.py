@@ -44,7 +44,7 @@ class Handover:
 
 
 class Leadership:
-    """What only a leader has; made anew for each term, gone with it."""
+    """The state that only a leader has. It lasts for one term."""
 
     __slots__ = (
         "commit_deadline_ms",
@@ -73,7 +73,7 @@ class Leadership:
         # The membership asks this leader for something, or this leader has no vote in it:
         # ``changes.drive``.
         self.errands = False
-        # The membership is another one: majorities are to be counted anew.
+        # The membership has changed, so majorities must be recomputed.
         self.recount = False
         self.handover: Handover | None = None
         # Index of this term's NOOP: once it is committed, so is everything before it.
@@ -241,7 +241,7 @@ class State:
         return self.config.witness or self.id in self.membership.witnesses
 
     def note_removal(self) -> None:
-        """See whether what is applied says that this server is no member any more.
+        """Check whether the applied entries have removed this server from the cluster.
 
         One that is not a member *yet* has an id above all that the membership has used.
         """
@@ -270,7 +270,7 @@ class State:
         return HardState(self.term, self.vote)
 
     def reset_election_deadline(self) -> None:
-        """Draw a new time-out (paper, 5.2: randomised anew, so that split votes do not repeat)."""
+        """Draw a new time-out (paper, 5.2: randomised again, so that split votes do not repeat)."""
         shortest = self.config.election_timeout_min_ms
         longest = self.config.election_timeout_max_ms
         if self.hurried_campaigns or self.now_ms < self.hurried_until_ms:

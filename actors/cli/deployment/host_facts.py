@@ -43,7 +43,7 @@ class HostFacts:
     ray: str
     rayft: str
     token: str  # a fingerprint; "" if there is none
-    addresses: tuple[str, ...]  # those asked for that are the host's own
+    addresses: tuple[str, ...]  # the queried addresses that belong to this host
     directories: dict[str, str]  # data directories: the cluster of each
     clock: float  # seconds by which it is ahead of this host's
     clock_doubt: float = 0.0  # the uncertainty of ``clock``, in seconds

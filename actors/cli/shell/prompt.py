@@ -52,7 +52,7 @@ def converse(session: ShellSession) -> None:
             with patch_stdout():
                 text = prompt.prompt(f"{session.database or home}{mark} ")
         except KeyboardInterrupt:
-            continue  # what was typed is dropped
+            continue  # the typed input is discarded
         except EOFError:
             break
         try:

@@ -79,7 +79,7 @@ class ShellSession:
     chatty: bool  # says what was changed, and how long it took
     database: str | None = None
     access_mode: str = neo4j.WRITE_ACCESS
-    width: Callable[[], int] = lambda: 0  # of the terminal; 0: there is none
+    width: Callable[[], int] = lambda: 0  # the terminal's width; 0 without a terminal
     parameters: dict[str, Any] = field(default_factory=dict)
     schema_changed: bool = False  # labels and the like may be new, for completion
     _session: neo4j.Session | None = None

@@ -44,7 +44,7 @@ _VALUED: Final = {
     ),
 }
 _QUOTES: Final = {'"': "csv", "'": "apostrophes", "U+0022": "csv", "U+0027": "apostrophes"}
-_NAMED_GROUP: Final = re.compile(r"(--nodes|--relationships):(.+)")  # of Neo4j 3
+_NAMED_GROUP: Final = re.compile(r"(--nodes|--relationships):(.+)")  # Neo4j 3's syntax
 # In a file of arguments: a comment or a word. A backslash is no escape, since patterns have them.
 _WORD: Final = re.compile(r"""#.*|(?:"[^"\n]*"|'[^'\n]*'|\S)+""")
 _QUOTED: Final = re.compile(r"""(["'])(.*?)\1""")

@@ -19,7 +19,7 @@ class OidcSettings:
 
     issuer: str
     audience: Sequence[str]  # a token must be for one of these
-    jwks_uri: str = ""  # of the keys; empty means that discovery gives it
+    jwks_uri: str = ""  # the URL of the signing keys; if empty, it comes from discovery
     discovery_uri: str = ""  # empty means the usual place below the issuer
     username_claim: str = "sub"
     groups_claim: str = "groups"

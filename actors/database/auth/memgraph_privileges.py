@@ -83,7 +83,7 @@ def may_manage(held: Iterable[RolePrivilege]) -> bool:
 def translated(
     roles: Iterable[Sequence[RolePrivilege]], own: Iterable[RolePrivilege], *, manages: bool
 ) -> Iterator[RolePrivilege]:
-    """The privileges that some roles have in one database, with ours in the place of Memgraph's.
+    """The privileges of some roles in one database, with Memgraph's translated to Rayft's.
 
     ``own`` are those that the user has without a role; they are one of ``roles``, too.
     ``manages`` is what ``may_manage`` says of all privileges of these roles.

@@ -48,7 +48,7 @@ _SUCCEEDED_MAX = 16
 class AccessRequest(Struct, frozen=True):
     """The parameter of RESTORE DATABASE ACCESS."""
 
-    cluster_id: str  # of the cluster that made the backup
+    cluster_id: str  # the cluster that made the backup
     saved: str  # from ``encode_access``; empty for a backup without a manifest
     # The backup's databases, with their names in this cluster. A database without a name may have
     # been restored earlier.

@@ -60,7 +60,7 @@ NAME_CHARS_MAX = 64
 _PERMISSIONS_MAX = 20_000
 # An id is the user's first name, this character, which no name has, and what makes it unique.
 _ID_SEPARATOR = "\x1f"
-_CLUSTER_CHARS = 8  # of the cluster's id, with which the unique part of a user's id begins
+_CLUSTER_CHARS = 8  # the length of the cluster id prefix in the unique part of a user's id
 _OF_TOKEN = "token"  # noqa: S105  # the end of an id
 
 

@@ -24,7 +24,7 @@ class GroupRecord(Struct, frozen=True, omit_defaults=True):
     founders: tuple[int, ...] = ()  # the voters with which its log begins
     servers: tuple[int, ...] = ()  # the hosts that are to run it; the first one should lead
     started: bool = False  # its log has its members, and a copy of the shared state
-    draining: bool = False  # it gets no new databases
+    draining: bool = False  # the group gets no new databases
     needed: int = 0  # the version of the last change that is not acknowledged without this group
     joining: tuple[int, ...] = ()  # those of ``servers`` that are yet to be added with a low id
 

@@ -16,7 +16,7 @@ _STALLS_MAX: Final = 512
 
 
 class Cause(Enum):
-    """Why work does not go on."""
+    """The reason why background work is stalled."""
 
     # For the next two causes, the mark is the number of firings that had left the backlog.
     NO_USER = auto()

@@ -38,9 +38,9 @@ _QUERY_CHARS_MAX = 4_000
 class Bound(Struct, frozen=True):
     """A statement that a user may run in a database, whatever its literals and parameters are."""
 
-    version: int  # of the guard that has allowed it
+    version: int  # the version of the privilege guard that allowed the statement
     record: DatabaseRecord
-    rights: frozenset[Demand]  # that its text needs
+    rights: frozenset[Demand]  # the rights that the statement needs
     writes: bool  # to the graph, the schema or the projections
     query: str  # with its literals masked, for the query log
 

@@ -67,7 +67,7 @@ class OpenTransaction(Struct, eq=False):
     deadline: float
     used_at: float
     autocommit: bool = True
-    may_write: bool = False  # it is explicit, and has write access
+    may_write: bool = False  # the transaction is explicit, and has write access
     idempotency_key: bytes = b""
     # Only ``on`` changes these two. ``aborted`` is set in the stages ABORTED and CLOSED.
     stage: Stage = Stage.BLOCKED
@@ -80,15 +80,16 @@ class OpenTransaction(Struct, eq=False):
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # if it may write
     statements: int = 0  # how many were answered
-    has_outside_effects: bool = False  # it has read a file, or called a user's function
-    is_batched: bool = False  # it is a CALL IN TRANSACTIONS, which cannot be sent again
+    # The transaction has read a file, or called a user's function.
+    has_outside_effects: bool = False
+    is_batched: bool = False  # the statement is a CALL IN TRANSACTIONS, which cannot be retried
     commit_refreshes: int = 0  # how often its COMMIT has met a conflict
-    bound: Bound | None = None  # of its first statement
+    bound: Bound | None = None  # the binding of the first statement
     # The rights used so far, which COMMIT checks again if ``bound`` is outdated.
     rights: set[Demand] = field(default_factory=set)
     cursors: set[int] = field(default_factory=set)
     peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
-    parameters_loan: object = None  # of the memory that its last large request takes
+    parameters_loan: object = None  # the memory reserved for the last large request
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
     mutex: RLock = field(default_factory=RLock)  # held during each phase of a statement
 
@@ -173,15 +174,16 @@ class RequestContext(Struct, eq=False):
     # Set for a batch of CALL { } IN TRANSACTIONS, and for the leader's own writes. It receives the
     # reply in place of a client, and finds the result in ``result``.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
-    result: Result | None = None  # of its statement, once that has run
-    error_parts: ErrorText | None = None  # of its failure, whose reply has only the whole message
+    result: Result | None = None  # the statement's result, once it has run
+    # The parts of the error; the reply has only the joined message.
+    error_parts: ErrorText | None = None
     trigger: str = ""  # if the leader's own write is to work off the backlog of this trigger
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
     # None if the database is final, or the request names none.
     bound_in: int | None = None
     position: PastPosition | None = None  # if the request names a state of its database's past
     unanswered: Unanswered | None = None
-    moves: int = 0  # of its transaction to newer states, since it has last waited for a lock
+    moves: int = 0  # how often the transaction has moved to a newer state since its last lock wait
     run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting
 
     def request_as(self, kind: type[Kind]) -> Kind:

@@ -145,12 +145,12 @@ class ServerDatabase:
     and ``locks``, and look up ``conflicts`` and ``unique_keys``.
     """
 
-    version = 0  # of the head
+    version = 0  # the version of the head
     view_version = 0
     swept_version = 0  # the view's version when old conflict keys were last forgotten
     leader_view: View | None = None  # the newest view, once this leader has used the database
     ids: IdAllocator | None = None  # likewise; a parent and its branches have the same one
-    parent: ServerDatabase | None = None  # of a branch
+    parent: ServerDatabase | None = None  # set only for a branch
     base: ServerDatabase | None = (
         None  # likewise; its number is the branch's with all bits inverted
     )
@@ -167,10 +167,10 @@ class ServerDatabase:
     unique_keys = ConflictLog()
     locks = WriteLocks()
     _view: Root | None = None
-    _quota: Quota | None = None  # of this leader's term
+    _quota: Quota | None = None  # valid during this leader's term
     packer: Repacker | None = None  # once all servers can read packs, and the graph has needed any
-    _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
-    _opened_ids = 0  # that the graph had used when it was last opened
+    _term_ids: IdAllocator | None = None  # ``ids``, which branches continue using after ``close``
+    _opened_ids = 0  # the number of ids that the graph had used when it was last opened
     _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
 
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
@@ -285,7 +285,7 @@ class ServerDatabase:
         self.reset(self.record, root)
 
     def take_graph_of(self, other: ServerDatabase) -> None:
-        """Take the graph of a database with the same contents. Open transactions go on."""
+        """Take the graph of a database with the same contents. Open transactions continue."""
         if self.ids is None:
             root = other.committed() or other.head
             self.replace_graph(root.fork() if isinstance(root, Root) else root)
@@ -750,7 +750,7 @@ class Databases:
                     self.suspend(database)
             now = database.record  # a write may have been committed since the leader decided
             database.record = record.with_graph_fields_of(now)
-            database._quota = None  # it has not heard of the writes while there was no limit
+            database._quota = None  # the quota did not count writes while there was no limit
             stored.append(database.record)
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
         self._set_directory(directory, change.dropped)
@@ -793,7 +793,7 @@ class Databases:
             # The base is stored first, so that its heaps are a prefix of the branch's.
             for database in (branch.base, branch):
                 root = (origin or branch.parent.view()).fork()
-                root.changes = ChangeLog()  # those are the parent's
+                root.changes = ChangeLog()  # the captured changes belong to the parent
                 root.triggers = branch.parent.view().triggers.definitions_only()
                 ttl.stop(root)  # or a branch from the past would lose what it was made to get back
                 database.reset(database.record, root)

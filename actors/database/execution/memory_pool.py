@@ -134,7 +134,8 @@ class PoolLoan:
         self.size_bytes = 0
         self.reserved = 0, 0  # for one step: its bytes, and the server's memory when it began
         self.resident_before = 0  # the server's memory when it was first found to be short
-        self.stopped_bytes: int | None = None  # what its transaction held when it was stopped
+        # The memory that the transaction held when it was stopped.
+        self.stopped_bytes: int | None = None
 
     @property
     def total_bytes(self) -> int:

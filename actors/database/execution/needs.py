@@ -101,7 +101,7 @@ _SHOWING: Final[Mapping[str, tuple[Need, ...]]] = {
     "members": (_P.SHOW_ROLE, _P.SHOW_USER),
     "privileges": (_P.SHOW_PRIVILEGE,),
 }
-_MODE_BYTES_MAX: Final = 100  # of a ``ChangeLog`` request that only sets the mode
+_MODE_BYTES_MAX: Final = 100  # the size of a ``ChangeLog`` request that only sets the mode
 
 
 def needs_of(request: Request) -> tuple[Need, ...]:
@@ -114,7 +114,7 @@ def needs_of(request: Request) -> tuple[Need, ...]:
     match request:
         case requests.Administer(query="SHOW SERVERS"):
             return (RULES[commands.ShowServers].need,)
-        case requests.Restore():  # it replaces a database
+        case requests.Restore():  # a restore replaces a database
             return need, _P.CREATE_DATABASE
         case requests.QueryStatistics(reset=True):
             return (RULES[commands.ResetQueryStatistics].need,)

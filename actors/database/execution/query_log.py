@@ -63,7 +63,7 @@ class TextTotals(Totals, gc=False):
     """The totals of one query text in one database, with details that gateways do not get."""
 
     indexes: tuple[AdvisedIndex, ...] = ()
-    plan_identity: int = 0  # of the plan that ``plan`` and ``indexes`` belong to
+    plan_identity: int = 0  # identifies the plan that ``plan`` and ``indexes`` belong to
     weight: float = 0.0  # the decayed time as of ``weighed_seconds``
     weighed_seconds: float = 0.0
 
@@ -123,7 +123,7 @@ class QueryLog:
             if not bound.writes:
                 self.read_seconds += min(run_seconds, _EXAMINED_SECONDS) + _REQUEST_SECONDS
         elif type(request) in _STATEMENTS and context.statement is not None:
-            query = ""  # it could not be prepared
+            query = ""  # the statement could not be prepared
         elif type(request) is Commit:
             query = "COMMIT"
         else:

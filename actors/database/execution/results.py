@@ -82,7 +82,8 @@ class ResultCursor:
         self._bookmark = number if context.transaction.autocommit else None
         self._by_row = by_row
         self._sent = sent
-        self._count = self._position = 0  # of the rows in ``_columns``
+        # The number of rows in ``_columns``, and the next one to send.
+        self._count = self._position = 0
         self._columns: Sequence[Any] = ()  # lists, or vectors for ``encode_columns``
         self._given = 0  # how many rows of the result were sent
         self._by_columns = False
@@ -99,7 +100,7 @@ class ResultCursor:
         except _ROW_ERRORS as error:
             if self.result.query_type != "r":
                 raise
-            self._failure = error  # it belongs to the PULL
+            self._failure = error  # the next PULL reports the error
             reply = Reply(self.id, Status.PARTIAL, self._index)
         head = _head(tuple(self.result.fields), statement.qid, self._database, statement.dialect)
         reply.head = frame(head + _ms(clock() - self._started))
@@ -263,7 +264,7 @@ def _summary(
 ) -> bytes:
     """The summary of a result that was read to its end, up to its time."""
     plan, notes = result.plan, result.notifications
-    explained = plan is not None and not result.profiled  # it asked for no rows
+    explained = plan is not None and not result.profiled  # EXPLAIN returns no rows
     notes = (*notes, UNKNOWN_TYPE) if is_unreadable else notes
     encode: Callable[..., bytes] = _cached_summary if plan is None else _encode_summary
     summary = encode(

@@ -23,7 +23,7 @@ class Load(NamedTuple):
     """How many tasks of the query threads wait, and how many have run for long."""
 
     waiting: int = 0  # for a thread, or for their next turn
-    long_running: int = 0  # that have outlasted their first turn
+    long_running: int = 0  # the statements that have outlasted their first time slice
 
 
 class PartWorkers(Workers, Protocol):
@@ -40,7 +40,8 @@ class Runtime:
     clock: Callable[[], float] = server_clock  # seconds that only grow
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
-    time_of_day: Callable[[], float] = time.time  # the same in seconds since 1970, for the log
+    # The wall clock, in seconds since 1970, for the log.
+    time_of_day: Callable[[], float] = time.time
     rng: random.Random = field(default_factory=random.Random)  # for queries
     process_memory: ProcessMemory = field(default_factory=ProcessMemory)
     log_query: Callable[[dict[str, Any]], None] = lambda fields: None  # see ``query_log.py``

@@ -93,7 +93,7 @@ class _StatementSpillFile:
             yield self._file
         except OSError as error:
             raise _refusal(str(error.strerror)) from error
-        except ValueError:  # it has given way
+        except ValueError:  # the file was closed to free disk space
             raise _refusal(_IS_FULL) from None
 
     def append(self, data: bytes, /) -> None:

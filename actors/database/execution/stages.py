@@ -26,7 +26,7 @@ class Stage(IntEnum):
     RUNNING = auto()
     IDLE = auto()  # its last request is answered
     UNWRITTEN = auto()  # likewise, and its gateway would answer COMMIT by itself
-    ABORTED = auto()  # it is kept, so that its next request is told why
+    ABORTED = auto()  # the transaction is kept, so that its next request gets the reason
     CLOSED = auto()  # and nothing of it was done
     EXECUTED = auto()  # its writes are being replicated, or have been
     FINISHED = auto()  # closed after that
@@ -35,7 +35,7 @@ class Stage(IntEnum):
 class Event(IntEnum):
     """An event in the life cycle of a transaction."""
 
-    RUN = auto()  # work on a request begins, or goes on after a wait
+    RUN = auto()  # work on a request begins, or continues after a wait
     WAIT = auto()
     ANSWER = auto()  # a request has succeeded, and further ones will follow
     ANSWER_UNWRITTEN = auto()  # likewise, and there is nothing to commit so far

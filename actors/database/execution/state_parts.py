@@ -64,7 +64,7 @@ class StatePart:
     name: str
     fields: tuple[str, ...]  # the attributes that hold it
     size_bytes: Callable[[DatabaseState], int]
-    is_pending_data: bool  # it counts against ``memoryLimit`` together with the graph
+    is_pending_data: bool  # the part counts against ``memoryLimit`` together with the graph
     holders: Callable[[DatabaseState], Iterable[Holder]]
     stuck: Callable[[DatabaseState], Iterable[str]]
 

@@ -50,9 +50,9 @@ class Registration:
     procedure: bool
     inputs: Fields
     more_inputs: bool  # a scalar function takes any number of further arguments
-    defaults: tuple[Any, ...]  # of the last inputs
-    outputs: Fields  # of a procedure
-    reads: bool  # it queries the graph through its first parameter
+    defaults: tuple[Any, ...]  # the default values of the last parameters
+    outputs: Fields  # a procedure's result columns
+    reads: bool  # the function queries the graph through its first parameter
     description: str
     python: str
     code: bytes

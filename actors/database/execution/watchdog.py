@@ -49,7 +49,7 @@ class _TakenBack(BaseException):
 @dataclass(slots=True, eq=False)
 class _Watched:
     check: Callable[[], None]
-    frame: FrameType  # of ``run``
+    frame: FrameType  # the stack frame of ``run``
     reason: Exception | None = None
     raised_at: float = -AGAIN_SECONDS
 
@@ -76,7 +76,7 @@ class Watchdog:
         except _Stopped:
             self._release_surely(me, watched)
             if watched.reason is None:
-                raise  # it is for a call around this one
+                raise  # the interruption is meant for an enclosing call
             raise watched.reason from None
 
     def unwatched(self, call: Callable[[], T]) -> T:
@@ -107,7 +107,7 @@ class Watchdog:
     def _release(self, me: int, watched: _Watched) -> None:
         with self._lock:
             self._calls.pop(me, None)
-            if watched.reason is not None:  # it may be on its way
+            if watched.reason is not None:  # an asynchronous exception may be pending
                 _take_back(me)
 
     def _release_surely(self, me: int, watched: _Watched) -> None:
@@ -153,7 +153,7 @@ def _take_back(me: int) -> None:
     """
     with suppress(_TakenBack):
         raise_in_thread(me, _TakenBack)
-        time.sleep(0)  # it has arrived by the end of this call
+        time.sleep(0)  # a pending exception is raised by the end of this call
 
 
 def _top_frames() -> dict[int, FrameType]:

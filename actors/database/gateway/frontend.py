@@ -47,7 +47,7 @@ class Frontend:
         self._cohort = Cohort()
         self.times = RequestTimes()
         self.sessions: set[BoltProtocol] = set()
-        self.numbers = itertools.count(1)  # of connections
+        self.numbers = itertools.count(1)  # numbers the connections
         self.audit: AuditLog | None = None  # is set before the first client, if it must log in
 
     def sweep(self, listener: Listener) -> None:

@@ -39,7 +39,7 @@ _GROUPS_PER_HOST_MAX: Final = 32
 
 class CreateGroup(Struct, frozen=True, tag=True):
     uuid: str
-    hosts: dict[int, str]  # those that run and may hold graphs: their addresses by server id
+    hosts: dict[int, str]  # the addresses of the running hosts that may hold graphs, by server id
     servers: tuple[int, ...] = ()  # none for the emptiest hosts
 
 

@@ -41,7 +41,7 @@ class SharedStateDelta(Struct, frozen=True):
     group: int  # the receiving group
     since: int  # the version that it changes; 0 if it holds the whole state
     catalog: Catalog
-    next_number: int  # of the first group's directory
+    next_number: int  # the next database number in the first group's directory
     databases: DirectoryChange
     users: bytes  # a ``UserChange``; empty for none
     functions: dict[str, bytes]  # an empty one is removed

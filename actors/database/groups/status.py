@@ -20,12 +20,12 @@ class GroupStatus(Struct, frozen=True):
     members: GroupMembers
     databases: dict[int, int] = {}  # how many each group has, if that was asked
     # Servers before ``formats.LOST_GROUPS`` leave the remaining fields out.
-    format: int = 0  # of the group's log
+    format: int = 0  # the format of the group's log
     free_bytes: int | None = None  # the least free disk space of a voter, without its reserve
     is_full: bool = False  # the leader refuses writes that add data, for lack of disk or memory
     sizes: dict[int, int] = {}  # the estimated bytes of the databases that were asked for
-    arrived_bytes: int = 0  # of the database that is moving to this group
-    log_index: int = 0  # of the last applied command
+    arrived_bytes: int = 0  # the bytes received of the database that is moving to this group
+    log_index: int = 0  # the index of the last applied command
     last_write_index: int = 0  # no later entry has written to a graph
     archived_index: int = 0  # the last entry that `backup --every` has; 0 if there is no archive
     archive_has_stopped: bool = False

@@ -122,7 +122,7 @@ def without_group(directory: DatabaseDirectory, number: int) -> Catalog:
 def _added(catalog: Catalog, directory: DatabaseDirectory, number: int, target: int) -> Catalog:
     if (group := catalog.group(target)) is None:
         raise no_group(target)
-    if (record := directory.numbered(number)) is None:  # it was dropped just now
+    if (record := directory.numbered(number)) is None:  # the database was dropped just now
         return catalog
     if (earlier := catalog.move_of(number)) is not None and earlier.id:
         if target in (earlier.source, earlier.target):

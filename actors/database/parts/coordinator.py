@@ -98,7 +98,7 @@ class Poll:
 class _Sent:
     part: WorkerPart
     losses: int = 0
-    age_seconds: float = 0.0  # of the read, when it was sent
+    age_seconds: float = 0.0  # the age of the read when the part was sent
 
 
 @dataclass(slots=True)

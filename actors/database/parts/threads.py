@@ -44,7 +44,7 @@ class PartThreads:
         self._pool.submit(copy_context().run, _run, task, done, current_own_log())
 
 
-NO_THREADS = PartThreads(0)  # of a process that divides no read, and helps with none
+NO_THREADS = PartThreads(0)  # for a process that takes no part in parallel reads
 
 
 def _run(task: Task, done: Callable[[float, float], None], own_log: OwnLog | None) -> None:

@@ -58,10 +58,10 @@ class Period(Struct, array_like=True, gc=False):
     """The states from a retained root up to the next one."""
 
     serial: int  # counts a database's periods from 1
-    start: Mark  # of the retained root
-    end: Mark  # of the newest state
+    start: Mark  # the position of the retained root
+    end: Mark  # the position of the newest state
     graph_bytes: int  # an estimate of the retained root's whole size
-    work: int = 0  # of replaying the journal
+    work: int = 0  # the estimated cost of replaying the journal
     first_ms: int = 0  # the time of the journal's first record
     # Its root and its journal have the triggers with their backlogs, and without their errors.
     has_triggers: bool = False
@@ -204,7 +204,7 @@ class Past:
         self.stays = tuple(s for s in self.stays if s.last + s.shift >= self.oldest.log_index)
 
     def arrive(self, group: int, last: int, index: int) -> None:
-        """Renumber a past that ends at ``last`` in a group's log, and goes on here at ``index``."""
+        """Renumber a past that ends at ``last`` in a group's log and resumes here at ``index``."""
         by = -last - 1
         stays = *self.stays, Stay(group, self.arrived, last, 0)
         self.stays = tuple(stay._replace(shift=stay.shift + by) for stay in stays)

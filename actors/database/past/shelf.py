@@ -17,7 +17,7 @@ class Shelf:
     """
 
     def __init__(self) -> None:
-        self.stored: Roots = {}  # of the newest checkpoint
+        self.stored: Roots = {}  # the roots in the newest checkpoint
         self.changes: dict[int, Root | StoredRoot | None] = {}  # since then; None if removed
         self.removed_count = 0
 

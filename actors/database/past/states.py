@@ -53,7 +53,7 @@ class Recipe:
     journal: Root | StoredRoot | None
     end: Mark  # the start of the state behind the journal's last one
     present: Root  # the committed graph
-    shift: int  # of the journal's log indexes
+    shift: int  # the offset of the journal's log indexes
 
     def build(self, check: Callable[[], None] = lambda: None) -> PastState:
         """Replay the journal up to the position. ``check`` is called often, and may raise."""
@@ -80,7 +80,7 @@ class RetentionWindow(NamedTuple):
     record: DatabaseRecord
     past: Past
     now_ms: int
-    group: int  # that holds the database
+    group: int  # the group that holds the database
 
     @property
     def oldest_ms(self) -> int:

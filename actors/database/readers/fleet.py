@@ -99,7 +99,7 @@ class Fleet:
         self._numbers = count(1)
         self._board: Board | None = None
         self._demand = Demand()
-        self._lock = threading.Lock()  # of changes to the list of links
+        self._lock = threading.Lock()  # guards changes to the list of links
         self._gateways: set[int] = set()  # the subscribers to the list of readers
         self._calls = count(1)
         self._has_mapped_files = False
@@ -130,7 +130,10 @@ class Fleet:
         ]
 
     def stop(self) -> None:
-        """End all readers for good. Their reads are left to the gateways, as the server's are."""
+        """End all readers permanently.
+
+        Their reads are left to the gateways, as the server's are.
+        """
         with self._lock:
             self._launcher, links, self.links = None, self.links, ()
         for link in links:

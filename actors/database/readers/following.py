@@ -59,14 +59,15 @@ class Following:
         self._send = send
         self._changed = changed
         self._arrived: list[Waiting] = []
-        self._unasked: list[Waiting] = []  # they need a read index, and came after the question
+        # Requests that need a read index, and arrived after the last one was requested.
+        self._unasked: list[Waiting] = []
         self._asked: list[Waiting] | None = None  # None if no question is under way
         self._unapplied: list[Waiting] = []
         self._is_fetching = False
         self._lacks_checkpoint = False  # the server has neither the next entries nor a checkpoint
 
     def add(self, waiting: Waiting) -> None:
-        """Have a request go on in a later call of ``serve``."""
+        """Have a request continue in a later call of ``serve``."""
         self._arrived.append(waiting)
 
     def serve(self) -> None:

@@ -27,7 +27,7 @@ class LogFollower:
         self._checkpoint_index = 0
 
     def open_checkpoint(self, index_max: int) -> bool:
-        """Begin anew from a newer checkpoint, if there is one of at most ``index_max``.
+        """Restart from a newer checkpoint, if there is one of at most ``index_max``.
 
         Returns whether there was one. The entries behind it must then be fetched again.
         """

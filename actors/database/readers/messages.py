@@ -90,9 +90,9 @@ class Report(_Message):
     """A reader's health, and what it has done since its last report."""
 
     endpoints: tuple[str, ...]  # where gateways reach it
-    is_current: bool  # it keeps up with the log
+    is_current: bool  # the reader keeps up with the log
     memory_bytes: int  # private memory
-    transactions: int  # that are open
+    transactions: int  # the number of open transactions
     running: int  # statements in query threads
     is_borrowing: bool  # it has run such a statement lately, and so may use its whole allowance
     held: list[tuple[int, int]]  # the database and log index of each older explicit transaction

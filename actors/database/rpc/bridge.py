@@ -86,8 +86,8 @@ def bridge_secret() -> bytes:
 class RemoteActor:
     """Stands for the handle of an actor that another Ray cluster has."""
 
-    endpoint: str  # of the server on its host: tcp:HOST:PORT
-    key: int = 0  # of a gateway; 0: the server itself
+    endpoint: str  # the address of the server on the actor's host: tcp:HOST:PORT
+    key: int = 0  # a gateway's key, or 0 for the server itself
 
     def __getattr__(self, name: str) -> _Method:
         if name not in METHODS:

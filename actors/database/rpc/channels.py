@@ -293,7 +293,7 @@ class Channels:
             if poll.poll(None if wait is None else wait * 1000):
                 try:
                     accepted, _ = listener.accept()
-                except OSError:  # it is gone already, or there are no descriptors left
+                except OSError:  # the peer has disconnected, or no file descriptors are left
                     time.sleep(RETRY_SECONDS[0])
                     continue
                 self._greet(accepted)

@@ -106,7 +106,7 @@ def tune(opened: socket.socket) -> None:
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in (
         ("TCP_KEEPIDLE", 1),
-        ("TCP_KEEPALIVE", 1),  # the same on macOS
+        ("TCP_KEEPALIVE", 1),  # the name of that option on macOS
         ("TCP_KEEPINTVL", 1),
         ("TCP_KEEPCNT", SILENCE_SECONDS_MAX),
         ("TCP_USER_TIMEOUT", SILENCE_SECONDS_MAX * 1000),

@@ -175,7 +175,7 @@ class EnvelopeSealer:
         return news
 
     def _remember(self, server_id: int, directory: str) -> None:
-        """Bind a member's id to its data directory for good, unless it is bound already."""
+        """Bind a member's id to its data directory permanently, unless it is bound already."""
         if (
             not directory
             or server_id not in self._members
@@ -231,7 +231,8 @@ class EnvelopeSealer:
         """Check an envelope's head, and return where its messages begin; 0 to reject it."""
         if not self.sender_of(data):
             return 0
-        taken = self._taken_heads  # of before the check: another thread may ``join`` meanwhile
+        # Read before the check, because another thread may ``join`` meanwhile.
+        taken = self._taken_heads
         _, offset, sender, incarnation, cluster, name, format = _HEAD.unpack_from(data)
         if offset < _HEAD.size:
             return 0

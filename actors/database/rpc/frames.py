@@ -65,18 +65,18 @@ class CallerKind(IntEnum):
     SERVER = 1
     GATEWAY = 2
     BRIDGE = 3  # an actor of another Ray cluster: see ``bridge.py``, also for its secret
-    READER = 4  # of the server that listens; the sender is the number that this has given it
+    READER = 4  # a reader of the listening server; the sender is its reader number
 
 
 class FrameKind(IntEnum):
     """The type of a frame's payload."""
 
     PEER = 1  # one server's messages to another, as in ``ServerActor.deliver``
-    REQUESTS = 2  # of a gateway, as in ``ServerActor.submit``
+    REQUESTS = 2  # a gateway's requests, as in ``ServerActor.submit``
     REPLIES = 3  # to a gateway, as in ``GatewayActor.deliver``
     ACKNOWLEDGEMENT = 4  # nothing but the numbers in its head
     CALL = 5  # to an actor of another Ray cluster; the number is the call's
-    RESULT = 6  # of that call
+    RESULT = 6  # the result of a bridged call
     READER = 7  # between a server and its reader, in either direction (``readers/messages.py``)
 
 

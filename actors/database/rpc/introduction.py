@@ -31,12 +31,12 @@ class Introduction:
     cluster_id: str = ""
     peers: tuple[tuple[int, str], ...] = ()  # directories that it knows of others, by server id
     format: int = formats.OLDEST_PEER  # the newest that it reads (``formats.py``)
-    version: str = ""  # of rayft, for people
+    version: str = ""  # Rayft's version, for display
     process: int = 0  # gateway: which of the processes that share its server's port
-    open: bool = False  # gateway: whoever connects is an administrator
+    open: bool = False  # gateway: every client is an administrator
     exact_reads: bool = False  # unused; it holds the place of later fields in pickles
-    # Server: where it listens for channels (``connection.py``), and what proves that it is the one
-    # and that whoever connects was introduced.
+    # Server: the endpoints at which it listens for channels (``connection.py``), and the secret
+    # with which both ends of a channel authenticate.
     endpoints: tuple[str, ...] = ()
     secret: bytes = field(default=b"", repr=False)
     witness: bool = False  # server: it has no graph, and answers no queries

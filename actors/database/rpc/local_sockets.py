@@ -77,7 +77,7 @@ def found_sockets(database: str = "") -> dict[str, list[Path]]:
     for path in private.glob(f"{database or '*'}/*-*"):
         if path.name.replace("-", "").isdigit():
             found.setdefault(path.parent.name, []).append(path)
-    # Programs begin with different processes of one gateway.
+    # Programs start with different processes of a gateway, which spreads the load.
     return {
         name: sorted(paths, key=lambda path: (port_of(path), hash((path, os.getpid()))))
         for name, paths in found.items()

@@ -61,7 +61,7 @@ _MEMORY_FORM = struct.Struct("<BQQQ")
 _ASKED_FORM = struct.Struct("<BII")
 _ANSWERED_FORM = struct.Struct("<BI4xQ")
 _CONNECTED_HEAD = struct.Struct("<BQB")
-_CONNECTED_FORM = struct.Struct("<IQ")  # of each server
+_CONNECTED_FORM = struct.Struct("<IQ")  # one record per server
 _VIEW_FORM = struct.Struct("<qQ")
 
 

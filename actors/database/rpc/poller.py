@@ -38,7 +38,7 @@ class Poller:
         self.wake()
 
     def wake(self) -> None:
-        with suppress(OSError):  # it has been woken many times, or is closed
+        with suppress(OSError):  # wake-ups are already pending, or the poller is closed
             self._waking.send(b"\0")
 
     def wait(self, seconds: float) -> list[Callable[[], None]]:

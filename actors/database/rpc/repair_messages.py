@@ -35,7 +35,7 @@ class BlocksFound(_Note, tag=2, frozen=True):
 
     question: int
     blocks: list[bytes | None]
-    is_cut: bool  # the last block goes on
+    is_cut: bool  # the last block is continued in the next message
 
 
 class CheckpointWanted(_Note, tag=3, frozen=True):

@@ -82,7 +82,8 @@ class Statement(Struct, omit_defaults=True, gc=False):
     dialect: int = 0  # how values are written: a place in ``dialects.DIALECTS``
     rows: int = -1  # how many rows the first reply may have; -1 means all
     qid: int = -1  # Bolt's number of the result in an explicit transaction, else -1
-    notifications: int = 0  # those that the client does not want (``bolt.notifications``)
+    # The notifications that the client has disabled (``bolt.notifications``).
+    notifications: int = 0
 
 
 class TokenUser(Struct, frozen=True, gc=False):
@@ -153,8 +154,8 @@ class Begin(StateRequest, kw_only=True, tag=1):
     gateway_address: str = ""
     only_if_small: bool = False  # the server answers DECLINED if the statement may take long
     catalog_only: bool = False  # the client is in read mode: only projections may be changed
-    # For a transaction that goes on here after it has begun in a reader: its id there, by which
-    # clients know it, and what the reader has said of it (``readers/moving.py``).
+    # For a transaction that began in a reader and continues here: its original id, which clients
+    # know, and the state that the reader handed over (``readers/moving.py``).
     first_id: int = 0
     moved: bytes = b""
 
@@ -308,7 +309,7 @@ class Administer(Request, kw_only=True, tag=22):
 
 
 class Restart(Request, tag=23):
-    """Have a server end in good order and be started again."""
+    """Ask a server to shut down cleanly and restart."""
 
 
 class Vouch(Request, kw_only=True, tag=24):
@@ -484,11 +485,14 @@ class ReadCopy(StateRequest, kw_only=True, tag=62):
 
     target: int
     since: int
-    target_format: int = 0  # of that group's log; release 0.6.0 does not say it
+    target_format: int = 0  # the format of that group's log; release 0.6.0 does not send it
 
 
 class TakeCopy(Request, kw_only=True, tag=63):
-    """Have a further group commit a ``Copy``. The reply has a body only if it was of no use."""
+    """Ask a further group to commit a ``SharedStateDelta``.
+
+    The reply has a body only if the delta did not apply.
+    """
 
     copy: bytes
 
@@ -503,7 +507,7 @@ class KeepCatalog(Request, kw_only=True, tag=64):
 
 
 class MoveStep(Request, kw_only=True, tag=70):
-    """Have a leader take a step of a move. The reply's body is an ``Answer`` as MessagePack."""
+    """Ask a leader for a step of a move. The reply is a ``MoveAnswer`` as MessagePack."""
 
     step: bytes  # MessagePack: see ``moves/protocol.py``
 

@@ -118,7 +118,7 @@ class Transport:
         self._dials = dials
         self._peers: dict[int, Introduction] = {}
         self._gateways: dict[int, Introduction] = {}  # by key
-        self._unseen: set[int] = set()  # keys of those that are out of sight
+        self._unseen: set[int] = set()  # the keys of the gateways that are unreachable
         self._kept = _Kept()
         self._watches: dict[Future[Any], Introduction] = {}
         self._looks: dict[Future[Any], Introduction] = {}  # calls to those that are not in sight

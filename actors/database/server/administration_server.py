@@ -158,7 +158,7 @@ class _Pending:
     statement: ServerAction
     patience: float  # the time until which it may wait to be proposed
     deadline: float
-    index: int = 0  # of its entry, once proposed
+    index: int = 0  # the log index of the change, once it is proposed
     term: int = 0
     proposed: bool = False  # handed to the core, which has not refused it
     retry_at: float = 0.0

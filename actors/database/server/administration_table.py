@@ -52,7 +52,7 @@ class PeerRecord:
     # them.
     connected: Mapping[int, int] | None = None
     unapplied: int = 0  # committed entries that it has not applied, as it said itself
-    witness: bool = False  # it keeps the log and no graph
+    witness: bool = False  # the server keeps the log and no graph
 
 
 def server_rows(
@@ -157,7 +157,7 @@ def _follower(
     silence = max(0, now_ms - progress.heard_ms)
     health = "up" if silence <= silent_ms else "down"
     if health == "down" and not progress.match_index:
-        return [health, None, None, silence]  # it has not answered this leader yet
+        return [health, None, None, silence]  # the member has not answered this leader yet
     lag = max(0, last_index - progress.match_index)
     return [health, progress.match_index, lag, silence]
 

@@ -127,13 +127,13 @@ class ServerEnvironment(Runtime):
     tell_unheard: Callable[[int, tuple[int, ...]], None] = lambda term, members: None
     removed: Callable[[], None] = lambda: None
     dismiss: Callable[[int], None] = lambda peer: None
-    pause: Callable[[float], None] = lambda _: None  # of the thread that writes snapshots
+    pause: Callable[[float], None] = lambda _: None  # throttles the thread that writes snapshots
     write_pulse: WritePulse | None = None  # None: no timer runs the loop, so it is never late
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     reader_launcher: ReaderLauncher | None = None  # None: this server can have no reader actors
     part_threads: PartThreads = NO_THREADS
-    cores: int = 1  # that the servers of this machine may use together
+    cores: int = 1  # the cores that the servers of this machine share
 
 
 class Assembly(Keeper):

@@ -76,7 +76,7 @@ from rayft.actors.raft.ready import (
 
 __all__ = ["FromPeer", "Log", "Machine", "PeerNetwork", "RaftServer"]
 
-# The least interval between two notices to a removed server that goes on sending.
+# The least interval between two notices to a removed server that continues sending.
 DISMISSAL_MS = 1_000
 # The bits of a term that a follower's request for the read index carries.
 TERM_MASK = 2**32 - 1

@@ -57,7 +57,7 @@ NICENESS = 3
 # server's, because every reader has its own. A scan that exceeds it takes about 50 % longer.
 DECODED_BYTES_MAX = 4 * 2**20
 # Cached copies of the graph's arrays may use a reader's memory allowance divided by this. Without
-# them, each count over a whole graph would build its matrices anew.
+# them, each count over a whole graph would build its matrices again.
 COPIES_PARTS = 3
 # The pause between two acknowledgements of the gateways' requests that have no reply.
 ACKNOWLEDGE_SECONDS = 1.0

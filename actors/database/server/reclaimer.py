@@ -105,15 +105,16 @@ class Reclaimer:
         self._clock = clock
         self._busy_at, self._busy_bytes = clock(), 0  # time and log size at the last burst
         self._least = -1, 0  # the count of snapshots, and the least data since the last one
-        self._saved_count = 0  # of snapshots, at the last sweep
+        self._saved_count = 0  # the number of snapshots at the last sweep
         self._last_due = inf  # when large work will have ended for long enough
         self._last_index = 0  # the log index that the last checkpoint waits for; 0 if none
         self._last_deadline = inf
         self._current: set[ServerDatabase] = set()  # open ones that need no conversion any more
         self._seen_open: set[ServerDatabase] = (
             set()
-        )  # those that were asked whether they need packing
-        self._packing: dict[ServerDatabase, None] = {}  # those whose survey has run out of time
+        )  # the databases that were already checked for packing
+        # The databases whose survey has run out of time.
+        self._packing: dict[ServerDatabase, None] = {}
         self._compacting = False
         self._fork_from = clock()  # when a column may be compacted on a fork
         self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
@@ -303,7 +304,7 @@ class Reclaimer:
     def _compact_fork(
         self, database: ServerDatabase, start: Root, thorough: bool, frees: bool
     ) -> None:
-        """Compact a fork of a graph. It runs in a query thread, while writes go on.
+        """Compact a fork of a graph. It runs in a query thread, while writes continue.
 
         ``frees`` says that the round of compaction is for FREE MEMORY.
         """

@@ -39,7 +39,7 @@ class Scrubber:
         self._on_failure = on_failure
         self._due_at = clock() + FIRST_SECONDS
         self._running = False
-        self._names: Iterator[bytes] | None = None  # of the blocks that this pass has yet to verify
+        self._names: Iterator[bytes] | None = None  # the blocks that this pass has yet to verify
 
     def sweep(self) -> None:
         if not self._running and self._clock() >= self._due_at:

@@ -64,7 +64,7 @@ class ServerLoop:
         self._lock = threading.Lock()  # guards the fields below
         self._began = threading.Condition(self._lock)
         self._step: Lane | None = None  # whose step the loop's thread is running
-        self._began_at = -inf  # of the last step
+        self._began_at = -inf  # when the last step began
         self._is_watched = True
 
     def start(self) -> None:

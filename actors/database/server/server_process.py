@@ -309,7 +309,8 @@ class ServerProcess:
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
             return
         if max(newcomer.format, sender.format_in_force) < OLDEST_PEER:
-            self._end(OUTDATED, skipped_text(server_id))  # the old servers go on without this one
+            # The old servers continue without this one.
+            self._end(OUTDATED, skipped_text(server_id))
             return
         if sender.is_outdated(newcomer.format):
             text = outdated_text(newcomer.format, sender.format_in_force)
@@ -346,7 +347,8 @@ class ServerProcess:
         if self._incarnation == 0 or self._stopping.is_set():
             return
         is_outside = self._catalog_file.catalog.version and not self._assembly.sender.cluster_id
-        if kind == REMOVED and is_outside:  # it never was a member: a higher id has been added
+        # This server never was a member: a higher id has been added.
+        if kind == REMOVED and is_outside:
             return
         if kind == REMOVED and not self._is_retired(self._settings.server_id):
             self._removal = reason

@@ -227,5 +227,5 @@ class CommandQueue:
 
     def _propose_directory(self, context: RequestContext, command: log_commands.Command) -> None:
         payload = log_commands.encode(command)
-        self._writer.turn()  # or a stream of such changes would hold up writes for good
+        self._writer.turn()  # otherwise a stream of such changes would starve writes
         self._writer.propose_directory(payload, [done(context)])

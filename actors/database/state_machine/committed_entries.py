@@ -41,7 +41,8 @@ class EntriesFound:
     entries: tuple[Entry, ...] | None
     committed: int  # the newest index that is known to be committed
     begin: int  # a reader may begin behind this index: it is the newest at which a command ends
-    first_fragment: Entry | None = None  # of the command that the entries go on with, if any
+    # The start of a fragmented command that these entries continue, if any.
+    first_fragment: Entry | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,7 +74,7 @@ class Divergence:
 
     index: int  # log index as of which it differs
     since: int  # log index of the verdict; a server that serves after applying it is sound
-    found: str  # what is wrong, for people
+    found: str  # a description of the divergence
 
 
 class DigestWatch:
@@ -108,14 +108,14 @@ class DigestWatch:
         self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None  # to be looked at next
         self._busy = False
         self._turn = 0
-        self._stretch = 1.0  # of the interval
+        self._stretch = 1.0  # the factor by which the interval is lengthened
         # The state machine's alone.
         self._asked_at = 0  # index of the newest DigestAsked
         self._asked_when = clock()
         self._bulk_when = -inf
         self._closed = 0  # index of the newest verdict
         self._agreed: dict[int, tuple[bytes, int]] = {}  # verdicts before the own digest was there
-        self._reports: dict[int, dict[int, bytes]] = {}  # of voters, by index
+        self._reports: dict[int, dict[int, bytes]] = {}  # the voters' digests, by log index
         self._spoke_when = 0.0
         self._undecided = 0  # index of a comparison without a majority
         self.compared = 0  # verdicts that this server has agreed with

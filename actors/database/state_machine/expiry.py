@@ -139,7 +139,7 @@ class _Ended:
     moment: int = 0
     refused: _FailedDeletions = field(default_factory=_FailedDeletions)
     rests_until: float = -inf  # by the server's clock, if the run had to end early
-    version: int = -1  # of the database
+    version: int = -1  # the database's version
     next_expiry: float = 0.0  # in that version, in seconds since 1970
 
     def next_run(self, database: ServerDatabase, moment: int, now: float) -> _ExpiryRun | None:
@@ -247,7 +247,7 @@ class Expiry:
         outcome: Result | GraphError | None,
     ) -> None:
         del self.writing[database]
-        if outcome is None:  # the next sweep begins anew, if this server still leads
+        if outcome is None:  # the next sweep restarts, if this server still leads
             return
         if isinstance(outcome, Result):
             assert outcome.counters is not None, "the statement writes"

@@ -62,8 +62,8 @@ class LogArchiving:
         self._pending: LogArchived | None = None  # since the last note; the least of several
         self._proposed_at = -NOTE_SECONDS
         self._heard = -1, 0.0  # the term in which an archive last asked, and until when that counts
-        self._reported_index = 0  # what an archive has last told this server
-        self.lost = 0  # what followed this index was dropped before it was archived
+        self._reported_index = 0  # the index that an archiver last reported to this server
+        self.lost = 0  # the entries after this index were dropped before they were archived
 
     def submit(self, context: RequestContext) -> None:
         """Answer BACKUP LOG with the cluster's id, the log's start and committed entries."""

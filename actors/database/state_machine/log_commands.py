@@ -228,7 +228,7 @@ class RestoreEnded:
     size: int
     transaction: TransactionId
     database: int = 0
-    # If the leader cannot open the old graph: the mode of a change log that begins anew.
+    # If the leader cannot open the old graph: the mode of a change log that restarts.
     capture: str = ""
     branches: RestoredBranches | None = None
 
@@ -293,7 +293,8 @@ class MoveAdvanced:
     """The log command that takes this group to the next stage of a move."""
 
     transit: Transit
-    manifest: MoveManifest | None = None  # of the database that is served from here on
+    # Describes the database that this group serves from now on.
+    manifest: MoveManifest | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -149,7 +149,7 @@ class OutcomeTable:
     def __init__(self) -> None:
         self.names = NameTable()
         self._gateways: dict[int, _GatewayOutcomes] = {}
-        self._ids = 0  # of all gateways
+        self._ids = 0  # the number of ids kept for all gateways
         self._forgot_gateways = False
 
     def record(self, transactions: Iterable[TransactionId], index: int) -> None:

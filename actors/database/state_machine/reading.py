@@ -128,7 +128,7 @@ class PendingReads:
         """Refuse the reads that wait behind a large entry, so that another server answers them."""
         if self._applying_since is None:
             return
-        with self._mutex:  # so the state machine's thread goes on applying, and touches no list
+        with self._mutex:  # so the state machine's thread continues applying, and touches no list
             since = self._applying_since
             if since is None or self._clock() - since < limits.APPLY_WAIT_SECONDS_MAX:
                 return

@@ -69,7 +69,7 @@ class Findings:
     torn_bytes: int
     membership: Membership | None  # the newest; None: only the configuration files say
     interrupted: bool  # an earlier recovery was begun and not finished
-    damage: str = ""  # of the log, if entries behind the last one may be lost by it
+    damage: str = ""  # describes damage to the log that may have lost later entries
 
 
 @dataclass(frozen=True, slots=True)

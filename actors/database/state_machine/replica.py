@@ -124,12 +124,12 @@ class Replica:
         self.pasts = self.databases.pasts
         self.applied_index = 0
         self.applied_term = 0
-        self.membership = b""  # of the last CONFIG entry that was applied, as it stood there
+        self.membership = b""  # the encoded membership of the last applied CONFIG entry
         self.outcomes = OutcomeTable()
         self.soft_state = SoftState(Role.FOLLOWER, 0, 0)  # who leads, as far as is known here
         self.leading_term = 0  # the term in which this server may execute writes; 0: it may not
         self.pending: deque[Speculation] = deque()
-        self.version = 0  # of the newest speculation
+        self.version = 0  # the version of the newest speculation
         self.exchange_count = 0  # how often a head was replaced by a graph not derived from it
         # The digest command in the last applied entry, if it had one.
         self.check: DigestAsked | DigestAgreed | None = None
@@ -141,7 +141,8 @@ class Replica:
         self.users = Users()
         self.archived = LogArchived(0, 0)
         self.standby: Reports = {}  # never changed in place
-        self._led: dict[ServerDatabase, None] = {}  # those that this leader has used in its term
+        # The databases that this leader has used in its term.
+        self._led: dict[ServerDatabase, None] = {}
         self._restored_at = 0  # the index of the snapshot that it has begun with
         self._written_at: dict[int, int] = {}  # by database: the index of its last write since
         self.last_write_index = 0  # no graph was written after this, not even one that is gone
@@ -275,7 +276,7 @@ class Replica:
         self.outcomes.record(speculation.ids, entry.index)
         for name, done in speculation.keys.items():
             self.outcomes.names.record(Named(name, done), entry.index)
-        if not speculation.ids:  # it may be something else than transactions
+        if not speculation.ids:  # the entry may hold a command other than transactions
             command = log_commands.decode(speculation.payload, self.newest_format)
             self._apply_command(command, entry.index, ours=True)
         elif self.pasts and any(self.pasts.get(one.record.number) for one in speculation.views):
@@ -429,7 +430,7 @@ class Replica:
 
     def _take_copy(self, copy: SharedStateDelta) -> None:
         databases, users = self.databases, copy.users_after(self.users)
-        if databases.directory.group != copy.group:  # it is the group's first copy
+        if databases.directory.group != copy.group:  # this is the group's first copy
             databases.join_group(copy.group, numbers_of(copy.group).start)
         self._change_databases(structs.replace(copy.databases, catalog=copy.catalog))
         self.users, self.functions = users, copy.functions_after(self.functions)
@@ -465,7 +466,7 @@ class Replica:
                 self._led.pop(database, None)
             self._written_at.pop(number, None)
             self.pasts.end(number)
-        for record in change.stored:  # it may be new, or a branch that begins anew
+        for record in change.stored:  # the database may be new, or a branch that was reset
             self._written_at[record.number] = self.applied_index
 
         def origin() -> Root | None:
@@ -575,7 +576,8 @@ class Replica:
             self.arrivals.add(command.records)
             return
         move, stage = command.transit.move, command.transit.stage
-        record = self.databases.directory.numbered(move.database)  # it may have been dropped
+        # The database may have been dropped.
+        record = self.databases.directory.numbered(move.database)
         if record is not None and stage in (MoveStage.LEFT, MoveStage.SERVING):
             record = structs.replace(
                 record, group=move.target, move_count=move.count, ttl_runs=None, closed_schema=False

@@ -61,7 +61,7 @@ class GroupSharing:
         """The part of the shared state that a further group lacks. Raises ``GraphError``."""
         state, known = self._replica.shared, self._copied.get(request.since)
         if request.target_format < formats.PROPERTY_RULES and state.users.condition_keys:
-            # Release 0.6.0 would drop a grant's condition for good, and so allow more.
+            # Release 0.6.0 would drop a grant's condition permanently, and so allow more.
             raise GraphError(
                 f"Group {request.target} does not support privileges FOR a pattern, because a "
                 "host runs an older version. Upgrade all hosts, or revoke those privileges.",

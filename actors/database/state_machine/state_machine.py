@@ -97,7 +97,8 @@ class StateMachine:
         self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)
         self._unhealthy: dict[int, tuple[float, Sequence[ServerNote]]] = {}  # who said what, when
         self._known_cluster = replica.cluster_id, replica.format
-        self._functions: Mapping[str, bytes] | None = None  # that the engines have
+        # The user-defined functions that the engines have loaded.
+        self._functions: Mapping[str, bytes] | None = None
         self._update_executor()
 
     @property
@@ -184,7 +185,7 @@ class StateMachine:
         try:
             speculation = self.replica.apply(entry)
         except CorruptionError:
-            raise  # of a newer version: nothing is wrong with the graph
+            raise  # the entry is from a newer version, so the graph has not diverged
         except GraphError as error:
             # The leader has executed the entry, so every server must be able to apply it.
             text = f"log entry {entry.index} cannot be applied to this server's graph: {error}"

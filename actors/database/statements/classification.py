@@ -69,9 +69,9 @@ _SCHEMA_PROCEDURE: Final = re.compile(
 class TransactionUse(Enum):
     """Whether a statement can share a transaction, needs its own, or commits several."""
 
-    SHARED = auto()  # it can be one of several statements that change data
-    OWN = auto()  # it is a command, or changes the schema
-    SEVERAL = auto()  # it commits its work in batches
+    SHARED = auto()  # the statement can share a transaction with other writes
+    OWN = auto()  # the statement is a command, or changes the schema
+    SEVERAL = auto()  # the statement commits its work in batches
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,7 +64,7 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class BeginRestore:
-    size: int  # of the whole file
+    size: int  # the size of the whole file
     replace: bool  # whether there may be a graph already
     blocks: str | None = None  # the UUID of a graph that is offered as blocks, or empty for none
     branches: tuple[DatabaseRecord, ...] = ()

@@ -41,8 +41,8 @@ class ExecutedBy(Enum):
 class OpenTo(Enum):
     """The kinds of callers to which a request is open regardless of roles."""
 
-    GATEWAY = auto()  # it asks for itself, and nobody need be logged on
-    USER = auto()  # whoever is logged on, even with a password that must be changed first
+    GATEWAY = auto()  # the gateway's own request, which needs no login
+    USER = auto()  # any user who is logged on, even one who must change the password first
     CLUSTER = auto()  # the cluster's own programs, and no user
 
 

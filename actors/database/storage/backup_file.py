@@ -174,7 +174,8 @@ class BackupContents:
 
     head: BackupHead
     directory: DatabaseDirectory
-    sizes: Mapping[int, int]  # of each graph's file of format 1, by the number of its database
+    # The size of each graph's file of format 1, by the number of its database.
+    sizes: Mapping[int, int]
     lists: Mapping[int, BlockList] = field(default_factory=dict)  # in place of such files
     manifest: Manifest | None = None
 

@@ -41,7 +41,7 @@ class GroupState(Struct, frozen=True):
     """One group's log position in a backup, and the state from which its log is replayed."""
 
     number: int
-    cluster_id: str  # of the group's log
+    cluster_id: str  # the id in the group's log
     index: int
     term: int
     # The group's encoded directory. A joined backup has only the records that differ from its own
@@ -74,12 +74,13 @@ class GroupState(Struct, frozen=True):
 class Manifest(Struct, frozen=True):
     """A backup's metadata. Readers skip the fields that they do not know."""
 
-    cluster_id: str  # of the cluster that made it. Unlike the id in the head, no restore keeps it
+    # The cluster that made the backup; unlike the id in the header, no restore keeps it.
+    cluster_id: str
     holds: BackupRequest
     access: str  # all users and roles, or else only the denials (``auth/saved_access.py``)
-    branches: tuple[DatabaseRecord, ...] = ()  # those that the backup holds
+    branches: tuple[DatabaseRecord, ...] = ()  # the branches that the backup holds
     omitted_branches: tuple[str, ...] = ()
-    parent: DatabaseRecord | None = None  # of a branch that is saved as a database
+    parent: DatabaseRecord | None = None  # set for a branch that is saved as a database
     groups: tuple[GroupState, ...] = ()  # empty if the cluster has one group
 
     def encode(self) -> bytes:

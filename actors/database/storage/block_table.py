@@ -40,7 +40,7 @@ ROW = np.dtype(
     ]
 )
 _KEY = np.dtype("<i8")
-_Rows: TypeAlias = npt.NDArray[Any]  # of ``ROW``
+_Rows: TypeAlias = npt.NDArray[Any]  # an array with the dtype ``ROW``
 
 
 class Row(NamedTuple):

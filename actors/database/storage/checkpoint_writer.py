@@ -83,7 +83,8 @@ class CheckpointWriter(MendingSink):
         self._added = dict(draft.prepared.places) if draft.prepared else {}
         self._copied: set[bytes] = set()  # directories of other checkpoints
         self._looked_at = -SYNC_BYTES  # the size of the file when the disk last had room
-        self.taken_over: list[StoredGraph] = []  # that were given, and have the same top here
+        # The given graphs whose top block is unchanged here.
+        self.taken_over: list[StoredGraph] = []
         self.mended: Mapping[bytes, bytes | memoryview] = {}  # good copies, which are written
 
     def keep(self, name: bytes) -> bool:
@@ -116,7 +117,8 @@ class CheckpointWriter(MendingSink):
         """
         base, table = self._base, self._table
         catalog, tops = base.catalog, dict[int, bytes | None]()
-        if self._blocks.damage.missing:  # a damaged page of the catalog is written anew from memory
+        # A damaged page of the catalog is written again from memory.
+        if self._blocks.damage.missing:
             catalog, tops = CheckpointCatalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
         changes = self._changes(roots)
         for number, top in tops.items():
@@ -325,7 +327,8 @@ class CheckpointWriter(MendingSink):
         for place in moved:
             files[place[1]].is_left = True
             if place != settled:
-                with suppress(CorruptionError):  # it is reported, and stays where it is
+                # The block is reported as damaged, and is not moved.
+                with suppress(CorruptionError):
                     row = self._row(place[0])  # a directory dies with any write below it
                     target = self._lasting if is_large and not row.as_directory else self._file
                     _, file, offset, _ = target.add(row.name, self._base.read_at(place))

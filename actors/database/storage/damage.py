@@ -70,9 +70,11 @@ class Damage:
 
     def __init__(self, keeper: Keeper) -> None:
         self.keeper = keeper
-        self.missing: dict[bytes, str] = {}  # those without a good copy, with what is wrong
-        self.lost: set[bytes] = set()  # those of them that a repair has failed for
-        self.copies: dict[bytes, bytes | memoryview] = {}  # that no checkpoint has written yet
+        # The blocks without a good copy, with a description of the damage.
+        self.missing: dict[bytes, str] = {}
+        self.lost: set[bytes] = set()  # the missing blocks whose repair has failed
+        # Good copies that no checkpoint has written yet.
+        self.copies: dict[bytes, bytes | memoryview] = {}
 
     def mend(self, name: bytes, data: bytes | memoryview) -> None:
         """Take the verified bytes of a damaged block."""

@@ -306,7 +306,7 @@ def _remove_hnsw_files(root: OpenDirectory) -> None:
         for folder in (*filter(root.is_folder, numbered), _HNSW_FOLDER):
             for name in filter(_HNSW_FILE.fullmatch, root.names(folder)):
                 root.remove(f"{folder}/{name}")
-            with suppress(OSError):  # it holds somebody else's files, or is a link
+            with suppress(OSError):  # the directory holds foreign files, or is a symbolic link
                 root.remove_folder(folder)
     except OSError as error:
         raise _unusable(root.path / _HNSW_FOLDER, error) from error

@@ -151,7 +151,7 @@ class Disk(Protocol):
         """Remove a file durably. A missing file is no error."""
 
     def replace(self, path: str, data: bytes) -> None:
-        """Write a small file anew, atomically and durably (temporary file, sync, rename)."""
+        """Write a small file again, atomically and durably (temporary file, sync, rename)."""
 
     def free_bytes(self) -> int:
         """The free space on the disk in bytes. Asking is cheap."""
@@ -370,7 +370,7 @@ class FileDisk:
 
     def free_bytes(self) -> int:
         try:
-            # The log's open file would go on taking writes that nobody can find again.
+            # The log's open file would continue taking writes that nobody can find again.
             if not (self.root.is_in_place() or self.root.names("")):
                 raise FileNotFoundError(errno.ENOENT, "the directory was removed")
             return self.root.free_bytes()

@@ -19,8 +19,9 @@ class FileSeries:
     def __init__(self, new_file: Callable[[], BlockWriter], file_bytes: int) -> None:
         self.file_bytes = file_bytes
         self.size = 0
-        self.numbers: list[int] = []  # of all files, each before it is created
-        self.files: dict[int, BlockFile] = {}  # those that are finished
+        # The numbers of all files; each is recorded before its file is created.
+        self.numbers: list[int] = []
+        self.files: dict[int, BlockFile] = {}  # the finished files
         self.places: dict[bytes, Place] = {}
         self._new_file = new_file
         self._last: BlockWriter | None = None

@@ -94,7 +94,7 @@ class BlockPacker:
         self._known = known
         self._used: dict[bytes, None] = {}
         self._ready: list[PackedBlock] = []
-        self.names: list[bytes] = []  # of all blocks of the last root, the top one last
+        self.names: list[bytes] = []  # the names of all blocks of the last root, the top one last
 
     def pack(self, root: Root) -> Iterator[PackedBlock]:
         """Yield the new blocks of a root that nobody changes, and then set ``names``."""

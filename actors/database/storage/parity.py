@@ -24,7 +24,7 @@ STRIPE_BYTES = 4 * _PAGE_BYTES
 _BLOCK_BYTES_MAX = 8 * 2**20
 _READ_BYTES = 64 * STRIPE_BYTES
 
-_Read = Callable[[int, int], bytes]  # of an offset and a size; it may raise ``OSError``
+_Read = Callable[[int, int], bytes]  # takes an offset and a size, and may raise ``OSError``
 
 
 class Parity:

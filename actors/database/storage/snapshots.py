@@ -140,7 +140,7 @@ class SnapshotStore:
         self._checkpoints: dict[str, Checkpoint | None] = {}  # by name; None for an image
         self._outgoing: dict[str, Outgoing] = {}
         self._incoming: Incoming | None = None
-        self._lacking_bytes = 0  # that the last checkpoint had no room for
+        self._lacking_bytes = 0  # the bytes that the last checkpoint had no room for
         self._read_only = read_only
         self._has_graphs = has_graphs
         if not read_only:
@@ -400,7 +400,7 @@ class SnapshotStore:
 
     def begin_incoming(self, directory: str) -> Incoming:
         """Begin to receive a snapshot whose file is to wait in ``directory``."""
-        self.remove_unused_blocks()  # those of a transfer that was given up may be many
+        self.remove_unused_blocks()  # an abandoned transfer may have left many blocks
         return Incoming(self._disk, f"{directory}/{_INCOMING}", self.blocks)
 
     def finish_incoming(self, incoming: Incoming, directory: str) -> str:
@@ -464,7 +464,7 @@ class SnapshotStore:
             with self._lock:
                 names = self.names()
                 for name in self._checkpoints.keys() - names:
-                    self._forget(name)  # it was superseded while it was being written
+                    self._forget(name)  # the snapshot was superseded while it was being written
                 return [found for name in names if (found := self._checkpoint(name))]
 
         with suppress(DirectoryRefused):  # nobody knows which files a damaged manifest needs

@@ -50,7 +50,7 @@ class UploadedBlocks:
 
     def __init__(self) -> None:
         self.description = b""
-        self.held_bytes = 0  # of the blocks in memory, before compression
+        self.held_bytes = 0  # the size of the blocks in memory, before compression
         self._blocks: dict[bytes, Block] = {}
         self._last = b""
 

@@ -126,7 +126,7 @@ class WriteAheadLog:
         return StoredLog(disk, "raft").entries
 
     def follow(self, snapshot: SnapshotMark, recovered: Recovered) -> None:
-        """Make the log go on after ``snapshot``, from which the server starts, if it does not yet.
+        """Ensure that the log continues after ``snapshot``, from which the server starts.
 
         A snapshot from the leader is durable before the reset that goes with it. After a crash in
         between, the entries end before it or contradict it. The core is not given them
@@ -270,8 +270,10 @@ class WriteAheadLog:
 
     def _reopen_segment(self) -> None:
         self._file = self._disk.append(self._path(self._segments[-1]))
-        if not self._file.size():  # it is new, or a crash came before its first frame was durable
-            self._crc = self._unsynced = 0  # the chain begins anew, so a segment can be read alone
+        # The segment is new, or a crash came before its first frame was durable.
+        if not self._file.size():
+            # The checksum chain restarts, so that a segment can be read alone.
+            self._crc = self._unsynced = 0
             self._write_frame(self._promises())
             self._file.sync()
             self._note_synced()

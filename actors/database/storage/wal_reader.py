@@ -81,7 +81,7 @@ class _EntryRun:
 
 
 class StoredLog:
-    """All that can be read of a log. Reading changes nothing.
+    """The readable contents of a log. Reading changes no file.
 
     Raises:
         DirectoryRefused: the log was written by a newer version, or contradicts itself.
@@ -90,9 +90,9 @@ class StoredLog:
     def __init__(self, disk: Disk, directory: str) -> None:
         self.segments: list[WalSegment] = []
         self.sound = b""  # the last segment without its torn end
-        self.number = self.crc = 0  # of the last frame
+        self.number = self.crc = 0  # the number and checksum of the last frame
         self.damage = ""
-        self.membership: Membership | None = None  # of the newest entry that can be read
+        self.membership: Membership | None = None  # from the newest readable entry
         self.spare: Spare | None = None
         self._directory = directory
         self._found = Recovered()
@@ -132,7 +132,7 @@ class StoredLog:
         runs = (run for run in (self._last, self._first) if self._follows(run, snapshot))
         kept = next(runs, _EntryRun())
         found.entries, found.committed = kept.entries, kept.committed
-        if spare is not None and spare.hard_state >= found.hard_state:  # it is written first
+        if spare is not None and spare.hard_state >= found.hard_state:  # the spare is written first
             found.hard_state, found.floor = spare.hard_state, max(found.floor, spare.floor)
         elif not self._knows_vote:
             found.has_lost_vote = True

@@ -93,10 +93,10 @@ class InProcessDatabase:
         self.closed = threading.Event()
         self.direct_reads: DirectReads | None = None
         self.is_open = False
-        self.is_released = False  # it is closed because none of its users was in use
+        self.is_released = False  # the database was closed because none of its handles was in use
         self._directory: DataDirectory | None = None  # while it is locked
         self._sharing: DirectorySharing | None = None  # likewise
-        self._started = threading.Event()  # it is open, or cannot be opened
+        self._started = threading.Event()  # set once opening has succeeded or failed
         self._server_ended = threading.Event()
         self._users: WeakSet[DatabaseHolder] = WeakSet()
         self._users_lock = threading.Lock()

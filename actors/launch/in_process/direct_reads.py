@@ -41,7 +41,7 @@ class DirectResult(NamedTuple):
     fields: tuple[str, ...]
     records: bytes  # as Bolt's messages, so that values are the same on both ways
     database: str
-    log_index: int  # of the state that it shows
+    log_index: int  # the log index of the state that was read
     seconds: float
 
 
@@ -62,7 +62,7 @@ class DirectReads:
         """
         try:
             database = self._executor.databases.named(name or DEFAULT_DATABASE)
-            view = database.leader_view  # it is replaced before a write is acknowledged
+            view = database.leader_view  # the view is replaced before a write is acknowledged
             if view is None or not database.is_available or bookmark > self._replica.applied_index:
                 return None
             context = self._executor.binder.context(_CLUSTER, database.record)
@@ -71,7 +71,7 @@ class DirectReads:
             values = parameters()
             if len(values) > limits.SHORT_REQUEST_BYTES_MAX:
                 return None
-            before = use_own_log(self._own_log)  # whoever finds a damaged block reports it
+            before = use_own_log(self._own_log)  # the thread that finds a damaged block logs it
             try:
                 return self._run(context, database, view, prepared, values, ms)
             finally:

@@ -161,7 +161,8 @@ class InProcessServer:
         """Return when no thread writes to the directory any more, or raise ``RayftError``."""
         self._loop.stop()
         self._query_threads.stop()
-        with suppress(DiskFailure):  # of closing the log, whose acknowledged entries are synced
+        # Closing the log may fail, but its acknowledged entries are synced.
+        with suppress(DiskFailure):
             self.assembly.close()
         deadline = time.monotonic() + END_SECONDS_MAX
         while names := self.writing_threads():

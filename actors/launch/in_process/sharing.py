@@ -36,7 +36,7 @@ __all__ = [
     "was_shared",
 ]
 
-_FILE = "rayft.shared"  # it is overwritten, so no file of the user may have this name
+_FILE = "rayft.shared"  # this file is overwritten, so no user's file may have its name
 _FOLDER_PREFIX = "rayft-shared-"
 _SOCKET = "socket"
 BACKLOG = 1_024
@@ -50,7 +50,8 @@ class ServedElsewhere(RayftError):
 class Announcement(msgspec.Struct, frozen=True):
     """The contents of the file ``rayft.shared``."""
 
-    inode: int  # of the file, so that its copy leads nobody to the original's server
+    # The file's inode, so that a copied directory does not point to the original's server.
+    inode: int
     process: int
     socket: str = ""  # empty until the server is ready
     settings: dict[str, Any] = {}  # the arguments of ``rayft.open``, as ``QuerySettings``' fields

@@ -127,7 +127,8 @@ class SavedAccess:
             values = {"access": json.encode(request)}
             try:
                 ((result,),) = self._run(SYSTEM_DATABASE, "RESTORE DATABASE ACCESS", values)
-            except Exception as error:  # of the handle or the driver, which a command may wrap
+            except Exception as error:
+                # An error of the handle or the driver, which a command may wrap.
                 found = (getattr(one, "code", "") for one in (error, error.__cause__))
                 if codes.STATEMENT_SYNTAX_ERROR not in found:
                     raise

@@ -238,7 +238,7 @@ def _add_groups(
             try:
                 if group:
                     write_group(group, file)
-            except BackupRefused as error:  # it matters only if the group has a database
+            except BackupRefused as error:  # the error matters only if the group has a database
                 errors[group] = str(error)
                 continue
             opened = files.enter_context(file.open("rb"))

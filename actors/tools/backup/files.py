@@ -100,7 +100,7 @@ def temporary_file() -> Iterator[Path]:
     try:
         with tempfile.TemporaryDirectory(prefix="rayft-") as folder:
             yield Path(folder) / "graph.backup"
-    except BrokenPipeError:  # of standard output
+    except BrokenPipeError:  # standard output was closed
         raise
     except OSError as error:
         raise no_temporary_file(error) from error

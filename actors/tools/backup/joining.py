@@ -195,7 +195,7 @@ def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> Da
     holder = parts[placed.group].directory
     there = holder.numbered(listed.number)
     if there is None and holder.catalog.version > parts[FIRST_GROUP].directory.catalog.version:
-        return None  # it was dropped after the end of the first group's archived log
+        return None  # the database was dropped after the end of the first group's archived log
     saved = newest(part.saved for part in parts.values())
     if there is not None and there.group == placed.group:  # an earlier copy would lack writes
         saved = saved if saved is not None and saved.move_count >= there.move_count else None

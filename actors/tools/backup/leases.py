@@ -38,7 +38,7 @@ _NAME = re.compile(r"rayft-[0-9a-f]{16}\.lease")
 
 
 class _Intent(msgspec.Struct, frozen=True):
-    time: float  # of the last renewal, in seconds since 1970
+    time: float  # the time of the last renewal, in seconds since 1970
     backup: str = ""  # the name of the backup that is being made
     doomed: tuple[str, ...] = ()  # the files that are being deleted
 
@@ -60,7 +60,7 @@ class Lease:
         try:
             self.location.remove(self._name)
         except BackupRefused:
-            with suppress(BackupRefused):  # it expires
+            with suppress(BackupRefused):  # the lease expires anyway
                 self.location.write(self._name, b"")
 
     def renew(self) -> None:

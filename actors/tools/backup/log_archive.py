@@ -98,7 +98,7 @@ class LogArchiver:
         self._lock = threading.Lock()
         self._stopped = threading.Event()
         self._thread: threading.Thread | None = None
-        self._head: LogHead | None = None  # of the file that is being written
+        self._head: LogHead | None = None  # the header of the file that is being written
         self._name = ""
         self._sections: list[bytes] = []
         self._fresh: list[Entry] = []  # not written yet
@@ -107,7 +107,7 @@ class LogArchiver:
         # Whether the cluster has answered, and no chain has begun, since the last backup began.
         self._connects = False
         self._unconnected = False  # the newest backup is not part of the chain
-        self._reset_index = 0  # of the newest entry that has reset or restored a database
+        self._reset_index = 0  # the index of the newest entry that has reset or restored a database
         self.wants_backup = False  # nothing can be restored from this log before there is one
 
     @property
@@ -153,7 +153,7 @@ class LogArchiver:
         with self._lock:
             try:
                 self._follow()
-            except Exception as error:  # the thread goes on, whatever it was
+            except Exception as error:  # the thread must survive any error
                 text = str(error).rstrip(".") or type(error).__name__
                 if text != self._trouble:
                     self._report(f"the log is not archived at present: {text}")

@@ -48,7 +48,7 @@ class _ArchivedDatabase:
 
     record: DatabaseRecord
     state: SavedBackup
-    has_left: bool  # it has moved on from that group, and this is the graph that it took along
+    has_left: bool  # the database has moved out of that group, and this is its graph at that time
 
 
 class GroupArchive(ExitStack):

@@ -66,7 +66,7 @@ class Packs:
     def __init__(self, location: Location) -> None:
         self._location = location
         self.places: dict[str, list[RecordLocation]] = {}  # by pack, the oldest first
-        self.troubles: dict[str, str] = {}  # what is known to be wrong with a pack
+        self.troubles: dict[str, str] = {}  # the known damage of each pack
         self.unfinished: list[str] = []  # files that are being written, or were at a crash
         self._copies: dict[bytes, list[RecordLocation]] = {}  # the best first
         self._sizes: dict[str, int] = {}

@@ -132,7 +132,7 @@ class RestorePlan:
     after: int
     made: datetime
     files: tuple[tuple[str, LogHead], ...]
-    cluster_id: str = ""  # of the log, which tells the group
+    cluster_id: str = ""  # the id in the log, which identifies the group
 
 
 def plan_restore(

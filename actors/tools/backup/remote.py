@@ -57,7 +57,7 @@ _PACKAGES = {
 _PASSWORD = re.compile(r"(://[^:/]*):(.*)@", re.DOTALL)
 _USER = re.compile(r"(?<=://)([^/]*)@")
 _REPLACED = ".replaced"
-# What S3 and Azure answer when an archived object is read.
+# The error codes of S3 and Azure for reading an object in cold storage.
 _COLD_STORAGE_CODES = ("InvalidObjectState", "BlobArchived")
 
 # Silence paramiko's tracebacks: it also raises every error that it logs.
@@ -158,7 +158,7 @@ class RemoteFolder:
                 files.pipe_file(f"{self._path}/{name}", data)
                 return
             with self._staged(files, name, f"{name}.part") as part:
-                if self._connections.is_sftp:  # it does not wait for each piece's answer
+                if self._connections.is_sftp:  # SFTP can pipeline its requests
                     files.ftp.putfo(BytesIO(data), part)
                 else:
                     files.pipe_file(part, data)
@@ -210,7 +210,7 @@ class RemoteFolder:
         if _is_object_store(files):
             try:
                 yield final
-            except BackupRefused:  # it was read back, and is damaged
+            except BackupRefused:  # the file was read back, and is damaged
                 with suppress(Exception):
                     files.rm_file(final)
                 raise
@@ -261,7 +261,7 @@ class _Connections:
         self._lock = threading.Lock()
         self._slots = threading.BoundedSemaphore(CONNECTIONS_MAX)
         self._idle: list[Any] = []
-        self._shared: Any = None  # of an object store
+        self._shared: Any = None  # set only for an object store
         self._options: dict[str, Any] = {"skip_instance_cache": True}
         if self.is_sftp:
             limits = ("timeout", "banner_timeout", "auth_timeout")

@@ -74,8 +74,8 @@ class RestoreSummary:
     """What a restore has done."""
 
     head: BackupHead
-    names: tuple[str, ...]  # of the databases in the cluster that were restored
-    remarks: tuple[str, ...]  # what else the user should know
+    names: tuple[str, ...]  # the names of the restored databases in the cluster
+    remarks: tuple[str, ...]  # notes for the user
     warnings: tuple[str, ...] = ()  # who may now read what was hidden, and which data is lacking
 
 
@@ -257,7 +257,7 @@ class _RestoreRun:
             self.access.restore_users({**others, **self.targets})
 
     def _keep_fallback(self) -> None:
-        """Let programs that have fallen back to the default database go on finding it."""
+        """Let programs that have fallen back to the default database continue finding it."""
         head = self._contents.head
         is_old = not isinstance(head, DatabasesHead) and head.nodes > 0
         in_place = any(

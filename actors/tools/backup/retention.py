@@ -41,7 +41,7 @@ class RetentionPolicy:
 
     keep: int
     job: BackupJobKind = field(default_factory=BackupJobKind)
-    log_cluster_id: str = ""  # of the log that leads on from this run's backup; empty for none
+    log_cluster_id: str = ""  # the id of the log that follows this run's backup; empty for none
     forget_dropped: bool = False  # rule 4 leaves out the databases that this cluster has dropped
 
 
@@ -164,7 +164,7 @@ def _first_kept(
 
 
 def _state_of(backup: BackupContents) -> tuple[int, ...]:
-    """Orders the states of one series. A database that has moved goes on in another log."""
+    """Orders the states of one series. A database that has moved continues in another log."""
     return backup.chosen.move_count if backup.chosen else 0, backup.head.index
 
 

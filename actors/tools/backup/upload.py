@@ -48,7 +48,7 @@ class Uploader:
     ) -> None:
         self._replace = replace
         self._follows = follows  # the databases must be standbys
-        self._format = formats.CHECKPOINTS  # of the log, if the servers take blocks
+        self._format = formats.CHECKPOINTS  # the log's format, if the servers accept blocks
         self._progress = progress
         self._takes_blocks: bool | None = None
         self._sent_bytes = 0

@@ -24,7 +24,7 @@ class Restorable:
     """The spans of time in which every moment can be restored, and what interrupts them."""
 
     spans: list[tuple[datetime, datetime]] = field(default_factory=list)
-    gaps: list[str] = field(default_factory=list)  # that need no damaged file to explain them
+    gaps: list[str] = field(default_factory=list)  # the gaps that are not caused by a damaged file
     damage: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:

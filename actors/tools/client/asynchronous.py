@@ -66,7 +66,7 @@ class _Turns:
 
     def give(self) -> None:
         self.calls -= 1
-        if self._waiting:  # later, because the caller's transaction may go on at once
+        if self._waiting:  # later, because the caller's transaction may continue at once
             with suppress(RuntimeError):  # the loop is closed
                 self._waiting[0].get_loop().call_soon(self._admit)
 

@@ -49,7 +49,7 @@ T = TypeVar("T")
 
 # Newest first: 6.1 and 6.0, 5.8 to 5.6, 5.4 to 5.1 (which have LOGON).
 _OFFERED = bytes((0, 1, 1, 6, 0, 2, 8, 5, 0, 3, 4, 5, 0, 0, 0, 0))
-_HEAD_BYTES = 2  # of a message: its marker and its tag
+_HEAD_BYTES = 2  # a message's marker and tag
 _TOO_LARGE = (
     "The query and its parameters have {:,} bytes, which exceeds the limit of "
     f"{AUTHENTICATED.message_bytes_max:,} bytes for one message. Nothing was done. Send the data "
@@ -285,7 +285,7 @@ class BoltConnection:
     def limit_waiting(self, seconds: float) -> None:
         """Treat the connection as lost after ``seconds`` of silence, from now on."""
         self.due_at = inf
-        with suppress(OSError):  # it is closed already
+        with suppress(OSError):  # the socket is closed already
             self._socket.settimeout(max(seconds, 0.001))
 
     def abort(self) -> None:

@@ -73,7 +73,7 @@ def end_write(
     *,
     has_key: bool,
 ) -> str:
-    """End an interrupted write for good, and return the note on its outcome.
+    """End an interrupted write permanently, and return the note on its outcome.
 
     ``key`` is the write's own if it ``has_key``, and else an unused one. ``since`` is the bookmark
     from before the write.

@@ -189,7 +189,8 @@ class QueryRunner:
         except BaseException as interrupt:
             if used is None:
                 raise
-            if used.user != threading.get_ident() and not used.lost:  # it is back in the pool
+            # The connection is back in the pool.
+            if used.user != threading.get_ident() and not used.lost:
                 interrupt.add_note(STOPPED)
             elif options.only_reads:
                 used.abort()
@@ -318,7 +319,7 @@ class TransactionSession:
         self._runner = runner
         self._lane = lane or runner.asynchronous
         self._lock = threading.RLock()
-        self._summary: dict[str, Any] = {}  # of the commit
+        self._summary: dict[str, Any] = {}  # the commit's metadata
         self.failed: QueryError | None = None
         self._ended = False
         self.queries = 0  # how many were run

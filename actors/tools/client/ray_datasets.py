@@ -55,7 +55,7 @@ class ReadPlan(NamedTuple):
     snapshot: str  # the name of the graph's state; empty if the servers are too old to give one
     types: Sequence[Any] = ()  # the inferred type of each column
     error: RayftError | None = None  # the tasks raise it, so that it reaches the program
-    surveys: Sequence[ListSurvey] = ()  # of each column, if matrices are to become tensors
+    surveys: Sequence[ListSurvey] = ()  # one per column, if matrices are to become tensors
 
 
 class ReadPlanner:
@@ -246,7 +246,7 @@ class StatementDatasink(Datasink[WriteTally]):
         self._text = _BATCH + text
         self._parameters = dict(parameters)
         self._name = secrets.token_hex(8)
-        self.tally = WriteTally()  # of all tasks, once they are done
+        self.tally = WriteTally()  # the totals of all tasks, once they are done
 
     def get_name(self) -> str:
         """The name of this sink in Ray's progress bars."""

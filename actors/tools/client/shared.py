@@ -148,7 +148,8 @@ class SharedPool(DirectoryPool):
                 return _connected(self._announced)
             except OSError:
                 self._announced = None
-        if self.place.identity not in ("", _identity(self.root)):  # it would be made anew
+        # Opening the directory would create a new database.
+        if self.place.identity not in ("", _identity(self.root)):
             raise NotReachable(
                 f"{self.root} no longer holds the database that was opened: it was removed or "
                 "replaced, or this is another host. Nothing was done."

@@ -27,7 +27,7 @@ DEFAULT_TYPE: Final = "RELATED"
 class Elements:
     """Nodes with the same labels, or edges of one type."""
 
-    names: list[Any] = field(default_factory=list)  # of each: the node, or both ends
+    names: list[Any] = field(default_factory=list)  # for each row: the node, or both ends
     attributes: list[dict[str, Any]] = field(default_factory=list)
 
     def columns(self) -> dict[str, list[Any]]:

@@ -135,7 +135,7 @@ def _of_pandas(value: Any) -> Any:
         return plain(list(value))
     if not hasattr(value, "isna"):
         return cell_value(value)
-    cells = zip(value, value.isna(), strict=True)  # of a Series, an Index or an array
+    cells = zip(value, value.isna(), strict=True)  # the value is a Series, an Index or an array
     return [None if is_missing else plain(cell_value(cell)) for cell, is_missing in cells]
 
 

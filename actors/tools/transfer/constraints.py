@@ -38,7 +38,7 @@ class Constraint:
     properties: tuple[str, ...]
     is_unique: bool
     is_required: bool
-    types: str  # that a type constraint allows, such as "INTEGER | STRING"
+    types: str  # the types that a type constraint allows, such as "INTEGER | STRING"
 
     def violation(self, values: Sequence[Any]) -> str:
         """Why an entity with these values of the properties breaks the constraint by itself."""

@@ -55,7 +55,7 @@ class NodeIdentity:
 
     label: str  # empty: the first label of each row
     properties: tuple[str, ...]
-    types: tuple[str, ...] = ()  # of the properties, as far as they are known
+    types: tuple[str, ...] = ()  # the types of the properties, as far as they are known
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,8 @@ class Batch:
     # For nodes, their own ids, without which no relationship can refer to them. For relationships,
     # the ids of both ends.
     keys: Sequence[Keys] = ()
-    ends: Sequence[IntArray] = ()  # of relationships, once the ids in the graph are known
+    # The relationships' end nodes, once their ids in the graph are known.
+    ends: Sequence[IntArray] = ()
     skipped: Sequence[Skipped] = field(default=())
     # The properties that match a row to its node or, together with its ends, to its relationship.
     # None means all properties.

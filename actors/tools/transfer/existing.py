@@ -74,7 +74,7 @@ RETURN collect(id(r)), collect(id(a)), collect(id(b)), {properties}
 class ExistingMatches:
     """The existing nodes or relationships that match the rows of a batch."""
 
-    ids: IntArray  # of each row's node or relationship; NOWHERE for a new one
+    ids: IntArray  # the id of each row's node or relationship; NOWHERE for a new one
     stale: dict[int, list[int]] = field(default_factory=dict)  # relationships that a row replaces
 
 

@@ -49,7 +49,7 @@ def _check_target(target: Path, replace: bool, way_to_replace: str, force: bool)
     if not target.parent.is_dir():
         raise FileNotFoundError(f"the folder {target.parent} does not exist")
     check_replaceable(target)
-    if target.is_dir():  # it is removed, with all that it holds
+    if target.is_dir():  # the folder is removed with its contents
         other = next((one for one in target.iterdir() if not is_export_file(one)), None)
         if other and not force:
             raise FileExistsError(

@@ -210,7 +210,7 @@ class GraphMLSource:
         self._path = path
         with open_bytes(path) as file:
             pieces = iter(lambda: file.read(_PIECE), b"")
-            self.lines = 2 * sum(piece.count(b"\n") for piece in pieces)  # it is read twice
+            self.lines = 2 * sum(piece.count(b"\n") for piece in pieces)  # the file is read twice
 
     def nodes(self) -> Iterator[Batch]:
         return batches_of(self._nodes())

@@ -43,8 +43,8 @@ class IdTable:
         self._folder = tempfile.TemporaryDirectory(prefix="rayft-import-")
         self._files = 0
         self._rows = self._new_file(_FIRST_SIZE)
-        self._count = 0  # of keys
-        # Of each run of consecutive ids: number of the first node, and its id.
+        self._count = 0  # the number of keys
+        # For each run of consecutive ids: the number of its first node, and that node's id.
         self._runs = np.empty((0, 2), np.int64)
         self.known = 0  # nodes whose ids are known
 

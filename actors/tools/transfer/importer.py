@@ -62,7 +62,7 @@ __all__ = [
 # Larger batches are halved: other clients wait while one is written.
 BATCH_BYTES: Final = 4 * 2**20
 SKIPPED_KEPT: Final = 1_000  # the most skipped rows whose lines are kept for the report
-SHOWN_MAX: Final = 20  # of each kind of problem, in a report
+SHOWN_MAX: Final = 20  # the examples that a report shows for each kind of problem
 _NODES: Final = 1  # the phases, as the records name them
 _RELATIONSHIPS: Final = 2
 _REFUSED: Final = -3  # in place of an id, for a row that a check would leave out
@@ -103,7 +103,7 @@ _OF_SIZE: Final = (
 class ImportReport:
     """The counts of an import's rows, including those of its earlier runs."""
 
-    nodes: int = 0  # that were created
+    nodes: int = 0  # the number of created nodes
     relationships: int = 0
     existing: int = 0  # rows that found their node or relationship in the graph
     replaced: int = 0  # relationships that were deleted because a foreign key has changed
@@ -225,7 +225,7 @@ class Importer:
         return not (report.nodes or report.relationships or report.existing or report.resumed)
 
     def forget(self) -> None:
-        """Delete the import's progress records, so that the same command starts anew."""
+        """Delete the import's progress records, so that the same command restarts."""
         forget(self._cluster, self._name)
 
     def _skip(self, row: Skipped) -> None:

@@ -104,7 +104,7 @@ class JsonLinesSource:
 
     def __init__(self, file: TextFile) -> None:
         self._file = file
-        self.lines = 2 * self._file.lines  # it is read twice
+        self.lines = 2 * self._file.lines  # the file is read twice
 
     def nodes(self) -> Iterator[Batch]:
         return batches_of(self._nodes())

@@ -48,7 +48,7 @@ RETURN p.done, p.digest, p.token
 _NOTE: Final = """
 MATCH (p:RayftImport {import: $import, phase: 3}) SET p.done = $done, p.digest = $digest
 """
-# Of scripts for cypher-shell. What belongs together stays together in any case.
+# Transaction markers of cypher-shell scripts. The import chooses its own transactions.
 _IGNORED: Final = (":begin", ":commit")
 _DONE_BEFORE: Final = re.compile("AlreadyExists|DropFailed|NotFound")
 

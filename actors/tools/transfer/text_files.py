@@ -61,7 +61,7 @@ class TextFile:
     def _look_through(self) -> int:
         self.quotes = 0
         self.has_backslashes = False
-        self.unended_line = ""  # what follows the last line break
+        self.unended_line = ""  # the text after the last line break
         decoder = codecs.getincrementaldecoder(self.encoding)()
         lines = 0
         with open_bytes(self.path) as file:

@@ -101,7 +101,7 @@ class TextConventions:
     array_delimiter: str = ";"
     dates: str = ""  # "dmy" or "mdy": the order in 01/02/2024
     decimal: str = ""  # "," or ".": what 1,234 and 1.234 mean
-    timezone: str = "Z"  # of times without one
+    timezone: str = "Z"  # the default for times without a zone
     nulls: frozenset[str] = frozenset()  # cells that stand for a missing value
 
 

@@ -73,7 +73,7 @@ def first_imported_id(cluster: ImportTarget, *, of_nodes: bool = True) -> int:
 
 
 def forget(cluster: ImportTarget, name: str) -> None:
-    """Delete one import's records, so that the same files would be imported anew."""
+    """Delete one import's records, so that the same files would be imported again."""
     cluster.run(_FORGET, {"import": name})
 
 

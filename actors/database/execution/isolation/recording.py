@@ -87,7 +87,8 @@ class _RecordedStatement(Struct):
     generated: bool = False
     counters: Counters | None = None
     told: Reply | SentRows | None = None  # its reply, if that has all rows and is small
-    ends: tuple[int, int] = (0, 0)  # of its steps and merged steps in the write set
+    # Where the statement's steps and merged steps end in the write set.
+    ends: tuple[int, int] = (0, 0)
 
     def parameters(self) -> dict[str, Any]:
         raw = self.request.parameters
@@ -170,8 +171,8 @@ class WrittenKeys(Struct):
 
     root: Root
     work: Transaction
-    _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # of each statement
-    ends: tuple[int, int] = (0, 0)  # of the steps and merged steps whose keys these are
+    _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # the keys of each statement
+    ends: tuple[int, int] = (0, 0)  # where the steps and merged steps with these keys end
     # The ids of the nodes that the first ``_merged_steps`` steps of MERGEs have created.
     _merged_nodes: KeySet | None = None
     _merged_steps: int = 0
@@ -400,7 +401,7 @@ class Recording:
             )
 
     def move_to(self, root: Root, *, only_if_small: bool = False) -> bool:
-        """Run the kept statements on ``root``, which is not changed, and go on from there.
+        """Run the kept statements on ``root``, which is not changed, and continue from there.
 
         With ``only_if_small``, return False and stay unless they are few and small.
 

@@ -41,7 +41,7 @@ class Next(Enum):
     """The executor's next action for a statement."""
 
     ANSWER = auto()
-    WAIT = auto()  # it will be resumed
+    WAIT = auto()  # the request will be resumed
     RUN_AGAIN = auto()
     LONG_LANE = auto()  # move to the long lane, and decide again there
 
@@ -91,7 +91,8 @@ class Refresher:
             if not (type(keys) is set and database.conflicts.conflict(view.version, keys)):
                 recording.check_movable()
             self._restart(transaction)
-        elif not database.conflicts.reaches(view.version):  # it may be another graph by now
+        elif not database.conflicts.reaches(view.version):
+            # The graph may have been replaced by now.
             raise graph_replaced()
         elif recording.move_to(newest.root, only_if_small=short):
             transaction.view, transaction.work = newest, recording.work

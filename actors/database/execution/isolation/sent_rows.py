@@ -33,7 +33,8 @@ class SentRows(Struct):
     has_more: bool | None = None  # whether rows follow these, if the client knows that
     is_open: bool = True  # the client may fetch more
     is_comparable: bool = True
-    # The same result in a newer state, without the rows that were sent. Its cursor goes on with it.
+    # The same result in a newer state, without the rows that were sent. Its cursor continues with
+    # it.
     successor: Result | None = None
     foreign_digest: bytes = b""  # if another process has sent the rows
     _records: bytes = b""

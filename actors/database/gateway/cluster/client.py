@@ -55,7 +55,7 @@ class Client:
     database: str = ""  # set by USE DATABASE, for transactions that name no database
     address: str = ""  # host:port; empty for a Unix socket
     routed: bool = False  # its driver has a routing table, and so can turn to another gateway
-    metadata: bytes = b""  # of its newest transaction, as a PackStream map
+    metadata: bytes = b""  # the newest transaction's metadata, as a PackStream map
     gateway_address: str = ""  # host:port at which it has reached the gateway
     connector: str = "bolt"  # or "http", for the Query API
     agent: str = ""  # the driver's user agent

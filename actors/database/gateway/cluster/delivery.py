@@ -501,7 +501,7 @@ class Delivery:
         view = self.view
         if view.leader == server and view.term == term:
             view.forget_leader()
-            if reply.index > term:  # it is in a later term, so it will never lead this one
+            if reply.index > term:  # the server is in a later term, so it will never lead this one
                 view.vacant_term = term
         try:
             yield Sleep(RETRY_SECONDS)

@@ -48,7 +48,7 @@ STEP_SECONDS = 15.0
 # The timeout for repeating a step that a group puts off, such as for lack of memory.
 OBSTACLE_SECONDS = 60.0
 _PAUSE_SECONDS: Final = 0.02
-# The number of attempts before a move is given up. Each goes on where the last one was.
+# The number of attempts before a move is given up. Each continues where the last one was.
 _ATTEMPTS: Final = 4
 # If the source has put the freeze off for this time, the driver copies the new writes first.
 _FREEZE_SECONDS: Final = 1.0
@@ -86,7 +86,7 @@ class MoveDriver:
                 self._problem = str(getattr(error, "message", error))
                 log.warning("a move was interrupted", database=move.database, reason=self._problem)
                 if self._caller.view.serving_leader not in (0, self._caller.view.home):
-                    return  # that server's gateway goes on with it
+                    return  # that server's gateway continues with it
         await self.end(self._problem)
 
     async def end(self, reason: str) -> None:

@@ -36,7 +36,8 @@ class RequestBatcher:
         self._lost = lost
         self._requests: list[Request] = []
         self._bytes = 0
-        self._flushing = False  # they leave at the end of this turn of the loop
+        # The queued requests are sent at the end of this iteration of the event loop.
+        self._flushing = False
         self._lingering = False  # a timer is set that sends whatever waits then
 
     def put(self, request: Request, *, urgent: bool = True) -> None:

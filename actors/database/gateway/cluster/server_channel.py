@@ -196,7 +196,7 @@ class ServerChannel:
             await asyncio.wait([protocol.ended], timeout=ACKNOWLEDGE_SECONDS)
             protocol.acknowledge()
             if not self._sender.has_channel and asyncio.get_running_loop().time() > deadline:
-                protocol.close()  # whoever listens there does not answer
+                protocol.close()  # the peer does not answer
 
     async def _connect(self) -> _ChannelProtocol | None:
         """Connect to the server's first endpoint that can be reached; None if none can."""

@@ -50,7 +50,7 @@ Steps: TypeAlias = Generator[GatewayStep, Any, T]
 class ServerLost(Exception):
     """The server died, or lost the leadership, before it answered."""
 
-    incarnation = 0  # of the process that had the request; 0 if the request was never sent
+    incarnation = 0  # identifies the process that had the request; 0 if it was never sent
 
 
 class AnswerLost(ServerLost):

@@ -21,7 +21,7 @@ __all__ = ["ReaderSuspects", "Suspects"]
 
 # Matches a gateway's limit on outstanding requests. The oldest entry is evicted first.
 SUSPECTS_MAX = 10_000
-# Longer than drivers go on with their retries (30 s), and than a statement runs by default.
+# Longer than drivers continue with their retries (30 s), and than a statement runs by default.
 REMEMBERED_SECONDS = 900.0
 # How long a statement is kept away from servers after a reader has died while running it.
 KEPT_AWAY_SECONDS = 120.0

@@ -26,7 +26,7 @@ class Server:
 
     introduction: Introduction
     waiting: int = 0  # requests of this gateway that it has not answered
-    avoided_until: float = 0.0  # it has refused a read, and gets none until then
+    avoided_until: float = 0.0  # the server has refused a read, and gets no others until this time
     # It runs on the gateway's machine, which has no processor to spare for a second busy server.
     shares_processors: bool = False
 
@@ -53,10 +53,10 @@ class ClusterView:
         self.leaderless_at = clock()  # when ``leader`` last became 0
         self.term = 0
         self.vacant_term = 0  # the newest term whose leader has stepped down
-        self.servers: dict[int, Server] = {}  # those that live, by id
+        self.servers: dict[int, Server] = {}  # the live servers, by id
         # By server id, and the number of the process among those that share the server's port.
         self.gateway_processes: dict[tuple[int, int], Introduction] = {}
-        self.addresses: dict[int, str] = {}  # of all gateways that were ever met, by server id
+        self.addresses: dict[int, str] = {}  # the addresses of all gateways ever seen, by server id
         # The members that may answer reads on their own; None until a leader has named them.
         self.readers: frozenset[int] | None = None
         self.unheard: frozenset[int] = frozenset()  # members that do not answer the leader

@@ -17,7 +17,7 @@ __all__ = ["ConnectedClient", "all_clients", "call_actor", "client_addresses"]
 
 class ConnectedClient(NamedTuple):
     address: str
-    metadata: dict[str, Any]  # of the transaction that it began last
+    metadata: dict[str, Any]  # the metadata of the client's latest transaction
 
 
 async def call_actor(process: Introduction, method: str, *arguments: Any) -> Any:

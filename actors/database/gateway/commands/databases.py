@@ -62,7 +62,8 @@ def _options(
     view = context.caller.view
     leader = view.serving_leader
     if options.dialect and leader and not view.has_format(leader, formats.DIALECT_OPTION):
-        formats.require(formats.DIALECT_OPTION, 0, "The option dialect")  # it would be overlooked
+        # An older server would ignore the option.
+        formats.require(formats.DIALECT_OPTION, 0, "The option dialect")
     if options.group and leader and not view.has_format(leader, formats.GROUPS):
         formats.require(formats.GROUPS, 0, "The option group")
     if options.closed_schema and leader and not view.has_format(leader, formats.GRAPH_TYPES):

@@ -70,11 +70,11 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
     for group in (one.number for one in catalog.groups):
         caller = Caller(first.router.in_group(group), first.client, SYSTEM_DATABASE)
         try:
-            if group:  # so that it knows which databases and users were dropped
+            if group:  # the group must know which databases and users were dropped
                 await publish(first, [group])
             found = await _erase_in_group(caller, only)
         except FAILURES:
-            if not group:  # it is the one to check the client's rights, and the name
+            if not group:  # the first group checks the client's rights and the name
                 raise
             found = [["group", str(group), _NO_LEADER]]
         for kind, name, remedy in found:

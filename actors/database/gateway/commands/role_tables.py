@@ -157,7 +157,7 @@ async def _table(
     context: CommandContext, held: Iterator[HeldPrivilege], form: str, *, for_users: bool
 ) -> Table:
     """Make the rows in a thread, since there may be a hundred thousand."""
-    if form in ("", "REVOKE"):  # it is no privilege, but a copy of the role needs its command
+    if form in ("", "REVOKE"):  # this is not a privilege, but a copy of the role needs the command
         held = (one for one in held if one.privilege != NO_DEFAULT_DATABASE)
     if not form:
         fields = [*_COLUMNS, "user"] if for_users else _COLUMNS

@@ -221,7 +221,8 @@ async def _terminate(context: CommandContext, ids: Sequence[str | None]) -> list
             await ask_all_groups(context.caller, requests.Terminate, names=others) if late else {}
         )
         places |= late
-        for server, answer in again.items():  # it may have been sent to another server meanwhile
+        # The transaction may have been sent to another server meanwhile.
+        for server, answer in again.items():
             found = {name: said for name, said in (answer or {}).items() if said not in _UNSEEN}
             answers[server] = (answers.get(server) or {}) | found if found else answers.get(server)
     rows = []

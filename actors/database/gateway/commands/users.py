@@ -186,7 +186,7 @@ async def _send(caller: Caller, change: Change) -> Reply:
     reply = await caller.write(kind(change=_PACKER.pack(change_record(change))))
     login = caller.client.login
     if login.token_user is None and (own or _sets_password_of(change, login.name)):
-        # The connection goes on with the new password, whose login is the index of its entry.
+        # The connection continues with the new password, whose login is the index of its entry.
         caller.client.login = replace(login, number=reply.index)
     await catch_up(caller, reply.index)
     return reply

@@ -85,7 +85,7 @@ class Dealer:
         self._loop = asyncio.get_running_loop()
         self._numbers = itertools.count()
         self._siblings: dict[socket.socket, dict[int, Visitor]] = {}  # with what each has
-        self._offers: dict[int, asyncio.Event] = {}  # that are not answered yet
+        self._offers: dict[int, asyncio.Event] = {}  # the offers that are not answered yet
         self._silent: set[socket.socket] = set()
         self._listening = _new_socket()
         self._listening.bind(place)
@@ -111,7 +111,7 @@ class Dealer:
             if self._admission.is_half_full(visitor.address):
                 return False
             socket.send_fds(link, [number.to_bytes(_NUMBER_BYTES)], [accepted.fileno()])
-        except OSError:  # it is stalled, or has ended just now
+        except OSError:  # the process is stalled, or has ended just now
             if link in self._siblings and not self._offers[number].is_set():
                 self._silent.add(link)
             return False
@@ -175,7 +175,8 @@ class Sibling:
         self.orphaned = asyncio.Event()
         self._loop = asyncio.get_running_loop()
         self._link: socket.socket | None = None
-        self._ended: deque[int] = deque()  # of which the first process has not been told
+        # Closed connections that are not yet reported to the first process.
+        self._ended: deque[int] = deque()
 
     def connect(self) -> None:
         """Connect to the first process to receive connections, unless already connected."""

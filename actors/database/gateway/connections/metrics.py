@@ -262,7 +262,7 @@ class Metrics:
         try:
             async with asyncio.timeout(INFORMATION_SECONDS_MAX):
                 of_all = await caller.ask(home, requests.StorageInfo(database=SYSTEM_DATABASE))
-                if caller.group:  # it does not hold the default database
+                if caller.group:  # this group does not hold the default database
                     storage = [row for row in of_all if row[1] not in _DEFAULT_SIZES]
                 else:
                     storage = await caller.ask(home, requests.StorageInfo())

@@ -43,7 +43,7 @@ _NOT_HTTP = (
 http11.MAX_LINE_LENGTH = max(http11.MAX_LINE_LENGTH, UNAUTHENTICATED.message_bytes_max)
 
 _log = logging.getLogger("websockets.server")
-_log.setLevel(logging.ERROR)  # it would tell of every connection
+_log.setLevel(logging.ERROR)  # the library would log every connection
 
 
 def may_connect(origin: str | None, allowed: Sequence[str]) -> bool:
@@ -106,7 +106,8 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
         self._silent = True  # until the first byte is sent
         self._opening_bytes = 0
         self._writable = True
-        self._unread_bytes = 0  # of pongs and the like, since the client has stopped reading
+        # The bytes of control frames queued since the client stopped reading.
+        self._unread_bytes = 0
 
     # ----------------------------------------------------------------- the socket's protocol
 

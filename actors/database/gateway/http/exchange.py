@@ -166,7 +166,7 @@ class HttpExchange(asyncio.Protocol):
             if not self.started:
                 await self._refuse(refusal)
         except TimeoutError:
-            self._transport.abort()  # does not read what it asked for
+            self._transport.abort()  # the client does not read the response
             return
         except Exception:
             log.exception("a request of HTTP failed")

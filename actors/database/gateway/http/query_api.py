@@ -211,7 +211,7 @@ class _QueryResponder:
         return summary_of(client.summary, counters=self.query.counters)
 
     async def _result_in_batches(self, client: BoltClient) -> dict[str, Any]:
-        """Run a first statement with CALL IN TRANSACTIONS, then begin the transaction anew."""
+        """Run a first statement with CALL IN TRANSACTIONS, then begin the transaction again."""
         self.begins = False
         await client.reset()
         summary = await self._result(client, self.query.transaction)

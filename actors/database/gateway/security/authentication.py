@@ -73,7 +73,8 @@ WAITING_MAX = 100
 # The delay that each wrong password adds to the next login, at an address where the user has logged
 # on before.
 GUESS_SECONDS = 1.0
-# The maximum wait of a login at such an address. It is less than a sibling waits for its answer.
+# The maximum time that a throttled login waits. It is shorter than the timeout of a sibling process
+# that has forwarded the login.
 TURN_SECONDS_MAX = 15.0
 # How long a leader may take to confirm a "no" before the own server's is taken for final.
 CONFIRM_SECONDS = 3.0
@@ -392,7 +393,7 @@ class Authenticator:
                 return NO_ADMINISTRATOR
         if named is None:
             return ""
-        # Each start hashes the password anew, so the same hash is there only if this start made it.
+        # Each start hashes the password with a new salt, so an equal hash was stored by this start.
         found = await self._ask_until_answered(Identify(name=named[0]))
         return "" if found["password"] == named[1] else NOT_NEEDED
 

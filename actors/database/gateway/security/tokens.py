@@ -110,7 +110,8 @@ class TokenVerifier:
                 continue
             try:
                 public_key = jwt.PyJWK(dict(key), algorithm).key
-            except (jwt.PyJWTError, ValueError, TypeError):  # it is of another kind, or damaged
+            except (jwt.PyJWTError, ValueError, TypeError):
+                # The key is of another kind, or damaged.
                 continue
             try:
                 return jwt.decode(

@@ -50,10 +50,10 @@ class Execute(GatewayStep):
     explicit: bool  # the command is part of an explicit transaction
     read_only: bool
     held: list[HeldChange] | None  # takes a change; None if the transaction has run a query
-    database: str = ""  # that of its USE clause or its session; empty for the home database
+    database: str = ""  # from the USE clause or the session; empty for the home database
     database_named: bool = False  # BEGIN, RUN or a USE clause has named that database
     shown_database: str = DEFAULT_DATABASE  # the name for its summary; empty if it is not known
-    timeout_ms: int = 0  # that the client has asked for
+    timeout_ms: int = 0  # the client's own timeout
 
 
 class ApplyDeferred(GatewayStep):
@@ -66,9 +66,9 @@ class AnsweredRequest(Struct):
     """The record of an answered Bolt request, for the audit log."""
 
     request: Any
-    code: str  # of its failure; empty if it succeeded
+    code: str  # the error code; empty after a success
     user: str  # who asked, or who failed to log on
-    database: str  # of the newest statement, if that is known
+    database: str  # the newest statement's database, if known
     impersonated: str  # as whom ``user`` has asked
 
 

@@ -117,7 +117,7 @@ class Session:
         self._default_notifications = 0
         # The newest transaction, as long as it is explicit and open, or has an open result.
         self._transaction: GatewayTransaction | None = None
-        self._database = ""  # that of queries without USE; empty for the home database
+        self._database = ""  # for queries without USE; empty for the home database
         self._database_named = False  # BEGIN or RUN has named it
         self._reached = ""  # the database of the newest statement, for the audit log
         self._notifications = 0
@@ -308,7 +308,7 @@ class Session:
 
     def _open(self, extra: dict[str, Any], *, autocommit: bool) -> GatewayTransaction:
         """Make the transaction that the extra fields of BEGIN or RUN describe."""
-        if self._transaction is not None:  # it was begun by the statement BEGIN
+        if self._transaction is not None:  # the transaction was begun by the statement BEGIN
             self._drop_transaction()
         queries, named = self._delivery.queries, extra.get("db")
         self.client.act_as(extra.get("imp_user"), self.last_used)

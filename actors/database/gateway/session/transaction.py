@@ -65,7 +65,7 @@ class StatementResult(Struct):
 
     reply: Reply
     cursor: int = 0
-    server: int = 0  # that has the cursor; a reader keeps it when the transaction moves
+    server: int = 0  # the server with the cursor; a reader keeps it when the transaction moves
     committed: bool = False  # the statement has written, and is committed
 
 
@@ -203,7 +203,7 @@ class GatewayTransaction:
 
     def _begun(self, answer: ServerReply) -> Reply:
         begin, delivery = self.begin, self._delivery
-        begin.statement, begin.moved = None, b""  # they may be large
+        begin.statement, begin.moved = None, b""  # these fields may be large
         self.server = answer.server
         self.database = self._checked(answer.reply).database or DEFAULT_DATABASE
         if not begin.autocommit:

@@ -123,7 +123,7 @@ class Erasure:
         last = self._replica.applied_index  # in those segments
         if self._thread.machine.has_graph:
             numbers = [one.number for one in self._chosen(wanted) if not one.is_branch]
-            branches = set[str]()  # those that exist when the last graph is clean
+            branches = set[str]()  # the branches that exist when the last graph is clean
             while numbers:
                 with closing(PurgedGraphs(self._snapshots)) as purged:
                     some = numbers[:ROUND_DATABASES]

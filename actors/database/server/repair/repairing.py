@@ -128,7 +128,7 @@ class Repairer:
         self._unsavable.add(owner_of(graph))
 
     def restored(self) -> None:
-        """Begin anew, because a snapshot has replaced the state."""
+        """Restart, because a snapshot has replaced the state."""
         self._runner.cancel()
         self._tried_in, self._unsavable = None, set()
         if self._members():
@@ -247,7 +247,8 @@ class Repairer:
             if self._snapshots.blocks.base.table.get(name) is None:
                 self._damage.forget(name)
         if self._damage.missing and not left:
-            self._thread.save_again()  # which drops the blocks, or writes the catalog's anew
+            # The checkpoint drops the blocks, or rewrites those of the catalog.
+            self._thread.save_again()
 
     def _read_again(self, names: set[bytes]) -> None:
         """Read the damaged blocks once more, since a disk's error may have passed."""

@@ -38,7 +38,7 @@ class DraftEntry:
     """The outcomes of one batch of requests."""
 
     answers: list[Answer] = field(default_factory=list)
-    at_once: Replies = field(default_factory=list)  # that do not depend on the entry
+    at_once: Replies = field(default_factory=list)  # replies that do not depend on the entry
     afterwards: list[Task] = field(default_factory=list)  # to call when the entry is proposed
     ids: list[TransactionId] = field(default_factory=list)
     written: dict[ServerDatabase, list[bytes]] = field(default_factory=dict)

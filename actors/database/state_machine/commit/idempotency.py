@@ -54,7 +54,7 @@ def is_repeated(
 
 
 def settle(context: RequestContext, replica: Replica, pipeline: CommitPipeline) -> None:
-    """Answer whether an idempotency key was committed. An unused key is ruled out for good."""
+    """Answer whether an idempotency key was committed. An unused key is ruled out permanently."""
     request = context.request_as(Settle)
     key, table = context.database.scoped(request.idempotency_key), replica.outcomes.names
     if (found := table.find(key)) is not None:

@@ -98,10 +98,10 @@ class Intake:
             or context.trigger
             or (key and any(key == c.request_as(Begin).idempotency_key for c in self._statements))
         ):
-            self._run_statements()  # what comes now may depend on their outcome
+            self._run_statements()  # the next request may depend on their outcome
         if self.replica.databases.transit is not None:
             database.check_not_moving()
-        if type(request) is Settle:  # it is answered on a full disk, too, since it is small
+        if type(request) is Settle:  # this request is small, so it is accepted on a full disk, too
             settle(context, self.replica, self.pipeline)
             return
         if type(request) is ChangeLog:

@@ -61,7 +61,7 @@ class WriteAttempt:
     """One run of a long write. Its query thread fills it in, and then hands it to the writer."""
 
     start: Root
-    version: int  # of the database at ``start``
+    version: int  # the database's version at ``start``
     # The head's writes since ``start`` that the fork lacks; None once they exceed the size limit.
     missed: deque[WriteSet] | None = field(default_factory=deque)
     missed_bytes: int = 0
@@ -71,7 +71,7 @@ class WriteAttempt:
     error: Exception | None = None
     write: Write = field(default_factory=lambda: Write(None))
     seconds: float = 0.0  # processor time, set if the attempt succeeded
-    work: float = 0.0  # of applying the write set
+    work: float = 0.0  # the estimated cost of applying the write set
     fork: WriteFork | None = None
     disturbs: dict[WriteAttempt, bool] = field(default_factory=dict)  # cached for older attempts
 
@@ -289,7 +289,8 @@ class LongWrites:
 
     def _execute(self, write: LongWrite, attempt: WriteAttempt) -> None:
         context, transaction, start = write.context, write.transaction, attempt.start
-        if not context.database.is_available:  # it was dropped or stopped while this was queued
+        # The database was dropped or stopped while the write was queued.
+        if not context.database.is_available:
             raise context.database.unavailable()
         supervision = Supervision(partial(_is_to_stop, write, attempt))
         if context.prepared is not None:

@@ -80,7 +80,7 @@ class CommitPipeline:
         # schema, trigger or setting, so this root answers for the newest graph on all that.
         self.base = database.head
         self._unapplied: list[RequestContext] = []  # the authors of the last ``entered``
-        self._steps: list[Step] = []  # of the unapplied writes
+        self._steps: list[Step] = []  # the steps of the unapplied writes
         self._claimed: set[bytes] = set()  # the unique keys that they take
         self.entry = entry
         self._format = format

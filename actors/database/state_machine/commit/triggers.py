@@ -101,7 +101,7 @@ class _Fired(NamedTuple):
     trigger: Trigger
     context: StatementContext
     events: Events
-    metadata: bytes  # of the transaction, if the trigger uses it
+    metadata: bytes  # the transaction's metadata, if the trigger uses it
     # Why the owner cannot run the trigger now. The events may then hold data hidden from the owner.
     absence: GraphError | None = None
 

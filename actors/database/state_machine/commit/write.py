@@ -42,7 +42,7 @@ class Write(Struct):
     parts: Sequence[WritePart] = ()
     # A fork of the newest graph with the parts applied and checked, if somebody has made one.
     applied: Root | None = None
-    results: Sequence[Result] = ()  # of its autocommit statements
+    results: Sequence[Result] = ()  # the results of the write's autocommit statements
     # The version on which the parts were made, unless they are known to be right for the newest.
     snapshot: int | None = None
     # The keys that count for conflicts with ``snapshot``, once its triggers have fired.

@@ -83,7 +83,7 @@ class Writer:
             ServerDatabase
         ] = ()  # databases with a large share of the last batch
         self._ahead = 0  # the number of writes at the front that overtook the busy databases
-        self._directory_version = 0  # of the last proposal that changes the directory
+        self._directory_version = 0  # the version of the last proposal that changes the directory
         self.room = RoomWatch(replica, host, executor.memory, self._clock)
         self._generation = 0  # see ``WriteProposal``
         self._committed_at = -inf
@@ -201,11 +201,11 @@ class Writer:
             check_size(size)
             self.room.check(database, attempt.part.write_set, size)
         except GraphError:
-            return False  # it is refused when it is executed
+            return False  # the request is refused when it is executed
         return True
 
     def _discard_staged(self) -> None:
-        """Have the servers discard parts whose write cannot go on, since they hold up snapshots."""
+        """Discard the staged parts of an abandoned write on all servers; they block snapshots."""
         ready = self.long_writes.ready()
         if ready is None or ready.attempt is not self._staging.attempt:
             self._staging.end()

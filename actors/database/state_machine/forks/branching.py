@@ -128,7 +128,7 @@ class Branching:
             return
         parent = replica.databases.named(record.name)
         parent.check_not_moving()
-        self._writer.turn()  # or a stream of such statements would hold up writes for good
+        self._writer.turn()  # otherwise a stream of such statements would starve writes
         if decided.stored:
             self._check_parent(parent)
         if isinstance(change, CreateBranch) and change.as_of:
@@ -168,7 +168,8 @@ class Branching:
             return
         if isinstance(change, DropBranch) and guard.may(request, _P.DROP_DATABASE):
             return
-        if isinstance(change, MergeBranch):  # it ends in a reset, and so needs all that follows
+        # A merge ends in a reset, so it needs the steps below, too.
+        if isinstance(change, MergeBranch):
             guard.authorize(request, parent, Right.WRITE)
         guard.authorize(request, parent, _P.BRANCH)
         discards = not isinstance(change, CreateBranch) or change.if_taken is IfTaken.REPLACE
@@ -201,7 +202,7 @@ class Branching:
         renewal: DirectoryChange,
         earlier: object,
     ) -> None:
-        """Work out a merge, or go on with an ``earlier`` attempt, and answer or propose it."""
+        """Work out a merge, or continue with an ``earlier`` attempt, and answer or propose it."""
         parent, replica = branch.parent, self._replica
         assert parent is not None, "it is a branch"
         if not branch.is_available:
@@ -220,7 +221,8 @@ class Branching:
         if isinstance(earlier, _MergeAttempt):
             attempts = earlier.number
             if earlier.premises == premises and earlier.merge.catch_up(parent.head):
-                with suppress(ConstraintError):  # of a later write; the next attempt describes it
+                # Caused by a later write; the next attempt reports it.
+                with suppress(ConstraintError):
                     self._propose_merge(context, parent, earlier.merge, restrictions, renewal)
                     return
         is_beside = attempts < _ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)

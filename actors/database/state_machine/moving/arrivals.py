@@ -25,7 +25,7 @@ class Arrivals:
 
     def __init__(self) -> None:
         self.blocks = UploadedBlocks()
-        self.received_bytes = 0  # of this move, since the server started
+        self.received_bytes = 0  # the bytes received for this move since the server started
         self._uncaptured_bytes = 0
 
     @property

@@ -39,9 +39,9 @@ class RestoreParts:
     """
 
     def __init__(self, offer: Callable[[bytes, Callable[[], bytes]], None]) -> None:
-        self.name = ""  # of the restore; empty for none
+        self.name = ""  # the restore's id; empty if none is in progress
         self.size = 0
-        self.parts: list[memoryview] = []  # of an image
+        self.parts: list[memoryview] = []  # the received parts of a snapshot image
         self._blocks: UploadedBlocks | None = None
         self._uuid = ""
         self._uncaptured_bytes = 0

@@ -106,7 +106,7 @@ class _Upload:
     received: int = 0
     proposed: int = 0
     loading: bool = False
-    tops: tuple[bytes, ...] = ()  # of the branches and their bases
+    tops: tuple[bytes, ...] = ()  # the top blocks of the branches and their bases
 
 
 class Restorer:

@@ -80,11 +80,12 @@ class SnapshotFetch:
         self._directory = directory
         disk.make_directory(directory)
         for name in disk.names(directory):
-            disk.remove(f"{directory}/{name}")  # of an earlier incarnation, or an abandoned fetch
+            # Left by an earlier incarnation, or by an abandoned fetch.
+            disk.remove(f"{directory}/{name}")
         self._incoming: Incoming | None = None
         self._sender = 0  # each server has other bytes for the same log index
         self._mark = (0, 0)  # index, term
-        self.offset = 0  # of the bytes that are needed next
+        self.offset = 0  # the offset of the next bytes to fetch
         self.name = ""
         self._asked_at = float("-inf")
 

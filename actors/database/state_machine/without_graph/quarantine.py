@@ -49,8 +49,8 @@ _RESCUE = "rescue"
 class DivergenceRecord:
     """The record of one divergence of this server's state, and of its repair in quarantine."""
 
-    time: str  # of day, when it was found
-    found: str  # what is wrong, for people
+    time: str  # when the divergence was detected
+    found: str  # a description of the divergence
     since: int  # an image must stand for the log up to here at least
     folder: str  # where the files of that time are
     base_index: int = -1  # the snapshot that the log follows; -1 if not looked up yet

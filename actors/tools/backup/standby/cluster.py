@@ -356,9 +356,10 @@ class StandbyCluster:
         uncopied = {one.uuid for one in self._wanted if self._lags.get(one.name, Lag("")).reason}
         for name in online - {record.name for record in self._wanted}:
             if not Standby(self._source, self._address, self._target, name).followed():
-                continue  # it is this cluster's own
+                continue  # the database belongs to the standby itself
             if self._begun.get(name) in uncopied:
-                continue  # it was renamed, and the copy with the new name is not whole yet
+                # The database was renamed, and its copy with the new name is not complete yet.
+                continue
             if name in self._begun and self._is_gone(name):
                 self._check_not_taken_over(name)
                 self._command("DROP DATABASE $name IF EXISTS CASCADE ALIASES", name=name)

@@ -95,7 +95,8 @@ def _danger_of_stranger(
         n: one for n, one in standbys_of(source, target, wanted.only).items() if one.is_copy()
     }
     foreign = [name for name, one in copies.items() if not one.is_continued()]
-    # Earlier releases left no report. Then one database that goes on shows that it is their source.
+    # Earlier releases stored no report. In that case, one database whose change log continues
+    # proves that the source is the same.
     if not foreign or (not is_recorded and len(foreign) < len(copies)):
         return ""
     return (

@@ -30,11 +30,12 @@ class TakenOver:
     """The databases that take writes now."""
 
     sources: dict[str, str]  # the address that each has followed
-    positions: dict[str, tuple[str, int]]  # of those with a copy: an identifier and its number
+    # For each copied database: a change identifier and its number.
+    positions: dict[str, tuple[str, int]]
     reports: list[StandbyReport]
 
     def last_known(self) -> list[str]:
-        """What may be missing here by the last reports, as sentences."""
+        """Describe the data that the standby may lack, according to the last reports."""
         if not self.reports:
             uncopied = (name for name in self.sources if name not in self.positions)
             return [
@@ -67,7 +68,7 @@ def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
     for report in taken.reports:
         scope = only or report.only
         position = numbers.get(scope, 0) if scope else sum(numbers.values())
-        with suppress(Neo4jError):  # it has taken over all the same; another run notes that
+        with suppress(Neo4jError):  # the take-over has succeeded anyway; a later run records it
             exchange_reports(target, structs.replace(report, only=scope, taken_over_at=position))
     if not taken.sources:
         raise NotFollowing("it does not follow another database")

@@ -201,7 +201,7 @@ class SamplerMethods:
 
     def _warn_of_writes(self) -> None:
         """Warn before the branch is dropped, so that its data survives if the warning raises."""
-        with suppress(RayftError):  # it may have expired
+        with suppress(RayftError):  # the branch may have expired
             if self.database.query(_ANY_CHANGE, read=True).all():
                 warnings.warn(
                     "Data written through sampler.database is discarded with the sampler. To keep "

@@ -40,7 +40,7 @@ class WriteTally:
 
     counts: Counter[str] = field(default_factory=Counter)  # "rows", and the counters of Bolt
     notifications: dict[str, Mapping[str, Any]] = field(default_factory=dict)  # by their texts
-    columns: set[str] = field(default_factory=set)  # that the rows have had
+    columns: set[str] = field(default_factory=set)  # the columns seen in the rows
     lacking: list[str] | None = None  # the warnings about columns, once they were given
 
     def add(self, rows: list[dict[str, Any]], answer: Mapping[str, Any]) -> None:

@@ -47,11 +47,11 @@ class DeclaredTable:
     """The rows of one file: a node table, or a relationship table between two node tables."""
 
     name: str
-    types: dict[str, str]  # of the columns, in their order
+    types: dict[str, str]  # the types of the columns, in their order
     key: str = ""
     ends: tuple[DeclaredTable, ...] = ()
     path: Path = Path()
-    options: dict[str, str] = field(default_factory=dict)  # of COPY, in lower case
+    options: dict[str, str] = field(default_factory=dict)  # the options of COPY, in lower case
 
 
 def is_export(folder: Path) -> bool:

@@ -24,10 +24,10 @@ class Reference:
     """
 
     columns: tuple[str, ...]
-    label: str = ""  # of the nodes; without one, only the id space finds them
+    label: str = ""  # the nodes' label; without one, they are found only by their id space
     key: tuple[str, ...] = ()  # their properties, one for each column
     space: str | None = None  # the id space, if the nodes' table has one
-    type: str = ""  # of the relationship that a foreign key becomes
+    type: str = ""  # the type of the relationship that a foreign key becomes
     reverse: bool = False  # whether that relationship points at the row's own node
     create: bool = False  # whether a node that does not exist is created
     properties: tuple[str, ...] = ()  # columns that go to such a node, not to the row's own

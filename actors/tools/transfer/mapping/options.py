@@ -62,7 +62,7 @@ class MappingOptions:
 
     delimiter: str = ""  # empty: it is found out
     encoding: str = ""
-    dialect: str = ""  # of ``tables/csv_dialects.py``
+    dialect: str = ""  # a name from ``tables/csv_dialects.py``
     ignore_extra_columns: bool = False
     array_delimiter: str = ";"
     decimal: str = ""

@@ -41,7 +41,7 @@ SAMPLE_VALUES: Final = 200
 _SAMPLE_ROWS: Final = 1_000
 _MISFITS_SHOWN: Final = 3
 _VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
-_NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # of a Series of pandas, or a year
+_NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # the default name of a pandas Series, or a year
 # Matches codes in capitals, except the usual names of columns that hold such codes.
 _CODE: Final = re.compile(r"(?!(ID|ISO|ICAO|SKU|CODE|CC|CCY|CUR|ST|SRC|DST)$)[A-Z][A-Z\d-]{1,11}")
 _MISSING: Final = hash(None)

@@ -100,7 +100,8 @@ class TableComparison:
             table.mapping.labels: [] for table in self._tables if table.mapping.labels
         }
         for batch in self._reported(batches):
-            if batch.matching is Matching.FIRST:  # of references, which follow all tables
+            # These batches hold references, and follow all tables.
+            if batch.matching is Matching.FIRST:
                 nodes.settle()
                 found = self._find(batch.keys[0])
                 self._refuse(batch, batch.keys[0], found, np.flatnonzero(found == SEVERAL))

@@ -70,20 +70,21 @@ class Handovers:
 
 @dataclass(slots=True)
 class Difference:
-    """All that a refresh has to write, and the rows that it cannot use."""
+    """The writes that a refresh must make, and the rows that it cannot use."""
 
     labels: dict[str, RefreshChanges] = field(default_factory=dict)  # by the rows' first label
     types: dict[str, RefreshChanges] = field(default_factory=dict)
     gained_labels: dict[str, IntArray] = field(default_factory=dict)  # with the nodes that stay
     lost_labels: dict[str, IntArray] = field(default_factory=dict)
-    foreign_keys: list[RefreshRows] = field(default_factory=list)  # that nodes keep as properties
+    # The foreign keys that nodes keep as properties.
+    foreign_keys: list[RefreshRows] = field(default_factory=list)
     keeps_nodes: bool = False  # whether a node without a row only loses its label
     # Relationships that the input does not stand for, and that are deleted with their nodes.
     detached: IntArray = field(default_factory=lambda: np.arange(0))
     skipped: int = 0
     bad_rows: ImportReport = field(default_factory=ImportReport)
     lacks_nodes: bool = False  # whether some of the bad rows refer to a node that is missing
-    violations: list[str] = field(default_factory=list)  # of constraints
+    violations: list[str] = field(default_factory=list)  # constraint violations
     node_handovers: Handovers = field(default_factory=Handovers)
     relationship_handovers: Handovers = field(default_factory=Handovers)
 

@@ -157,7 +157,7 @@ class CellReader:
         is_integer, number = exact.as_tuple().exponent == 0, float(exact)
         if is_integer and INT64_MIN <= exact <= INT64_MAX:
             return int(exact)
-        if is_integer or (exact.is_finite() and math.isinf(number)):  # it may be a key
+        if is_integer or (exact.is_finite() and math.isinf(number)):  # the value may be a key
             self._note("has numbers beyond 64 bits; they stay text", text)
             return text
         if exact.is_finite() and Decimal(repr(number)) != exact:

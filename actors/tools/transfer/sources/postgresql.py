@@ -39,7 +39,7 @@ _SETTINGS: Final = {
     "bytea_output": "hex",
     "extra_float_digits": "3",
     "lock_timeout": "60s",
-    # An interrupted import can only go on if the rows come in the same order.
+    # An interrupted import can only continue if the rows come in the same order.
     "synchronize_seqscans": "off",
     "max_parallel_workers_per_gather": "0",
 }
@@ -61,7 +61,7 @@ _TYPES: Final = {
     "uuid": ("text", "uuid"),
     **dict.fromkeys(("json", "jsonb"), ("text", JSON)),
 }
-_VECTORS: Final = ("vector", "halfvec")  # of pgvector
+_VECTORS: Final = ("vector", "halfvec")  # the types of pgvector
 _RELATIONS: Final = f"""
 SELECT c.oid::int8, n.nspname::text, c.relname::text, c.relkind::text, pg_table_is_visible(c.oid),
   CASE

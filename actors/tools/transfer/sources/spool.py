@@ -40,7 +40,7 @@ class Spool:
 
     def __init__(self) -> None:
         self._file = tempfile.TemporaryFile(prefix="rayft-import-")  # noqa: SIM115
-        self.digest = hashlib.sha256()  # of all rows, by which an interrupted import is recognized
+        self.digest = hashlib.sha256()  # a hash of all rows, which identifies an interrupted import
 
     def close(self) -> None:
         self._file.close()

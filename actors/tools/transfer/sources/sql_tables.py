@@ -35,7 +35,7 @@ class Relation:
     """A table or view in a database's catalog, or a query."""
 
     name: str
-    sql: str  # what follows FROM
+    sql: str  # the SQL after FROM
     qualified_name: str = ""
     why_left_out: str = ""  # the category, such as "views", that is skipped unless named
     is_lockable: bool = False

@@ -59,9 +59,9 @@ class ImportColumn:
     """A column of an imported file: its property, its role and its type."""
 
     name: str  # the property's name; empty if the column is not stored
-    role: str = ""  # of ROLES; empty: a property
+    role: str = ""  # one of ROLES, or empty for a property
     type: str = "string"
-    space: str = ""  # of ids
+    space: str = ""  # the id space
     reading: TextConventions = DEFAULT_READING
     escaped: bool = False
     exact: bool = False  # blanks around names belong to them

@@ -30,7 +30,8 @@ from rayft.actors.tools.transfer.text_files import TextFile
 __all__ = ["CsvTable"]
 
 _SAMPLE_LINES: Final = 200
-_LAST_LINE: Final = re.compile(r"\(\d+ rows?( affected)?\)|```")  # of psql, sqlcmd and Markdown
+# The footers of psql, sqlcmd and Markdown.
+_LAST_LINE: Final = re.compile(r"\(\d+ rows?( affected)?\)|```")
 
 
 class CsvTable(Table):

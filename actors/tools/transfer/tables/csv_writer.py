@@ -44,8 +44,8 @@ class _ExportedCsvFile:
     def __init__(self, path: Path, beginning: Sequence[str]) -> None:
         self.path = path
         self.beginning = list(beginning)
-        self.types: dict[str, str] = {}  # of properties, in the order of the columns
-        self.places: dict[str, int] = {}  # of properties, among those columns
+        self.types: dict[str, str] = {}  # the properties' types, in column order
+        self.places: dict[str, int] = {}  # each property's position among those columns
         self.escaped = False
 
     def takes(self, types: Mapping[str, str]) -> bool:

@@ -51,7 +51,8 @@ class _ExportedParquetFile:
         self.rows: list[dict[str, Any]] = []
         self.writer: Any = None
         self.schema: Any = None
-        self.buffer = BytesIO()  # of the writer: a process cannot keep thousands of files open
+        # Buffers the writer's output, since a process cannot keep thousands of files open.
+        self.buffer = BytesIO()
 
     def flush(self) -> None:
         with self.path.open("ab") as file:

@@ -43,14 +43,14 @@ class Table:
     decimal_is_unknown = False  # whether 1.234 may as well be a whole number
     is_declared = False  # whether a schema says what each column is, so that nothing is guessed
     is_counted = True
-    delimiter = dialect = ""  # of CSV files, as a mapping file saves them
+    delimiter = dialect = ""  # for CSV files, as a mapping file saves them
     allows_nested = False  # whether the database that it goes to stores maps and nested lists
     null_marks: frozenset[str] = frozenset()  # if the format has its own, so that no others count
     part = ""  # the name of the sheet or table, in a file that can have several
     query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()
     is_numbered = False  # whether that key only gives the rows' positions, and is no property
-    ends: tuple[ForeignKey, ...] = ()  # of relationships; each names a table by its ``origin``
+    ends: tuple[ForeignKey, ...] = ()  # a relationship's ends; each names a table by its ``origin``
     foreign_keys: tuple[ForeignKey, ...] | None = None  # None: the format declares none
 
     def __init__(
@@ -70,8 +70,9 @@ class Table:
         self.paths = list(paths)
         # The files, folder or address that a mapping file names in order to open the table again.
         self.sources: Sequence[Path | str] = self.paths
-        self.addresses: dict[str, str] = {}  # of those ``paths`` that are downloaded copies
-        self.column_types: dict[str, str] = {}  # that a database has declared
+        # The URLs of those ``paths`` that are downloaded copies.
+        self.addresses: dict[str, str] = {}
+        self.column_types: dict[str, str] = {}  # the types that a database has declared
         self.text_columns: set[str] = set()  # whose mapping asks for the source's own text
         self.notes: list[str] = []
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row

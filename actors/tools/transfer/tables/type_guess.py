@@ -26,7 +26,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["DATABASE_NULLS", "NULL_MARKS", "ZERO_DATES", "Guessed", "TypeGuess"]
 
-ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # of MySQL
+ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # MySQL's zero dates
 # The marks that databases write for a missing value. They are null in a text column, too.
 DATABASE_NULLS: Final = ZERO_DATES | {"NULL", "\\N", "#N/A"}
 NULL_MARKS: Final = DATABASE_NULLS | {
@@ -91,7 +91,7 @@ class TypeGuess:
         self._sample: list[str] = []  # the beginnings of the first of them
         self._separated = ""  # the first cell with a separator between digits
         self._first: Any = None  # the first cell that has a value
-        # Of the first cells: how many have each form, and the first one that has not.
+        # Among the first cells: how many match each format, and the first one that does not.
         self._fitting = dict.fromkeys(self._forms, 0)
         self._misfits: dict[Form, tuple[int, str]] = {}
         self._has_only_whole_numbers = True  # as pandas writes them beside a gap: 12.0
