@@ -2,27 +2,32 @@
 
     python -m tests.nemesis.churn --hours 1
 
-Each round replaces all sessions of one database. They have values under every kind of index, a
-vector, a key with a new name, and a relationship to one hub. A few survivors of the last rounds
-keep old chunks thin. Each round also creates and drops a database, a branch and a user, opens
-connections, sends new query texts, reads the change stream and takes a backup. Some rounds change
-the leader and move the database to the other group.
+Each round replaces all sessions of two databases. A session has values under every kind of index,
+a vector, a key with a new name, and a relationship to one hub. A few survivors of the last rounds
+keep old chunks thin. The smaller database moves to the other group in each round. The larger one
+stays, because a move would free whatever it had leaked.
 
-After each cycle of rounds, the processes are sampled as in ``soak.py``. Server 3 is then killed, to
-measure a start; the other two run all the time. Times are processor times, so that other load on
-the machine matters little. The last sixth of the samples is compared with the second sixth.
+Each round also changes the leader, creates and drops a database, a branch, a user and a role, opens
+connections, sends new query texts and reads the change stream. ``rayft backup --every`` runs all
+the time. The change log grows to 512 MiB by design, so each cycle of two rounds discards it.
 
-The change log grows to its limit of 512 MiB by design, so each cycle discards it.
+After each cycle, the processes are sampled as in ``soak.py``. Server 3 is then killed, to measure a
+start; the other two run all the time. Costs are processor times, in multiples of a reference loop
+that runs beside them, because the speed of a shared machine varies. The last sixth of the samples
+is compared with the second sixth.
 """
 
 from __future__ import annotations
 
 import argparse
 import logging
+import os
 import signal
+import statistics
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 
 import psutil
 
@@ -31,13 +36,16 @@ from tests.cluster.running import eventually
 
 from .__main__ import interrupted
 from .deployment import OneCommand
-from .soak import SAMPLES_MIN, Sample, growth, sample
+from .soak import SAMPLES_MIN, Sample, medians, sample, size_mb
 
 GROWTH_MAX = 1.2
-NAME = "aged"
+NAME, MOVING = "aged", "moving"
+# On a busy machine, the default timeouts would start elections that fail a statement.
+RAFT = {"election_timeout_min": 5_000, "election_timeout_max": 7_000}
+NEW_KEYS = 10  # in each round
 # The survivors of a round live for this many rounds.
 SURVIVED_ROUNDS = 8
-TRANSACTIONS = 300
+BATCHES, BATCH_TRANSACTIONS = 3, 80
 SCHEMA = (
     "CREATE CONSTRAINT FOR (s:Session) REQUIRE s.id IS UNIQUE",
     "CREATE INDEX FOR (s:Session) ON (s.round)",
@@ -51,7 +59,7 @@ SCHEMA = (
 ARRIVE = """MATCH (hub:Hub) UNWIND range($first, $first + 999) AS i
     CREATE (s:Session {id: i, round: $round, token: 'token w' + i, place: point({x: i, y: i % 97}),
         vector: [sin(i), cos(i), sin(3 * i), cos(7 * i)]})-[:AT {id: i}]->(hub)
-    SET s += $extra"""
+    SET s += $extras[i % size($extras)]"""
 LEAVE = """MATCH (s:Session) WHERE s.round < $round AND (s.id % 500 > 0 OR s.round < $oldest)
     DETACH DELETE s"""
 SEARCHES = (
@@ -71,34 +79,51 @@ class Churn:
         self._deployment, self._system, self._sessions = deployment, system, sessions
         self.rounds = 0
         system.query("CREATE GROUP")
-        system.query(f"CREATE DATABASE {NAME} OPTIONS {{group: 0}}")
+        for name in (NAME, MOVING):
+            system.query(f"CREATE DATABASE {name} OPTIONS {{group: 0}}")
+            for text in SCHEMA:
+                system.use(name).query(text)
         self._db = system.use(NAME)
-        for text in SCHEMA:
-            self._db.query(text)
+        self._backups = deployment.place.path / "backups"
+        program = [sys.executable, "-m", "rayft", "backup", f"{self._backups}/", "--users"]
+        flags = ["--every=1m", "--keep=2", f"--address={deployment.address(1)}"]
+        self._backup_command = deployment.place.run_program(program + flags)
 
     def cycle(self) -> list[Sample]:
-        """Run rounds in both groups and under two leaders, and return what is held afterwards."""
-        self._system.query(f"ALTER DATABASE {NAME} SET OPTION txLogEnrichment 'DIFF'")
+        """Run a round under each of two leaders, and return what is held afterwards."""
+        system, moving = self._system, self._system.use(MOVING)
+        system.query(f"ALTER DATABASE {NAME} SET OPTION txLogEnrichment 'DIFF'")
         for group in (1, 0):
-            self._system.query(f"ALTER DATABASE {NAME} SET GROUP {group}")
-            self._system.query(f"SET SERVER {group + 1} TO LEADER")
-            self._replace_sessions()
+            system.query(f"ALTER DATABASE {MOVING} SET GROUP {group}")
+            system.query(f"SET SERVER {group + 1} TO LEADER")
+            self._replace_sessions(self._db, self._sessions)
+            self._replace_sessions(moving, 1_000)
             self._replace_the_rest()
+            moving.query("CREATE SNAPSHOT")
             self.rounds += 1
-        self._system.query(f"ALTER DATABASE {NAME} REMOVE OPTION txLogEnrichment")
+        system.query(f"ALTER DATABASE {NAME} REMOVE OPTION txLogEnrichment")
         self._db.query("CREATE SNAPSHOT")
-        costs = {"transaction_ms": self._transaction_ms()}
-        held = sample(self._deployment)
-        return [*held, Sample("the cluster", costs | {"start_ms": self._start_ms()})]
+        costs = {"transaction_cost": self._transaction_cost()}
+        held = [*sample(self._deployment), self._sample_backups()]
+        return [*held, Sample("the cluster", costs | {"start_cost": self._start_cost()})]
 
-    def _replace_sessions(self) -> None:
-        db, number, first = self._db, self.rounds, self.rounds * self._sessions
-        for start in range(first, first + self._sessions, 1_000):
-            db.query(ARRIVE, first=start, round=number, extra={f"key{number}": number})
+    def _sample_backups(self) -> Sample:
+        command = self._backup_command
+        assert command.process.poll() is None, command.output
+        memory_mb = psutil.Process(command.process.pid).memory_info().rss / 2**20
+        return Sample("the backups", {"memory_mb": memory_mb, "folder_mb": size_mb(self._backups)})
+
+    def _replace_sessions(self, db: rayft.Database, sessions: int) -> None:
+        number, first = self.rounds, self.rounds * sessions
+        extras = [{f"key{number}_{key}": number} for key in range(NEW_KEYS)]
+        for start in range(first, first + sessions, 1_000):
+            db.query(ARRIVE, first=start, round=number, extras=extras)
+        db.query(f"MATCH (hub:Hub) CREATE (hub)-[:TYPE{number}]->(:Visitor:Label{number})")
+        db.query(f"MATCH (v:Visitor) WHERE NOT v:Label{number} DETACH DELETE v")
         db.query(LEAVE, round=number, oldest=number - SURVIVED_ROUNDS)
-        survived = min(number, SURVIVED_ROUNDS) * self._sessions
+        survived = min(number, SURVIVED_ROUNDS) * sessions
         (count,) = db.query("MATCH (:Hub)<-[:AT]-(s) RETURN count(s.id)").single()
-        assert count == self._sessions + survived // 500, count
+        assert count == sessions + survived // 500, count
         for text in SEARCHES:
             for wanted in (first + 1, first - survived):
                 assert [row[0] for row in db.query(text, id=wanted)] == [wanted], text
@@ -115,37 +140,80 @@ class Churn:
         system.use(name).query("UNWIND range(1, 1000) AS i CREATE (:N {i: i})")
         system.query(f"DROP DATABASE {name}")
         system.query(f"CREATE USER {name} SET PASSWORD 'a passing password'")
+        system.query(f"CREATE ROLE {name}_role")
+        system.query(f"GRANT ACCESS ON DATABASE {NAME} TO {name}_role")
+        system.query(f"GRANT ROLE {name}_role TO {name}")
         system.query(f"DROP USER {name}")
+        system.query(f"DROP ROLE {name}_role")
         for connection in range(12):
             with self._deployment.driver(connection % 3 + 1) as driver:
                 for query in range(10):
                     text = f"MATCH (hub:Hub) RETURN hub.round AS {name}_{connection}_{query}"
                     driver.execute_query(text, database_=NAME)
-        db.backup(self._deployment.place.path / "churn.backup")
 
-    def _transaction_ms(self) -> float:
-        before = sum(map(self._processor_ms, self._deployment.members))
-        for number in range(TRANSACTIONS):
-            self._db.query(
-                "MATCH (:Session {id: $id})-[:AT]->(hub) SET hub.visits = hub.visits + 1",
-                id=(self.rounds - 1) * self._sessions + number,
-            )
-        return (sum(map(self._processor_ms, self._deployment.members)) - before) / TRANSACTIONS
+    def _transaction_cost(self) -> float:
+        """The median cost of a small write on all servers. Batches with a checkpoint drop out."""
+        costs, members = [], self._deployment.members
+        for batch in range(BATCHES):
+            before, references = sum(map(self._processor_ms, members)), []
+            for number in range(BATCH_TRANSACTIONS):
+                self._db.query(
+                    "MATCH (:Session {id: $id})-[:AT]->(hub) SET hub.visits = hub.visits + 1",
+                    id=(self.rounds - 1) * self._sessions + batch * BATCH_TRANSACTIONS + number,
+                )
+                references.append(_reference_ms())
+            costs.append((sum(map(self._processor_ms, members)) - before) / sum(references))
+        return statistics.median(costs)
 
-    def _start_ms(self) -> float:
+    def _start_cost(self) -> float:
+        """The cost of server 3 from its start to its first answer."""
         deployment, old = self._deployment, self._deployment.pid(3)
+        references = []
+
+        def has_started() -> bool:
+            references.extend(_reference_ms() for _ in range(5))
+            return deployment.pid(3) not in (None, old) and bool(deployment.is_whole())
+
         deployment.kill(3)
-        eventually(lambda: deployment.pid(3) not in (None, old), "server 3 starts again", 120)
-        deployment.wait_until_whole(120)
+        eventually(has_started, "server 3 starts again", 300)
         with deployment.driver(3) as driver:
             driver.execute_query(
                 "MATCH (s)-[:AT]->() RETURN sum(s.id)", database_=NAME, routing_="r"
             )
-        return self._processor_ms(3)
+        return self._processor_ms(3) / statistics.mean(references)
 
     def _processor_ms(self, server: int) -> float:
         times = psutil.Process(self._deployment.pid(server)).cpu_times()
         return 1_000 * (times.user + times.system)
+
+
+def _reference_ms() -> float:
+    """The processor time of a fixed piece of work, which takes about a millisecond."""
+    began = time.thread_time()
+    sorted({str(number * 7_919): number for number in range(3_000)})
+    return 1_000 * (time.thread_time() - began)
+
+
+def _processor_seconds(deployment: OneCommand) -> dict[int, float]:
+    """The processor time of this process and of each one in the deployment, by process id."""
+    seconds = {}
+    for pid in (os.getpid(), *deployment.place.processes()):
+        with suppress(psutil.NoSuchProcess):
+            times = psutil.Process(pid).cpu_times()
+            seconds[pid] = times.user + times.system
+    return seconds
+
+
+def _judge(samples: Sequence[Sequence[Sample]]) -> list[str]:
+    """Print the early and the late value of each figure, and return those that grew too much."""
+    if len(samples) < SAMPLES_MIN:
+        return [f"{len(samples)} cycles are too few to judge; {SAMPLES_MIN} are needed"]
+    findings = []
+    for who, figure, before, after in medians(samples, parts=6):
+        print(f"{who:24}{figure:18}{before:9.1f}{after:9.1f}")
+        if after > before * GROWTH_MAX:
+            findings.append(f"{figure} of {who} grew from {before:.1f} to {after:.1f}")
+    return findings
 
 
 def _row(rounds: int, taken: Sequence[Sample]) -> str:
@@ -160,20 +228,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """The exit status: 0 if the run was long enough to judge, and nothing grew."""
     parser = argparse.ArgumentParser(prog="python -m tests.nemesis.churn")
     parser.add_argument("--hours", type=float, default=1.0)
-    parser.add_argument("--thousands", type=int, default=20, help="of sessions in each round")
+    parser.add_argument("--thousands", type=int, default=4, help="of sessions in each round")
+    parser.add_argument("--cores", type=float, default=0.35, help="to use on average")
     options = parser.parse_args(arguments)
     signal.signal(signal.SIGTERM, interrupted)
     logging.getLogger("neo4j").setLevel(logging.CRITICAL)
     samples: list[list[Sample]] = []
-    with OneCommand() as deployment, rayft.connect(f"neo4j://{deployment.address(1)}") as db:
+    with OneCommand(**RAFT) as deployment, rayft.connect(f"neo4j://{deployment.address(1)}") as db:
         churn = Churn(deployment, db, 1_000 * options.thousands)
         end = time.monotonic() + options.hours * 3600
         while time.monotonic() < end:
+            began, before = time.monotonic(), _processor_seconds(deployment)
             samples.append(churn.cycle())
             print(_row(churn.rounds, samples[-1]), flush=True)
-        findings = deployment.trouble() + growth(samples, parts=6, growth_max=GROWTH_MAX)
-    if len(samples) < SAMPLES_MIN:
-        findings.append(f"{len(samples)} cycles are too few to judge; {SAMPLES_MIN} are needed")
+            after = _processor_seconds(deployment)
+            used = sum(seconds - before.get(pid, 0.0) for pid, seconds in after.items())
+            time.sleep(max(0.0, min(end, began + used / options.cores) - time.monotonic()))
+        findings = deployment.trouble() + _judge(samples)
     print("\n" + "\n".join(findings or ["nothing grew beyond its bound"]))
     return int(bool(findings))
 

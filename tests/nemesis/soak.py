@@ -22,7 +22,7 @@ import statistics
 import sys
 import time
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -58,7 +58,7 @@ def sample(deployment: Deployment) -> list[Sample]:
     for group, directory in enumerate([data, *sorted(data.glob("group_*"))]):
         for server in deployment.members:
             if (process := server_pid(directory, server)) is not None:
-                figures = {**_held(process), "disk_mb": _size_mb(directory / f"server_{server}")}
+                figures = {**_held(process), "disk_mb": size_mb(directory / f"server_{server}")}
                 found.append(Sample(f"server {server} of group {group}", figures))
     words = deployment.place.processes()
     gateways = sorted(process for process, line in words.items() if "GatewayActor" in line)
@@ -76,7 +76,7 @@ def _held(process: int) -> Figures:
     }
 
 
-def _size_mb(directory: Path) -> float:
+def size_mb(directory: Path) -> float:
     sizes = []
     for path in directory.rglob("*"):
         try:
@@ -86,27 +86,33 @@ def _size_mb(directory: Path) -> float:
     return sum(sizes) / 2**20
 
 
-def growth(
-    samples: Sequence[Sequence[Sample]], parts: int = 4, growth_max: float = GROWTH_MAX
-) -> list[str]:
-    """The figures that have grown too much from the second of ``parts`` to the last one."""
+def growth(samples: Sequence[Sequence[Sample]]) -> list[str]:
+    """The figures that have grown too much from the second quarter to the last one."""
     if len(samples) < SAMPLES_MIN:
         return []
+    return [
+        f"{figure} of {who} grew from {before:.1f} to {after:.1f}"
+        for who, figure, before, after in medians(samples, parts=4)
+        if after > before * GROWTH_MAX + ALLOWANCE[figure]
+    ]
+
+
+def medians(
+    samples: Sequence[Sequence[Sample]], parts: int
+) -> Iterator[tuple[str, str, float, float]]:
+    """Yield each owner and figure, with its medians in the second and the last part of the run."""
     series: dict[tuple[str, str], list[float]] = defaultdict(list)
     for taken in samples:
         for one in taken:
             for figure, value in one.figures.items():
                 series[one.who, figure].append(value)
-    found = []
     for (who, figure), values in sorted(series.items()):
         length = len(values) // parts
         if length == 0:
             continue  # it was there for a short time only
         before = statistics.median(values[length : 2 * length])
         after = statistics.median(values[-length:])
-        if after > before * growth_max + ALLOWANCE.get(figure, 0.0):
-            found.append(f"{figure} of {who} grew from {before:.1f} to {after:.1f}")
-    return found
+        yield who, figure, before, after
 
 
 def _row(report: Report, taken: Sequence[Sample]) -> str:
