@@ -27,12 +27,12 @@ from rayft.graph.values.vector import Chunk, IntArray, Vector
 
 __all__ = ["ARRAY_PROCEDURES"]
 
-# A node's draw takes time in the square of the fan-out.
+# Sampling one node's neighbours takes time quadratic in the fan-out.
 FAN_OUT_MAX: Final = 1_000
 # A step has a fixed cost, however few walks there are.
 STEPS_MAX: Final = 100_000
 _PAGE_BYTES: Final = 1 << 20
-# So many values of a property are read between two looks at the time and the memory.
+# The number of property values that are read between two checks of the time and memory limits.
 _FEATURE_ROWS: Final = 4_096
 _OUTPUTS: Final = (("name", "string"), ("type", "string"), ("shape", "any"), ("data", "any"))
 
@@ -70,7 +70,7 @@ def _walks(call: Call, options: Options) -> Arrays:
 
 
 def _start(call: Call, options: Options) -> tuple[Neighbours, IntArray, int]:
-    """Check what samples and walks share: the graph, the first nodes and the seed."""
+    """Validate the options common to samples and walks: the graph, start nodes and seed."""
     direction, data = options.get("direction"), options.get("nodes")
     if direction not in ("in", "out", "both"):
         raise CypherArgumentError("The direction must be 'in', 'out' or 'both'.")
@@ -167,7 +167,7 @@ def _pages(
 
 
 def _narrowed(name: str, page: Array) -> Array:
-    """Ids and positions travel with 32 bits where these hold them. Features keep their type."""
+    """Narrow ids and positions to 32 bits if they fit. Features keep their type."""
     is_narrow = " " not in name and page.max(initial=0) < 2**31
     return page.astype(np.int32, order="C", copy=False) if is_narrow else page
 

@@ -1,4 +1,4 @@
-"""The table of algorithms: what each takes, gives and costs, for ``algo.*`` and ``gds.*``.
+"""The table of algorithms for ``algo.*`` and ``gds.*``, with their options, outputs and costs.
 
 ``run_here`` runs a ``Job`` in this process. Whoever has other processes hands in another runner,
 which sends a job there (its arrays and options are plain data) and may ask ``work`` whether that
@@ -47,7 +47,7 @@ class Job:
 
     @property
     def work(self) -> float:
-        """About how many times a node or a relationship is looked at."""
+        """Estimate the number of visits to nodes and relationships."""
         passes = ALGORITHMS[self.algorithm].passes(self)
         return passes * (self.graph.count + len(self.graph.sources))
 
@@ -85,7 +85,7 @@ class Algorithm:
     nodes: tuple[str, ...] = ()
     properties: str | None = None
     memory: Callable[[Graph, Mapping[str, Any]], int] = _USUAL_MEMORY
-    # Whether it takes a ``PagedGraph`` for so many nodes and relationships.
+    # Given the counts of nodes and relationships, decides whether to use a ``PagedGraph``.
     is_paged: Callable[[Budget, int, int], bool] = lambda budget, nodes, relationships: False
 
 
@@ -116,7 +116,7 @@ def run_here(job: Job, budget: Budget) -> Columns:
 
 
 def run_charged(runner: Runner, job: Job, budget: Budget) -> Columns:
-    """Have a job run. What it worked with is then free again, and its result stays charged."""
+    """Run a job, and release its working memory. Its result stays charged to the budget."""
     used = budget.used_bytes
     # Only this process can read the pages, and its other threads run between them.
     columns = (run_here if isinstance(job.graph, PagedGraph) else runner)(job, budget)
@@ -172,7 +172,7 @@ def _fixed(passes: float) -> Callable[[Job], float]:
     return lambda job: passes
 
 
-# SciPy's searches hold the interpreter all the time, so they count for more than their time.
+# SciPy's searches never release the GIL, so their cost is rated higher than their running time.
 _ONE_SEARCH = 10.0
 
 

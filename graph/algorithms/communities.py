@@ -43,9 +43,10 @@ __all__ = [
 
 Labels = npt.NDArray[np.int32]
 
-# Groups of nodes that take turns. More are closer to moving one by one, and cost more calls.
+# The number of node groups that are updated in turn. More groups come closer to the sequential
+# algorithm, but need more NumPy calls.
 _GROUPS = 8
-# Times that all nodes may move before communities become nodes; each sweep gains less than before.
+# The limit on sweeps over all nodes in one level. Each sweep gains less than the previous one.
 _SWEEPS_MAX = 20
 _LEVELS_MAX = 20
 # The sum of all weights must be a finite float.
@@ -55,7 +56,7 @@ _SPREAD = 2_654_435_761
 
 
 class _Ties(NamedTuple):
-    """For some nodes, the communities of their neighbours and the weight that leads there."""
+    """The total weight from each node of a group to each neighbouring community."""
 
     filled: npt.NDArray[np.int64]  # nodes (positions in the group) that have neighbours
     starts: npt.NDArray[np.int64]
@@ -94,7 +95,7 @@ def _groups(count: int) -> list[npt.NDArray[np.int64]]:
 
 
 def undirected(graph: Graph, budget: Budget) -> Any:
-    """The weights between neighbours, both ways; loops count twice, as they do in a degree.
+    """The symmetric weight matrix. Self-loops count twice, as they do in a degree.
 
     Raises:
         CypherArgumentError: a weight is negative.
@@ -282,7 +283,7 @@ def hierarchy(
 
 
 def _level(matrix: Any, initial: Labels | None, options: Options, budget: Budget) -> Labels | None:
-    """Communities of the nodes of one level; None if every node is best off alone."""
+    """Find the communities of one level. Return None if no nodes are merged."""
     if not matrix.nnz:
         return None
     resolution, tolerance = options["resolution"], options["tolerance"]
@@ -312,7 +313,7 @@ def _move(
     resolution: float,
     budget: Budget,
 ) -> int:
-    """Move the nodes of a group to where the modularity grows most; how many moved.
+    """Move each node of a group to the community with the best gain, and count the moves.
 
     The gain of node i in community C is, up to what is the same for all C, its ties to C without
     itself, less ``resolution * degree(i) * degree(C without i) / degree(all)``.

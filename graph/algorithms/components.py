@@ -31,7 +31,7 @@ from rayft.graph.storage.base.distinct import distinct
 __all__ = ["core_numbers", "numbered", "strong", "topological_order", "weak"]
 
 
-# A relationship in lists of Python integers, for the one algorithm that is a plain loop.
+# The bytes of one relationship in the Python lists that the topological sort uses.
 _BOXED_BYTES = 48
 _CHECKED_EVERY = 4_096
 
@@ -57,7 +57,7 @@ def weak(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
 
 
 def _roots(parents: PositionArray, nodes: PositionArray) -> PositionArray:
-    """Make the roots of some nodes their parents, and return them.
+    """Find the union-find roots of some nodes, with path compression.
 
     All nodes jump at once, so a chain among them halves with each step.
     """
@@ -77,7 +77,7 @@ def strong(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
     if not graph.count:
         return {"node": graph.ids, "component": graph.ids}
     budget.charge(40 * len(graph.sources) + 24 * graph.count)
-    # Parallel relationships must go: with them SciPy's search for strong ones may never end.
+    # Parallel relationships are removed, because they can make SciPy's search loop for ever.
     matrix = graph.simple(OUT)
     labels = csgraph.connected_components(matrix, connection="strong")[1]
     return {"node": graph.ids, "component": numbered(labels)}
@@ -89,7 +89,7 @@ def numbered(labels: npt.NDArray[Any]) -> npt.NDArray[np.int64]:
     if not count:
         return np.empty(0, dtype=np.int64)
     first = np.full(int(labels.max()) + 1, count)
-    first[labels[::-1]] = np.arange(count - 1, -1, -1)  # what is written last stays
+    first[labels[::-1]] = np.arange(count - 1, -1, -1)  # the last assignment wins
     order = np.empty(len(first), dtype=np.int64)
     order[np.argsort(first)] = np.arange(len(first))
     numbers: npt.NDArray[np.int64] = order[labels]
@@ -139,7 +139,7 @@ def _neighbours(rows: Rows, nodes: npt.NDArray[Any]) -> PositionArray:
 def topological_order(
     graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
 ) -> Columns:
-    """Each node after all that have a relationship to it (Kahn 1962); ``depth``: the longest way.
+    """Sort the nodes topologically (Kahn 1962). ``depth`` is the longest path to each node.
 
     With ``skip_cycles``, the nodes on a cycle or behind one are left out.
 
@@ -153,7 +153,7 @@ def topological_order(
     order: list[int] = np.flatnonzero(waiting == 0).tolist()
     missing = waiting.tolist()
     depths = [0] * graph.count
-    for done, node in enumerate(order):  # grows meanwhile
+    for done, node in enumerate(order):  # the loop appends to the list
         if done % _CHECKED_EVERY == 0:
             budget.check()
         depth = depths[node] + 1

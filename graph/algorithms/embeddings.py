@@ -26,7 +26,7 @@ __all__ = ["fast_rp", "working_bytes"]
 
 Matrix = npt.NDArray[np.float32]
 
-# Numbers that are worked on between two checks of the budget; they fit the processor's cache.
+# The matrix cells that are processed between two budget checks. A block fits the processor's cache.
 _BLOCK_CELLS = 1 << 18
 # A random 16-bit number below this gives 1, and one as far from the top gives -1 (Achlioptas 2003).
 _SIXTH = 2**16 // 6

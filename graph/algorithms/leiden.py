@@ -23,10 +23,11 @@ __all__ = ["LEVELS", "effort", "leiden", "working_bytes"]
 
 # The default of ``maxLevels``. A lower limit cuts the hierarchy, and the result is a finer level.
 LEVELS = 10
-# Up to so many relationships: independent trials, the iterations of each, and the most sweeps over
-# the nodes before each refinement (0: until none moves). The result on a small graph depends more
-# on chance, and further attempts cost it little. A large graph gets about the time that igraph
-# takes, which costs modularity only where the graph has no clear communities.
+# Each entry has a maximum number of relationships, and the effort for such a graph: the number of
+# trials, the iterations per trial, and the limit on sweeps before each refinement (0 for no limit).
+# Small graphs get more trials, because their results vary more and trials are cheap. A large graph
+# gets about the time that igraph takes, which lowers modularity only if it has no clear
+# communities.
 _EFFORTS = ((5_000, (8, 10, 2)), (50_000, (2, 10, 0)), (300_000, (1, 8, 0)))
 _EFFORT_OF_LARGE_GRAPHS = (1, 3, 2)
 # The library takes only positive values for the resolution and for theta.
@@ -74,7 +75,7 @@ def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
 
 
 def _partition(matrix: Any, options: Options, budget: Budget) -> Labels:
-    """Run the library, which releases the interpreter but cannot be interrupted."""
+    """Call graspologic-native, which releases the GIL but cannot be interrupted."""
     import graspologic_native
 
     count = matrix.shape[0]

@@ -29,7 +29,7 @@ __all__ = ["METRICS", "Metric", "metric_of"]
 Array = npt.NDArray[Any]
 
 METRICS = ("DEFAULT", "COSINE", "EUCLIDEAN", "PEARSON", "JACCARD", "OVERLAP")
-# Numbers that are gathered at one time for a level of a tree; they fit the processor's cache.
+# The matrix cells that are gathered at once for a tree level. A block fits the processor's cache.
 _BLOCK_CELLS = 1 << 18
 
 
@@ -110,13 +110,13 @@ class _Angles:
         for start in range(0, len(vectors), step):
             budget.check()
             units, self._factors[start : start + step] = self._units(vectors[start : start + step])
-            # With a further number, 1 for each vector that has a direction, the product of two
-            # points is their similarity.
+            # An extra coordinate, which is 1 for each non-zero vector, makes the dot product of two
+            # points their similarity.
             points = np.column_stack((units, units.any(axis=1)))
             self._points[start : start + step] = points / np.sqrt(2)
 
     def _units(self, vectors: Array) -> tuple[Array, Array]:
-        """The vectors scaled to length 1, and the factors that did it: 0 without a direction."""
+        """Return the unit vectors and their scale factors. A zero vector has the factor 0."""
         units = vectors.astype(np.float64)
         if self._centred:
             units -= units[..., :1].copy()  # so that a constant vector becomes exactly 0

@@ -32,20 +32,20 @@ __all__ = ["knn", "steps", "working_bytes"]
 
 Array = npt.NDArray[Any]
 
-# Up to so many nodes for each neighbour that is kept, comparing all pairs takes no longer.
+# Comparing all pairs is as fast as NN-descent up to this number of nodes per kept neighbour.
 _EXACT_NODES = 400
-# Neighbours that are kept beyond those asked for, and the least that are kept: the search moves
-# along them, and gets stuck with too few.
+# The number of extra neighbours to keep for each node, and the minimum total. The search follows
+# these neighbours, and gets stuck with too few.
 _SPARE, _KEPT_MIN = 5, 15
-# Orders with which the search begins, and the most nodes in a stretch. Long stretches are cheap,
-# because each is one product of dense matrices.
+# The number of random orderings that initialise the search, and the maximum size of a stretch. Long
+# stretches are cheap, because each is one product of dense matrices.
 _ORDERS, _STRETCH_NODES = 4, 1_024
 # The most nodes of each kind, new and old, that are compared around one node in an iteration.
 _CANDIDATES_MAX = 60
-# Similarities and gathered numbers of one block, and the bytes that each may need on its way.
+# The number of matrix cells in one block, and the working memory for each cell.
 _BLOCK_CELLS = 1 << 18
 _CELL_BYTES = 64
-# Offers that may wait to be merged.
+# The maximum number of candidate neighbours (offers) that are buffered before a merge.
 _OFFERS_MAX = 1 << 18
 # The lower half of an entry of ``_NeighbourLists``, and the upper half of an empty one.
 _LOW, _EMPTY = (1 << 32) - 1, 1 << 32
@@ -128,7 +128,7 @@ class _NeighbourLists:
         self._count, self._kept = count, kept
         nodes = np.arange(count, dtype=np.int32)[:, None]
         self.entries = np.repeat(_EMPTY | nodes.astype(np.int64) << 1, kept, axis=1)
-        # The neighbours again, in rows of a multiple of 8 places, whose rest is the node itself.
+        # A copy of the neighbours. Each row is padded with its own node to a multiple of 8.
         self._known = np.repeat(nodes, kept // 8 * 8 + 8, axis=1)
         self.neighbours = self._known[:, :kept]
         self.floors = np.full(count, -1, dtype=np.float32)  # the score that an offer must exceed
@@ -136,7 +136,7 @@ class _NeighbourLists:
         self._waiting = 0
 
     def offer(self, nodes: Array, others: Array, scores: Array) -> None:
-        """Let ``others`` replace worse neighbours of ``nodes``, by the next ``merge``."""
+        """Buffer ``others`` as candidate neighbours of ``nodes`` until the next ``merge``."""
         # Eight comparisons are read as one word, as NumPy is slow to reduce short rows.
         words = (self._known.take(nodes, axis=0) == others[:, None]).view(np.uint64)
         fresh = np.flatnonzero(reduce(np.bitwise_or, words.T) == 0)
@@ -146,7 +146,7 @@ class _NeighbourLists:
             self.merge()
 
     def merge(self) -> None:
-        """Enter the offers that wait."""
+        """Merge the buffered candidates into the neighbour lists."""
         offers, waiting, self._offers, self._waiting = self._offers, self._waiting, [], 0
         if not waiting:
             return
@@ -163,7 +163,7 @@ class _NeighbourLists:
             nodes, entries = self._enter(nodes, entries)
 
     def _enter(self, nodes: Array, entries: Array) -> tuple[Array, Array]:
-        """Enter the first ``kept`` offers to each node; return the rest, if it is still better."""
+        """Insert up to ``kept`` candidates per node, and return the others that still qualify."""
         kept = self._kept
         begins = np.flatnonzero(np.diff(nodes, prepend=-1))
         touched = nodes.take(begins)
@@ -190,7 +190,7 @@ class _KnnSearch:
         self._metrics, self._count, self._budget = metrics, count, budget
         self._width = sum([metric.width for metric in metrics])
         self.kept = kept
-        self.pairs = 0  # that were compared
+        self.pairs = 0  # the number of pairs compared so far
         self._lists = _NeighbourLists(count, kept)
 
     def _blocks(self, length: int, cells_each: int) -> Iterator[slice]:
@@ -255,7 +255,7 @@ class _KnnSearch:
         lists.merge()
 
     def _iterate(self, order: Array, candidates: int, rng: np.random.Generator) -> int:
-        """Compare the nodes around each node; return how many neighbours are new after that."""
+        """Run one iteration of NN-descent, and return the number of new neighbours."""
         lists = self._lists
         marked = (lists.entries & 1).astype(np.bool_)
         old, _ = self._around(~marked, candidates, rng)
@@ -270,7 +270,7 @@ class _KnnSearch:
             taken = reduce(np.logical_or, (neighbours == one[:, None] for one in new[rows].T))
             lists.entries[rows] &= ~taken.astype(np.int64)
         low, counts = 0, counts[order]
-        # Nodes with about as many new candidates go together, so that few places are empty.
+        # Nodes with similar numbers of new candidates are batched, to keep the padding small.
         while low < candidates:
             high = min(max(low + 1, low * 3 // 2), candidates)
             centres = order[(counts > low) & (counts <= high)]

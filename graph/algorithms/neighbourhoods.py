@@ -1,4 +1,4 @@
-"""What two nodes have in common: triangles, clustering, similarity.
+"""Algorithms on common neighbours: triangle count, clustering coefficient and node similarity.
 
 Triangles are found by looking up, for each pair of neighbours of a node, whether it is a pair of
 neighbours itself.
@@ -28,7 +28,7 @@ METRICS = ("JACCARD", "OVERLAP", "COSINE")
 # Multiplications of one block; each may leave an entry of 12 bytes.
 _BLOCK_PRODUCTS = 1 << 22
 _ENTRY_BYTES = 48
-# Pairs of neighbours looked at in one go.
+# The number of neighbour pairs that are tested in one batch.
 _BLOCK_PAIRS = 1 << 20
 # Cells of the hash table for each entry, and its greatest size (64 MiB).
 _TABLE_CELLS = 16
@@ -36,7 +36,7 @@ _TABLE_BITS_MAX = 26
 
 
 def _blocks(left: Any, right: Any, budget: Budget) -> Iterator[slice]:
-    """Rows of ``left`` in pieces for which ``left[piece] @ right`` stays small, if a row does."""
+    """Split the rows of ``left`` into blocks that bound the size of ``left[block] @ right``."""
     lengths = np.diff(right.indptr).astype(np.int64)
     sums = np.concatenate(([0], np.cumsum(lengths[left.indices])))
     products = sums[left.indptr]  # of all rows before each
@@ -54,7 +54,7 @@ def _blocks(left: Any, right: Any, budget: Budget) -> Iterator[slice]:
 
 
 def triangles(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Triangles through each node, and how many of its pairs of neighbours are neighbours.
+    """Compute each node's triangle count and local clustering coefficient.
 
     Directions, parallel relationships and self-loops do not count. Each relationship is taken from
     the end with fewer neighbours to the other, so a triangle u -> v -> w, u -> w is found once, at
@@ -81,7 +81,7 @@ def triangles(graph: Graph, options: Options, budget: Budget, wanted: Collection
 
 
 def _upwards(matrix: Any, order: npt.NDArray[Any]) -> Any:
-    """The matrix with nodes numbered by their place in ``order``, entries above the diagonal."""
+    """Renumber the nodes by their position in ``order``, and return the upper triangle."""
     from scipy import sparse
 
     count = len(order)
@@ -97,7 +97,7 @@ def _upwards(matrix: Any, order: npt.NDArray[Any]) -> Any:
 
 
 def _closed_pairs(matrix: Any, budget: Budget) -> npt.NDArray[np.int64]:
-    """For each node, the pairs of entries (u, v), (u, w) with an entry (v, w) that it is in.
+    """Count each node's triangles: pairs of entries (u, v), (u, w) that an entry (v, w) closes.
 
     Most pairs are not closed. A table of bytes, at the hash of each entry, says so of nearly all of
     them in one read; the rest is looked up among the sorted entries.
@@ -141,7 +141,7 @@ def _hashed(keys: npt.NDArray[np.int64], bits: int) -> npt.NDArray[np.uint64]:
 
 
 def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """How alike the neighbours of two nodes are, for all pairs that have one in common.
+    """Compute the neighbourhood similarity of all pairs of nodes that share a neighbour.
 
     With ``first`` and ``second``, for these pairs alone, and those without one too. Only nodes
     with ``degree_min`` to ``degree_max`` neighbours are compared. ``bottom`` keeps the least
@@ -199,7 +199,7 @@ def _similar_pairs(
         first = np.repeat(np.arange(rows.start, rows.stop), np.diff(products.indptr))
         second = products.indices
         scores = _scores(options["metric"], products.data, sizes[first], sizes[second])
-        # All pairs: each once. The most similar of each node: a pair may be there from both ends.
+        # A listing of all pairs has each pair once. A ranking per node may have both directions.
         kept = (scores >= options["cutoff"]) & (first != second if top else first < second)
         first, second, scores = first[kept], second[kept], scores[kept]
         if top and len(first):

@@ -31,9 +31,9 @@ __all__ = ["Neighbours"]
 
 # Relationships that are expanded at a time, unless one node has more.
 _PIECE_ROWS: Final = 262_144
-# An expansion has the fixed cost of so many relationships.
+# The fixed cost of one expansion, expressed as a number of relationships.
 _CALL_ROWS: Final = 2_000
-# So many selections are remembered for one state of the relationships.
+# The maximum number of selections that are cached for one version of the topology.
 _SELECTIONS_MAX: Final = 16
 # A copy has the id, the number and the mark of each node.
 _NUMBERED_BYTES: Final = 13
@@ -41,7 +41,7 @@ _NUMBERED_BYTES: Final = 13
 
 @dataclass(slots=True)
 class _Account:
-    """A selection's flat copy, and the relationships that were expanded for want of it."""
+    """A selection's flat copy, and the number of relationships expanded without that copy."""
 
     copy: FlatCopy | None = None
     debt: int = 0
@@ -74,7 +74,7 @@ class Neighbours:
         return found
 
     def flat(self) -> FlatAdjacency | None:
-        """The lists of all nodes by their ids, if they are at hand or worth making."""
+        """The flat adjacency lists of all nodes, if they are cached or worth building."""
         root = self.root
         sides = self.direction != "both" and root.flat_adjacency(self.direction, self.types)
         if sides and (self.labels is None or root.node_count in map(root.label_count, self.labels)):
@@ -115,7 +115,7 @@ class Neighbours:
 
     @cached_property
     def _account(self) -> _Account | None:
-        """None if the root may change in place, or shows a user that user's own writes."""
+        """The selection's cache entry; None if the root is mutable or has a user's own writes."""
         root, whole = self.root, stored_root(self.root)
         epochs = whole.topology.epoch, whole.table.epoch, whole.labels_members.epoch
         if whole.epoch in epochs or (root.restrictions is not None and not rules_by_names(root)):
@@ -132,7 +132,7 @@ class Neighbours:
 
     @cached_property
     def _copy_rows(self) -> int:
-        """At most so many nodes and relationships are read for a copy."""
+        """An upper bound on the nodes and relationships that are read to build a flat copy."""
         whole, types = stored_root(self.root), self.types
         count = whole.relationship_count if types is None else sum(map(whole.type_count, types))
         return whole.node_count + count * (2 if self.direction == "both" else 1)

@@ -45,7 +45,7 @@ __all__ = [
 Array = npt.NDArray[Any]
 
 _MISSING_INTEGER = np.iinfo(np.int64).min
-# So many numbers are converted from or to Python objects in one call, which holds the interpreter.
+# The batch size for converting numbers from or to Python objects. A conversion holds the GIL.
 _CELLS_AT_ONCE = 65_536
 # Nodes whose property is read at one time; each may have a long list.
 _PAGE_ROWS = 1_024
@@ -54,7 +54,7 @@ _NUMBERS = frozenset((int, float))
 
 
 class Lists(NamedTuple):
-    """Lists of numbers, end to end. The length of a missing one is -1."""
+    """Concatenated lists of numbers. A missing list has the length -1."""
 
     lengths: Array
     items: Array
@@ -143,7 +143,7 @@ class ValuesBuilder:
         self._pages = [(positions[places], page) for places, page in self._pages]
 
     def build(self, chosen: Array) -> Values:
-        """The values of the nodes in a mask of all. Raises ``GraphError`` for mixed types."""
+        """Return the values of the nodes in a mask. Raises ``GraphError`` for mixed types."""
         lists = [(places, page) for places, page in self._pages if isinstance(page, Lists)]
         numbers = [(places, page) for places, page in self._pages if not isinstance(page, Lists)]
         if lists and numbers:
@@ -166,7 +166,7 @@ class ValuesBuilder:
 
 
 def _joined(arrays: Any) -> Array:
-    """Arrays end to end. Empty ones have no say in the type, and integers get 64 bits."""
+    """Concatenate arrays. Empty ones do not affect the type, and integers get 64 bits."""
     items: Array = np.concatenate([each for each in arrays if len(each)] or [np.empty(0, int)])
     return items.astype(np.int64, copy=False) if items.dtype.kind == "i" else items
 
@@ -185,7 +185,7 @@ def read_values(root: GraphReads, ids: Array, key: str, budget: Budget) -> Value
 
 
 def of_list(name: str, given: list[Any], budget: Budget) -> Values:
-    """The values in a list of Cypher's values, as the jobs of earlier releases have them."""
+    """Convert a list of Cypher values, which is the form that jobs of earlier releases use."""
     builder = ValuesBuilder(name, budget, floats=True)
     builder.put(np.arange(len(given)), objects(given))
     return builder.build(np.ones(len(given), np.bool_))

@@ -50,10 +50,10 @@ class Option:
     aliases: tuple[str, ...] = ()
 
     def read(self, procedure: str, value: Any) -> Any:
-        """The value in its one form; null means the default.
+        """Validate and normalise the option's value. Null selects the default.
 
         Raises:
-            CypherTypeError, CypherArgumentError: it cannot be taken.
+            CypherTypeError, CypherArgumentError: the value is invalid.
         """
         if value is None:
             return self.default
@@ -148,7 +148,7 @@ def read_options(
     """All options by ``key``, defaults for those not given.
 
     Raises:
-        CypherTypeError, CypherArgumentError: one is unknown, or its value cannot be taken.
+        CypherTypeError, CypherArgumentError: an option is unknown, or its value is invalid.
     """
     if given is not None and not isinstance(given, Mapping):
         raise CypherTypeError(f"{procedure} takes a map of options, not {given!r}.")
@@ -166,10 +166,10 @@ def read_options(
 
 
 def positions_of(graph: Graph, ids: tuple[int, ...], name: str) -> npt.NDArray[np.int64]:
-    """Where these nodes are in the graph.
+    """Translate node ids to their positions in the projected graph.
 
     Raises:
-        CypherArgumentError: one is not there, or there is none.
+        CypherArgumentError: a node is not in the graph, or no node is given.
     """
     if not ids:
         raise CypherArgumentError(f"`{name}` is an empty list: give a node, or leave it out.")

@@ -36,7 +36,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 __all__ = ["algorithm_procedures"]
 
 _KINDS = {"node": Kind.NODE, "integer": Kind.INT, "float": Kind.FLOAT}
-# Numbers in the lists of one chunk.
+# The maximum total number of list elements in one chunk of results.
 _CHUNK_ITEMS = 1 << 18
 
 
@@ -203,7 +203,7 @@ def _run(
     given: Any,
     names: Mapping[str, str],
 ) -> Iterator[Chunk]:
-    """The result in chunks; ``names``: each output and the algorithm's column that it shows."""
+    """Yield the result in chunks. ``names`` maps each output to a column of the algorithm."""
     options = read_options(name, algorithm.options, given)
     wanted = frozenset([column for shown, column in names.items() if shown in call.wanted])
     key = (algorithm.name, tuple(options.items()), wanted)
@@ -256,7 +256,7 @@ def _result(
 
 
 def _rows_at_once(result: Columns, kinds: Mapping[str, str], wanted: frozenset[str]) -> int:
-    """The rows of a chunk: all of them, unless they need Python objects."""
+    """The number of rows per chunk. It is limited only if the rows need Python objects."""
     if all(kinds[column] in _KINDS for column in wanted):
         return max(_length(result), 1)
     widths = [c.shape[1] for c in result.values() if isinstance(c, np.ndarray) and c.ndim == 2]

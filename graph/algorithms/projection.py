@@ -1,4 +1,4 @@
-"""A part of the graph as arrays: what algorithms work on.
+"""Projects a part of the graph to the arrays that algorithms work on.
 
 Nodes are numbered 0, 1, ... in the order of their ids (*positions*), and each relationship is a row
 of typed arrays, read from the store a page at a time; no Python object is made for a node or a
@@ -54,7 +54,7 @@ __all__ = [
 
 PositionArray = npt.NDArray[np.int32]
 FloatArray = npt.NDArray[np.float64]
-# What an algorithm takes besides its graph, and what it gives.
+# The types of an algorithm's options and of its result.
 Options = Mapping[str, Any]
 Columns = dict[str, Any]
 
@@ -98,7 +98,7 @@ class Graph:
         return sum([array.nbytes for array in arrays if array is not None])
 
     def pages(self) -> Iterator[Graph]:
-        """The relationships in their order, some at a time, each time with all nodes."""
+        """Yield the relationships in pages. Each page is a graph with all of the nodes."""
         for start in range(0, len(self.sources), PAGE_ROWS):
             page = slice(start, start + PAGE_ROWS)
             weights = None if self.weights is None else self.weights[page]
@@ -120,7 +120,7 @@ class Graph:
         return _grouped(near, far, edges, self.count)
 
     def matrix(self, direction: str) -> Any:
-        """``rows`` as a SciPy matrix of weights (1 where there are none); parallel ones apart."""
+        """``rows`` as a SciPy matrix of weights (1 by default). Parallel entries are kept."""
         from scipy import sparse
 
         starts, neighbours, edges = self.rows(direction)

@@ -1,4 +1,4 @@
-"""How important nodes are: PageRank, degree, closeness and betweenness.
+"""Centrality algorithms: PageRank, degree, closeness and betweenness.
 
 PageRank is power iteration, with a sparse matrix or with a pass over the pages of a ``PagedGraph``.
 Closeness and betweenness need a search from every node; searches run side by side, so that one pass
@@ -43,7 +43,8 @@ __all__ = ["betweenness", "closeness", "degree", "pagerank"]
 _Words = npt.NDArray[np.uint64]
 
 _WORD_BITS = 64
-# A relationship costs this much more on the way from node to node than as one of all.
+# The cost of following one relationship from a sparse frontier, relative to its cost in a pass over
+# all relationships.
 _THIN = 12
 # Cells (nodes x searches) of one block of betweenness: 16 MiB for each of its arrays.
 _BLOCK_CELLS = 1 << 21
@@ -187,7 +188,7 @@ def closeness(graph: Graph, options: Options, budget: Budget, wanted: Collection
 def _distances(
     along: Rows, against: Rows, first: int, last: int, budget: Budget
 ) -> tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]:
-    """For the nodes ``first .. last - 1``: how many others reach them, and from how far in all.
+    """For each node in ``range(first, last)``, count the nodes that reach it and sum distances.
 
     Search i goes from its node against the relationships. ``nodes`` are those that some search has
     just come to, and bit i of a node's word says whether search i did.
@@ -222,7 +223,7 @@ def _distances(
 
 
 def _pulled(rows: Rows, nodes: npt.NDArray[Any], words: _Words) -> tuple[Any, _Words]:
-    """Each node takes the words of its neighbours."""
+    """Advance a dense frontier by pulling the bit words of each node's neighbours."""
     front = np.zeros(len(rows.starts) - 1, dtype=np.uint64)
     front[nodes] = words
     # Empty rows are left out, so that each segment ends where the next begins.
@@ -247,7 +248,7 @@ def _pushed(rows: Rows, starts: Any, lengths: Any, words: _Words) -> tuple[Any, 
 
 
 def betweenness(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """How many shortest paths between others lead through a node, each pair counting as 1 in all.
+    """Compute betweenness centrality: each node's share of the shortest paths between others.
 
     ``sample`` takes that many searches, evenly spread over the nodes, and scales the result up.
     With a ``seed`` they begin at random nodes instead, those of high degree more often, and the
@@ -361,7 +362,7 @@ def _accumulated(acyclic: Any, first: npt.NDArray[Any], budget: Budget) -> Float
 
 
 class _SearchBatch:
-    """Some searches side by side. Cell ``node * width + search`` is a node as one search sees it.
+    """A batch of simultaneous searches. Cell ``node * width + search`` holds a node's state.
 
     A level is one product of matrices where many cells are in front, and goes from cell to cell
     where there are few: a road network has thousands of levels.
@@ -373,7 +374,7 @@ class _SearchBatch:
         self.shape = (matrix.shape[0], self.width)
         cells = matrix.shape[0] * self.width
         self.first = sources * self.width + np.arange(self.width)
-        self.paths = np.zeros(cells)  # shortest ones from the source
+        self.paths = np.zeros(cells)  # the number of shortest paths from the source
         self.levels = np.full(cells, -1, dtype=np.int32)
 
     def dependencies(self, budget: Budget) -> FloatArray:
@@ -397,7 +398,7 @@ class _SearchBatch:
         return total
 
     def _edges(self, cells: npt.NDArray[Any]) -> tuple[Any, Any, bool]:
-        """Where the relationships of the cells' nodes begin, how many there are, if that is few."""
+        """The offsets and lengths of the cells' lists, and whether the frontier is sparse."""
         nodes = cells // self.width
         starts = self.matrix.indptr[nodes]
         lengths = self.matrix.indptr[nodes + 1] - starts
@@ -426,7 +427,7 @@ class _SearchBatch:
         return cells, _sums(places, given, len(cells))
 
     def _gathered(self, cells: npt.NDArray[Any], after: Any, shares: FloatArray) -> FloatArray:
-        """For each cell, the shares of the cells after it."""
+        """For each cell, sum the shares of its successors in the next level."""
         starts, lengths, thin = self._edges(cells)
         spread = np.zeros(len(self.paths)) if not thin else self._spread
         spread[after] = shares

@@ -20,7 +20,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 __all__ = ["ALL", "random_walks", "sample_neighbourhoods"]
 
 ALL = -1  # the fan-out that takes every relationship
-# What a relationship takes in all arrays that are held while it is drawn and numbered.
+# The working memory for one sampled relationship.
 _ROW_BYTES = 64
 _EMPTY: IntArray = np.empty(0, np.int64)
 
@@ -59,7 +59,7 @@ def sample_neighbourhoods(
 def _draw(
     starts: IntArray, degrees: IntArray, fan_out: int, rng: np.random.Generator, budget: Budget
 ) -> tuple[IntArray, IntArray]:
-    """Up to ``fan_out`` different places in each list, after their counts, by Floyd's algorithm."""
+    """Sample up to ``fan_out`` positions per list (Floyd). Return the counts and positions."""
     counts = degrees if fan_out == ALL else np.minimum(degrees, fan_out)
     budget.charge(_ROW_BYTES * int(counts.sum()))
     places = spans(starts, counts)
@@ -96,7 +96,7 @@ def random_walks(graph: Neighbours, nodes: IntArray, steps: int, seed: int) -> I
 def _step(
     lists: FlatAdjacency, keys: IntArray, draws: FloatArray
 ) -> tuple[IntArray, BoolArray | None]:
-    """The next nodes, and which walks have one; None if all do."""
+    """Return the next nodes, and which walks continue (None if all of them do)."""
     starts, degrees = lists.of(keys)
     starts += (draws * degrees).astype(np.int64)
     if np.count_nonzero(degrees) == len(keys):

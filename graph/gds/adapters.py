@@ -38,7 +38,7 @@ Adapter = Callable[[Invocation], AlgorithmResult]
 
 @dataclass(frozen=True, slots=True)
 class GdsAlgorithm:
-    """An algorithm as GDS has it. ``streamed`` and ``statistics`` map columns to their kinds."""
+    """The GDS form of an algorithm. ``streamed`` and ``statistics`` map columns to their kinds."""
 
     name: str
     entry: str
@@ -65,7 +65,7 @@ class _Algorithms(list[GdsAlgorithm]):
         description: str = "",
         **more: Any,
     ) -> Callable[[Adapter], Adapter]:
-        """Enter an adapter of the table's algorithm ``entry``, or else of ``name``.
+        """Register an adapter for the algorithm ``entry``, which defaults to ``name``.
 
         An option that is a name is the table's, and is passed on. It may have fields that differ.
         """
@@ -213,7 +213,7 @@ def _betweenness(run: Invocation) -> AlgorithmResult:
 def _groups(
     run: Invocation, groups: Array, noun: str, levels: Array | None = None, **more: Any
 ) -> AlgorithmResult:
-    """The result for the number of each node's community or component, as ``noun`` says."""
+    """Build a result from each node's group id. ``noun`` is "community" or "component"."""
     order = np.argsort(groups, kind="stable")
     starts = np.flatnonzero(np.diff(groups[order], prepend=-1))
     sizes = np.diff(starts, append=len(groups))
@@ -402,7 +402,7 @@ def _pairs(run: Invocation, found: Columns, **more: Any) -> AlgorithmResult:
 )
 def _node_similarity(run: Invocation) -> AlgorithmResult:
     given = run.configuration
-    # Clients send both with their defaults, so only another value says which one is meant.
+    # Clients send both options with their defaults, so only a changed value selects one.
     bottom = given["bottomK"] if given["bottomK"] != _K else None
     if (bottom and given["topK"] != _K) or (given["topN"] and given["bottomN"]):
         raise refusal("`topK` and `bottomK` exclude each other, and so do `topN` and `bottomN`.")

@@ -111,7 +111,7 @@ class UserCatalog:
             )
 
     def visibility(self) -> str:
-        """A digest of the privileges by which the caller sees less than the whole graph, if any."""
+        """A digest of the caller's read restrictions, if there are any."""
         restrictions = self._context.root.restrictions
         if restrictions is None or not restrictions.hides:
             return ""

@@ -33,7 +33,7 @@ _NAME_CHARS_MAX = 100
 
 
 def refusal(message: str) -> GraphError:
-    """The error of a call that cannot be done, with the code that Neo4j gives it."""
+    """The error for an invalid call, with Neo4j's error code."""
     return CypherArgumentError(message, code="Neo.ClientError.Procedure.ProcedureCallFailed")
 
 
@@ -43,7 +43,7 @@ def option(name: str, kind: str, default: Any = None, key: str = "", **limits: f
 
 
 def choice(name: str, default: str, choices: Sequence[str], key: str = "") -> Option:
-    """An option that is one of some words."""
+    """An option whose value is one of a fixed set of strings."""
     return Option(name, key, "string", default, choices={each: each for each in choices})
 
 
@@ -98,7 +98,7 @@ def _check_default(procedure: str, name: str, default: Any, value: Any) -> None:
 
 
 def shown(value: Any) -> Any:
-    """A configuration, or one of its values, as results show it: nodes are ids there."""
+    """Convert a configuration or one of its values for display. Nodes become their ids."""
     if isinstance(value, Mapping):
         return {key: shown(each) for key, each in value.items()}
     if isinstance(value, list) or type(value) is tuple:

@@ -64,7 +64,7 @@ _ENTRY_BYTES = 100  # of a node in a dictionary
 
 
 class _ProjectedRelationships:
-    """The relationships of one type as they come: ids of their ends, and maps of properties."""
+    """Collects the relationships of one type: the ids of their ends, and their properties."""
 
     def __init__(self) -> None:
         self.sources, self.targets = array("q"), array("q")
@@ -72,7 +72,7 @@ class _ProjectedRelationships:
         self.waiting: list[Mapping[str, Any]] = []
 
     def settle(self) -> None:
-        """Convert the waiting maps, which belong to the last relationships, to columns."""
+        """Convert the buffered property maps of the latest relationships to columns."""
         waiting, self.waiting = self.waiting, []
         for key in dict.fromkeys(key for each in waiting for key in each):
             column = self.values.setdefault(key, array("d"))
@@ -108,7 +108,7 @@ class RowCollector:
         self._ids.frombytes(ids.tobytes())
 
     def describe(self, node: int, labels: Any, properties: Any) -> None:
-        """Note the labels and properties of a node, unless it has some. Null is no answer."""
+        """Record a node's labels and properties, unless it already has some. Null is ignored."""
         root = self._execution.context.root
         if labels is not None and node not in self._labels:
             if isinstance(labels, bool):
@@ -143,7 +143,7 @@ class RowCollector:
         return self._types.get(name) or self._types.setdefault(name, _ProjectedRelationships())
 
     def settle(self) -> None:
-        """Convert what has been added one by one to columns. To be called after each chunk."""
+        """Convert the buffered rows to columns. Call this after each chunk."""
         waiting, self._waiting = self._waiting, []
         numbers = np.arange(len(self._described) - len(waiting), len(self._described))
         for key in dict.fromkeys(key for each in waiting for key in each):
@@ -187,7 +187,7 @@ class RowCollector:
 
 
 def _between(ids: Array, links: _ProjectedRelationships, strict: bool) -> Relationships:
-    """The relationships whose ends are among ``ids``, between their positions there."""
+    """Keep the relationships with both ends in ``ids``, and translate the ends to positions."""
     ends = [np.frombuffer(each, dtype=np.int64) for each in (links.sources, links.targets)]
     sources, targets = (_positions(ids, each) for each in ends)
     kept = (sources >= 0) & (targets >= 0)

@@ -38,7 +38,7 @@ _COUNTS = (
 
 
 def estimate_projection(call: Call, nodes: Any, relationships: Any, given: Any) -> Rows:
-    """Estimate a projection: its size without compression, and what making it takes."""
+    """Estimate a projection's uncompressed size, and the memory needed to build it."""
     counts, sizes = _projection(call, nodes, relationships, given)
     stored = sum(sizes.values())
     yield _row(call, "graph projection", counts, sizes | {"while it is made": 3 * stored}, stored)

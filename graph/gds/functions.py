@@ -52,7 +52,7 @@ GDS_FUNCTIONS.function(
 
 
 def _catalog(context: Context) -> UserCatalog:
-    # It needs the operators, which need functions.
+    # Imported here to avoid a cycle: the catalog imports the operators, which import functions.
     from rayft.graph.gds.catalog_access import UserCatalog
 
     return UserCatalog(context)

@@ -44,7 +44,7 @@ def _checked(weight: str | None, positive: bool, graph: Graph) -> Graph:
 
 @dataclass(frozen=True, slots=True)
 class Invocation:
-    """What an algorithm of GDS works with. ``passed`` are the options that are handed on."""
+    """The inputs of one run of a GDS algorithm. ``passed`` has the options for its job."""
 
     call: Call
     runner: Runner

@@ -1,4 +1,4 @@
-"""Jobs: running calls, as ``gds.listProgress`` shows them and as their results time them."""
+"""Tracks running calls, for ``gds.listProgress`` and for the timings in their results."""
 
 from __future__ import annotations
 

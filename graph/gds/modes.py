@@ -83,7 +83,7 @@ class _AlgorithmMode:
         yield procedure(f"{self._name}.estimate", text, self._estimate, inputs, ESTIMATE, ({},))
 
     def _read(self, given: Any, required: tuple[str, ...]) -> tuple[Configuration, dict[str, Any]]:
-        """The configuration by the names of GDS, and what is passed on of it by its keys."""
+        """Parse a configuration. Return it under GDS's names, and the options for the job."""
         found = read_configuration(self._name, self._options, given, required, self._not_honoured)
         return found, {each.key: found[each.name] for each in self._options if each.key}
 
@@ -132,7 +132,7 @@ def _shared_bytes(call: Call) -> int:
 
 
 def _selection(call: Call, name: Any, configuration: Configuration) -> ProjectionSubset:
-    """What a call works on. The rows of a CALL share it while they ask for the same."""
+    """Select the subgraph for a call. Consecutive rows with the same selection share it."""
     user_catalog = catalog_access.UserCatalog(call.execution.context)
     chosen = configuration["nodeLabels"], configuration["relationshipTypes"]
     stored = user_catalog.get(name, configuration["username"])

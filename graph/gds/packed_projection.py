@@ -47,7 +47,7 @@ __all__ = [
     "type_part",
 ]
 
-# The label or type of what was projected with '*', or has none.
+# The label or type of entities that were projected with '*', or that have none.
 ALL = "__ALL__"
 _GRAPH, _LABEL, PROPERTY, TYPE = "graph", "label:", "property:", "type:"
 
@@ -89,7 +89,7 @@ class Relationships:
 
 
 def nodes_part(ids: Array, header: Mapping[str, Any], budget: Budget) -> dict[str, bytes]:
-    """The part with the ids of the nodes, and with what is said of the projection as a whole."""
+    """Encode the part that holds the node ids and the projection's metadata."""
     if len(ids) > POSITIONS_MAX:
         raise LimitError(f"A projection has at most {POSITIONS_MAX:,} nodes.")
     return {_GRAPH: pack(header, {"steps": np.diff(ids, prepend=0)}, budget)}
@@ -120,7 +120,7 @@ def property_part(
 def type_part(
     name: str, pages: Iterable[Relationships], node_count: int, state: str, budget: Budget
 ) -> dict[str, bytes]:
-    """The part of a relationship type, of which there is at least one page."""
+    """Encode the part for a relationship type. ``pages`` must not be empty."""
     sorter, count = Sorter(budget, (("sources", False),)), 0
     for page in pages:
         count += page.count

@@ -30,12 +30,12 @@ Array = npt.NDArray[Any]
 
 _LENGTH = struct.Struct("<I")
 _LEVEL = 1
-# Fewer numbers compress badly.
+# Smaller pieces compress badly.
 _PIECE_ROWS_MIN = 16_384
 
 
 class GrowingArray:
-    """An array of one dimension that comes in pieces, and is held only compressed."""
+    """A one-dimensional array that is appended to in pieces, and kept compressed."""
 
     def __init__(self, dtype: str, budget: Budget) -> None:
         self.dtype, self.shape, self._budget = np.dtype(dtype), (0,), budget
@@ -55,7 +55,7 @@ class GrowingArray:
             self._budget.charge(len(held[-1]))
 
     def stored(self) -> Iterator[bytes]:
-        """Yield the bytes of one frame with all planes. The array is given up meanwhile."""
+        """Yield the bytes of one frame with all byte planes. This consumes the array."""
         if len(self._waiting):
             self._compress()
         size = self.shape[0] * self.dtype.itemsize

@@ -1,4 +1,4 @@
-"""All procedures of ``gds``, among them those by which clients find out what the server has."""
+"""The registry of all ``gds`` procedures, including those for feature discovery."""
 
 from __future__ import annotations
 

@@ -47,7 +47,7 @@ _STEP_BYTES = 300  # of a virtual relationship in a path
 
 
 def chunks_of(call: Call, columns: Mapping[str, Array]) -> Iterator[Chunk]:
-    """Yield the wanted ones among some columns of one length, of which the first has numbers."""
+    """Yield the requested columns in chunks. All have one length, and the first is numeric."""
     first = next(iter(columns.values()))
     wanted = {name: values for name, values in columns.items() if name in call.wanted}
     for piece in pieces(first, *wanted.values()):
@@ -82,7 +82,7 @@ class AlgorithmResult:
 
     @staticmethod
     def check_mutate(projection: PackedProjection, configuration: Configuration) -> None:
-        """Raise ``GraphError`` if the projection has already what ``mutate`` would add."""
+        """Raise ``GraphError`` if the property or type that ``mutate`` would add exists."""
         check_new_type(projection, configuration["mutateRelationshipType"])
 
     def stream(self, call: Call) -> Iterator[Chunk]:

@@ -1,4 +1,4 @@
-"""What is computed from an algorithm's result: distributions, and scaled scores."""
+"""Statistics of an algorithm's result: distributions and scaled scores."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes results to the database, in steps that are short enough to be terminated between.
+"""Writes results to the database in short steps, between which a call can be terminated.
 
 Nodes that were deleted since the projection was made are left out. Properties are written *blind*
 (``SetNodeProperty.blind``), so other clients may change the same nodes meanwhile.
@@ -39,7 +39,7 @@ def check_writable(projection: PackedProjection) -> None:
 
 
 def write_node_property(call: Call, ids: Array, key: str, values: Array) -> int:
-    """Set a property of nodes to the values that are not missing; return how many those are."""
+    """Set a node property, skipping missing values. Return the number of values written."""
     written = 0
     for piece in pieces(values):
         kept = call.changes.root.nodes_alive(ids[piece]) & is_present(values[piece])
@@ -77,7 +77,7 @@ def is_blind(write_set: WriteSet) -> bool:
 
 
 def without_deleted_nodes(write_set: WriteSet, root: Root) -> WriteSet:
-    """Leave the nodes that others have deleted during a run out of its blind writes.
+    """Remove concurrently deleted nodes from the blind writes of a write set.
 
     Returns the same object if ``root`` has all of them, or if the write set creates nodes.
     """
