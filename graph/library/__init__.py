@@ -1,1 +1,1 @@
-"""What statements call: built-in procedures, APOC, the modules of Memgraph, and triggers."""
+"""The procedure library: built-in procedures, APOC, Memgraph's modules, and triggers."""

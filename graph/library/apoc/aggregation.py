@@ -21,7 +21,7 @@ _PERCENTILES = (0.5, 0.75, 0.9, 0.95, 0.99)
 
 
 def _given(rows: Rows) -> list[Any]:
-    """The first arguments that are not null."""
+    """The first argument of each row, without nulls."""
     return [row[0] for row in rows if row[0] is not None]
 
 
@@ -50,7 +50,7 @@ def nth(rows: Rows) -> Any:
 
 @AGGREGATION.aggregate(
     "apoc.agg.slice(value :: ANY, from = 0 :: INTEGER, to = -1 :: INTEGER) :: LIST<ANY>",
-    "So many values from a place on, or all of them. Nulls are left out.",
+    "Up to `to` values from position `from` on, or all of them. Nulls are left out.",
 )
 def cut(rows: Rows) -> list[Any]:
     if not rows:

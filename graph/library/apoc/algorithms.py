@@ -135,7 +135,7 @@ def a_star_config(
 @ALGORITHMS.procedure(
     f"apoc.algo.allSimplePaths(startNode :: NODE, endNode :: NODE, {_TYPES}, "
     "maxNodes :: INTEGER) :: (path :: PATH)",
-    "All paths between two nodes that visit no node twice, with so many relationships at most.",
+    "All paths between two nodes that visit no node twice, up to the given length.",
 )
 def simple_paths(call: Call, start: Any, end: Any, types: str, most: int) -> Iterator[Any]:
     network = StoredNetwork(call.root, call.budget, ways_of(steps_of(types)))

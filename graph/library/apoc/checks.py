@@ -1,5 +1,4 @@
-"""``apoc.util`` and ``apoc.version``: what programs ask before they trust the database, and checks
-that end a query."""
+"""``apoc.util`` and ``apoc.version``: utilities, validations that fail a query, and the version."""
 
 from __future__ import annotations
 

@@ -228,7 +228,7 @@ def _checked(value: Any) -> Any:
 
 
 def from_json(text: str, path: str | None = None) -> Any:
-    """The value that a JSON text means, or the one at a path in it."""
+    """Parse a JSON text, and return its value or the part at ``path``."""
     if not text.strip():
         return None
     try:

@@ -1,4 +1,4 @@
-"""``apoc.create``: nodes, relationships, labels and properties whose names are values."""
+"""``apoc.create``: creates entities with dynamic labels, types and property keys."""
 
 from __future__ import annotations
 
@@ -167,7 +167,7 @@ for _what, _argument, _column, _choose in (
 
 
 def _id(context: Context) -> int:
-    """A negative id that nothing else of this run has."""
+    """A negative id for a virtual entity, unique within this run of the statement."""
     return next(context.virtual_ids())
 
 

@@ -27,7 +27,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 __all__ = ["ENTITIES"]
 
 ENTITIES = Namespace()
-# A node with so many relationships is dense.
+# The degree threshold for dense nodes.
 _DENSE = 50
 
 
@@ -144,7 +144,7 @@ for _name, _way, _text in (
 
 
 def _joined(types: Any) -> str:
-    """Types as one text; several come as a list, too."""
+    """Join a list of relationship types into one filter string. A string is returned as it is."""
     names = types if isinstance(types, list) or type(types) is tuple else [types or ""]
     if not all(isinstance(name, str) for name in names):
         raise ValueError("types must be a String or a List of Strings.")

@@ -151,7 +151,7 @@ def _source(fields: tuple[str, ...]) -> str:
 
 
 def _limited(lines: Iterator[str]) -> Iterator[str]:
-    """The lines, as long as one string can hold them all."""
+    """Pass the lines on, and raise an error if their total exceeds the limit for a string."""
     chars = 0
     for line in lines:
         chars += len(line) + 1
@@ -160,7 +160,7 @@ def _limited(lines: Iterator[str]) -> Iterator[str]:
 
 
 def _in_cell(context: Context, value: Any) -> Any:
-    """What the JSON in a cell of CSV holds of a value."""
+    """Convert a value for the JSON text in a CSV cell."""
     if type(value) in (NodeRef, RelationshipRef):
         held = json_value(context, properties_from(context, value))
         if type(value) is NodeRef:

@@ -24,16 +24,16 @@ GROUPING = Namespace()
 Map = Mapping[str, Any]
 _ALL: Final = "*"
 _PAGE: Final = 4_096
-# The properties of a member, as a dictionary.
+# The estimated size of one member's dictionary of properties.
 _MEMBER_BYTES: Final = 300
 _STEP_BYTES: Final = 150
-# Of relationships that become one, both values of a property stay.
+# When relationships are merged, both values of a property are kept.
 _COMBINED: Final = MergeOptions.of({"properties": "combine"})
 
 
 @dataclass(slots=True)
 class _EntityGroup:
-    """What becomes one node or relationship: the properties of each of its members."""
+    """The members that are summarised as one node or relationship, with their properties."""
 
     name: str  # a label or a type
     shared: dict[str, Any] = field(default_factory=dict)
@@ -163,7 +163,7 @@ def _link_groups(
 
 
 def _within(limits: Map, name: str, held: Map) -> bool:
-    """Whether ``{'Person.count_*.min': 2}`` and its like allow a node or relationship."""
+    """Whether a node or relationship passes filters such as ``{'Person.count_*.min': 2}``."""
     for key, limit in held.items():
         least, most = (limits.get(f"{name}.{key}.{end}") for end in ("min", "max"))
         if (least is not None and limit < least) or (most is not None and limit > most):
@@ -236,7 +236,7 @@ def cycles(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Itera
 def _cycles(
     call: Call, node: NodeRef, types: tuple[str, ...] | None, most: int | None
 ) -> Iterator[PathRef]:
-    """The shortest way back from each node that a relationship leads to."""
+    """Find cycles through a node, by the shortest path back from each of its successors."""
     onward = call.root.expand(ids_of([node]), "out", types)
     firsts = dict(zip(onward[2].tolist(), onward[1].tolist(), strict=True))
     for first, relationship in firsts.items():

@@ -46,7 +46,7 @@ __all__ = ["LISTS"]
 
 LISTS = Namespace()
 List = Sequence[Any]
-# Levels of lists in one another that `flatten` unpacks; values nest no deeper (`references.py`).
+# The nesting depths that `flatten` unpacks. No value is nested deeper (`references.py`).
 _ONE_LEVEL, _ALL_LEVELS = 1, 200
 
 
@@ -197,7 +197,7 @@ def _offset(values: List, offset: int) -> Iterator[list[Any]]:
 
 @LISTS.function(
     "apoc.coll.pairWithOffset(coll :: LIST<ANY>, offset :: INTEGER) :: LIST<ANY>",
-    "Each element with the one that stands so many places behind it.",
+    "Pairs each element with the one `offset` positions after it.",
 )
 def pair_with_offset(values: List, offset: int) -> list[list[Any]]:
     return list(_offset(values, offset))
@@ -205,7 +205,7 @@ def pair_with_offset(values: List, offset: int) -> list[list[Any]]:
 
 @LISTS.procedure(
     "apoc.coll.pairWithOffset(coll :: LIST<ANY>, offset :: INTEGER) :: (value :: LIST<ANY>)",
-    "A row for each element with the one that stands so many places behind it.",
+    "A row for each element paired with the one `offset` positions after it.",
 )
 def pairs_with_offset(call: Call, values: List, offset: int) -> Iterator[tuple[Any]]:
     yield from ((pair,) for pair in _offset(values, offset))
@@ -605,7 +605,8 @@ def remove(coll: List, index: int, length: int) -> List:
 
 
 @LISTS.function(
-    "apoc.coll.fill(item :: STRING, count :: INTEGER) :: LIST<ANY>", "A list of so many items."
+    "apoc.coll.fill(item :: STRING, count :: INTEGER) :: LIST<ANY>",
+    "A list of `count` copies of an item.",
 )
 @demands(lambda item, count: ELEMENT_BYTES * check_elements(count))
 def fill(item: str, count: int) -> list[Any]:
@@ -617,7 +618,7 @@ def fill(item: str, count: int) -> list[Any]:
 @LISTS.function(
     "apoc.coll.combinations(coll :: LIST<ANY>, minSelect :: INTEGER, maxSelect = -1 :: INTEGER) "
     ":: LIST<ANY>",
-    "All combinations of so many elements, or of a smallest to a greatest number of them.",
+    "All combinations of the given size, or of each size from a minimum to a maximum.",
     nulls=True,
     context=True,
 )
@@ -630,7 +631,7 @@ def combinations(context: Context, coll: List | None, fewest: int, most: int) ->
         check_elements(elements)
     found: list[list[Any]] = []
     for size in sizes:
-        # In the order of the last element, then of the one before it.
+        # Combinations are ordered by their last element, then by the one before it, and so on.
         backwards = itertools.combinations(reversed(coll), size)
         found += reversed(counted((list(reversed(chosen)) for chosen in backwards), context))
     return found
@@ -752,7 +753,7 @@ def random_item(context: Context, coll: List) -> Any:
 @LISTS.function(
     "apoc.coll.randomItems(coll :: LIST<ANY>, itemCount :: INTEGER, "
     "allowRepick = false :: BOOLEAN) :: LIST<ANY>",
-    "So many elements by chance, each once unless they may be picked again.",
+    "A random sample of the given size, without replacement unless `allowRepick` is true.",
     nulls=True,
     context=True,
     volatile=True,

@@ -1,4 +1,4 @@
-"""``apoc.lock`` and ``apoc.atomic``: for transactions that meet.
+"""``apoc.lock`` and ``apoc.atomic``: explicit locks and atomic updates.
 
 Every write locks its node or relationship, and a statement that had to wait for a lock runs again
 on the newer state. So a lock is a write that changes nothing, and an atomic change is a plain one.

@@ -1,4 +1,4 @@
-"""``apoc.merge``: MERGE whose labels, types and properties are values.
+"""``apoc.merge``: MERGE with dynamic labels, types and properties.
 
 Rows run one after another, and each finds what those before it created. Nodes are looked for by
 *kinds*: the labels and keys that a row names. A kind remembers the nodes that it has found and
@@ -36,13 +36,13 @@ _SEMANTIC = "Neo.ClientError.Statement.SemanticError"
 
 
 def _key(properties: Map) -> Any:
-    """What a node with these values is found by; ``None`` if nothing equals them."""
+    """The lookup key for these property values; ``None`` if they can match no node."""
     found = tuple([group_key(value) for value in properties.values()])
     return None if NAN_KEY in found else found
 
 
 class _NodesByKey:
-    """The nodes with some labels, by the values of some keys."""
+    """A lookup table from property values to the nodes that have a given set of labels."""
 
     def __init__(self, call: Call, labels: tuple[str, ...], keys: tuple[str, ...]) -> None:
         root = call.changes.root
@@ -74,7 +74,7 @@ class _NodesByKey:
         """The nodes with these values, ascending."""
         key = _key({name: properties[name] for name in self.keys})
         if key not in self._known and self._index is not None:
-            # What was created in this call and not yet applied is among the known ones.
+            # Nodes that this call has created are already cached, even if they are not applied yet.
             root = self._call.root
             label, keys = self._index
             index = root.range_index(NODE, label, keys)
@@ -84,7 +84,7 @@ class _NodesByKey:
         return self._known.get(key, [])
 
     def add(self, labels: Sequence[str], properties: Map, id: int) -> None:
-        """Take note of a new node, if it is of this kind."""
+        """Add a new node to the table, if it has the table's labels and keys."""
         if set(self.labels) <= set(labels) and all(
             properties.get(name) is not None for name in self.keys
         ):
@@ -116,7 +116,7 @@ def _merge_node(
     if not identity:
         raise ValueError("you need to supply at least one identifying property for a merge")
     _refuse_unequal(identity, "a node")
-    # By their first label, so that a new node is shown only to those that it may belong to.
+    # The tables are grouped by their first label, so a new node is offered to few of them.
     kinds: dict[tuple[str, ...], dict[Any, _NodesByKey]] = call.memo.setdefault("kinds", {})
     keys: set[str] = call.memo.setdefault("keys", set())
     place, alike = (names, tuple(sorted(identity))), kinds.setdefault(names[:1], {})

@@ -1,4 +1,4 @@
-"""``apoc.meta`` and ``apoc.schema``: what the graph is made of, for tools that learn its schema."""
+"""``apoc.meta`` and ``apoc.schema``: schema introspection for tools."""
 
 from __future__ import annotations
 
@@ -233,7 +233,7 @@ def _described(call: Call, entity: str, name: str, group: SchemaGroup) -> dict[s
 
 
 def _joins(found: Survey, properties: dict[str, Any]) -> dict[str, dict[str, Any]]:
-    """What relationships each label's nodes have: where a type goes both ways, those going out."""
+    """The relationship types at each label. If a type goes both ways, outgoing is reported."""
     joins: dict[str, dict[str, Any]] = {}
     connections = sorted(found.connections.items())
     for direction in ("out", "in"):

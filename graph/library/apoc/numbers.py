@@ -166,7 +166,7 @@ def _rounded(value: Decimal, precision: int | None, rounding: str | None) -> str
 @NUMBERS.function(
     "apoc.number.exact.mul(stringA :: STRING, stringB :: STRING, precision = 0 :: INTEGER, "
     "roundingMode = 'HALF_UP' :: STRING) :: STRING",
-    "The product of two numbers that are texts, with all or so many digits.",
+    "The product of two numbers given as strings, exact or with the given precision.",
 )
 def multiply(first: str, second: str | None, precision: int, rounding: str) -> str | None:
     if second is None:
@@ -177,7 +177,7 @@ def multiply(first: str, second: str | None, precision: int, rounding: str) -> s
 @NUMBERS.function(
     "apoc.number.exact.div(stringA :: STRING, stringB :: STRING, precision = 0 :: INTEGER, "
     "roundingMode = 'HALF_UP' :: STRING) :: STRING",
-    "The quotient of two numbers that are texts, with so many digits.",
+    "The quotient of two numbers given as strings, with the given precision.",
 )
 def divide(first: str, second: str | None, precision: int, rounding: str) -> str | None:
     if second is None:

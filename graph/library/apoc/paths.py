@@ -1,4 +1,4 @@
-"""``apoc.path`` and ``apoc.neighbors``: what is around a node, and functions of paths."""
+"""``apoc.path`` and ``apoc.neighbors``: path expansion, neighbourhoods, and functions of paths."""
 
 from __future__ import annotations
 
@@ -154,7 +154,7 @@ def _rings(call: Call, node: Any, types: str | None, distance: int) -> list[list
 
 @PATHS.procedure(
     f"apoc.neighbors.tohop{_AROUND} :: (node :: NODE)",
-    "The nodes at most so many relationships away, by types such as 'KNOWS>|<LIKES'.",
+    "The nodes within the given number of hops, by types such as 'KNOWS>|<LIKES'.",
 )
 def to_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
     yield from ((NodeRef(near),) for ring in _rings(call, node, types, distance) for near in ring)
@@ -162,7 +162,7 @@ def to_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[
 
 @PATHS.procedure(
     f"apoc.neighbors.tohop.count{_AROUND} :: (value :: INTEGER)",
-    "How many nodes are at most so many relationships away.",
+    "Counts the nodes within the given number of hops.",
 )
 def count_to_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
     if rings := _rings(call, node, types, distance):
@@ -188,7 +188,7 @@ def count_by_hop(call: Call, node: Any, types: str | None, distance: int) -> Ite
 
 @PATHS.procedure(
     f"apoc.neighbors.athop{_AROUND} :: (node :: NODE)",
-    "The nodes that are exactly so many relationships away.",
+    "The nodes at exactly the given number of hops.",
 )
 def at_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
     yield from (
@@ -198,7 +198,7 @@ def at_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[
 
 @PATHS.procedure(
     f"apoc.neighbors.athop.count{_AROUND} :: (value :: INTEGER)",
-    "How many nodes are exactly so many relationships away.",
+    "Counts the nodes at exactly the given number of hops.",
 )
 def count_at_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
     yield from ((len(ring),) for ring in _rings(call, node, types, distance)[-1:])
@@ -228,7 +228,7 @@ def create(context: Context, start: Any, relationships: Sequence[Any] | None) ->
 
 @PATHS.function(
     "apoc.path.slice(path :: PATH, offset = 0 :: INTEGER, length = -1 :: INTEGER) :: PATH",
-    "A part of a path, from a place on and with so many relationships.",
+    "The part of a path that begins at `offset` and has `length` relationships.",
 )
 def cut(path: PathRef, offset: int, length: int) -> PathRef:
     first = min(max(offset, 0), len(path.relationships))

@@ -62,11 +62,11 @@ __all__ = [
 ]
 
 PERIODIC = Namespace()
-# What makes the columns of such a call, which nobody else can name.
+# The internal procedures that compute a periodic call's result columns. Clients cannot call them.
 SUMMARIES = Namespace()
 ITERATE, COMMIT = "apoc.periodic.iterate", "apoc.periodic.commit"
 ITERATE_OF_MEMGRAPH, DELETE = "periodic.iterate", "periodic.delete"
-# The columns that go into the piece of a call, and come out of it, begin so.
+# The name prefixes of the input and output columns of a call's piece.
 _ARGUMENTS, _OUTCOME = "@arguments", "@outcome"
 _UPDATES: Final = "@updates"
 _SIZE = 10_000
@@ -75,7 +75,7 @@ _ROUNDS_MAX = LIST_ELEMENTS_MAX
 
 @dataclass(frozen=True, slots=True)
 class Unfolded:
-    """The query that a periodic call means. A 0 in the column ``until_zero`` ends its batches."""
+    """The query that a periodic call expands to. A 0 in the column ``until_zero`` ends it."""
 
     query: Query
     parameters: dict[str, Any]
@@ -151,7 +151,7 @@ def call_columns(piece: tuple[Clause, ...]) -> tuple[str, str] | None:
 
 
 def unfold(call: Sequence[Any], reader: StatementReader) -> Unfolded:
-    """The statement that a call means. It returns one list, for the summary procedure.
+    """Expand a call to its statement, which returns one list for the summary procedure.
 
     Args:
         call: the name of the procedure, then its arguments.
@@ -250,7 +250,7 @@ _MAKERS: Final[Mapping[str, Callable[..., _Made]]] = {
 
 
 def _aliased(query: Query, names: tuple[str, ...] = ()) -> Query:
-    """The query with its columns named, as a subquery must have them."""
+    """Give an alias to each column of a query, as a subquery requires."""
     parts = []
     for part in query.parts:
         *others, last = part.clauses
@@ -274,7 +274,7 @@ def _without_rows(query: Query) -> Query:
 
 
 def _with_variables(tree: Any, names: frozenset[str]) -> Any:
-    """The tree with variables for parameters of these names: a statement may use either."""
+    """Replace the named parameters by variables, since a statement may use either form."""
     if isinstance(tree, Parameter) and tree.name in names:
         return Variable(tree.name, position=tree.position)
     if isinstance(tree, tuple):
@@ -302,7 +302,7 @@ _COUNTED = (
 
 
 def statistics_of_batches(counts: Mapping[str, int]) -> dict[str, int]:
-    """What all batches have changed, as ``updateStatistics`` shows it."""
+    """The change counts of all batches, in the form of ``updateStatistics``."""
     return {camel_case(name): counts[name] for name in _COUNTED}
 
 

@@ -29,7 +29,7 @@ _PAGE = 4_096
 
 @dataclass(frozen=True, slots=True)
 class MergeOptions:
-    """What becomes of properties that both have, and of relationships that become alike."""
+    """How a merge treats conflicting properties and duplicate relationships."""
 
     properties: Mapping[str, str] | None
     merge_relationships: bool
@@ -60,7 +60,7 @@ class MergeOptions:
         return self.properties.get(key, self.properties.get(".*", "overwrite"))
 
     def merged(self, held: Map, added: Map, relationship: bool) -> dict[str, Any]:
-        """The properties to set on what ``held`` has, for ``added`` to be merged into it."""
+        """The properties to set in order to merge ``added`` into ``held``."""
         found: dict[str, Any] = {}
         for key, value in added.items():
             mode = self.mode(key, relationship)
@@ -155,7 +155,7 @@ def _merge_into(
         return
     properties, labels = root.node_properties(other.id), root.labels_of(other.id)
     links = attached_links(root, other)
-    # The other one goes first: both may not have the same value of a unique property.
+    # The merged node is deleted first, or its values could violate a uniqueness constraint.
     call.changes.delete([other])
     for link in links:
         if link.source == link.target and not options.new_loops:
@@ -221,7 +221,7 @@ _CHANGED = "(input :: INTEGER, output :: RELATIONSHIP, error :: STRING)"
 def _moved(
     name: str, arguments: str, text: str, place: Callable[..., tuple[int, int, str | None]]
 ) -> None:
-    """A procedure that puts a new relationship in the place of one."""
+    """Declare a procedure that replaces a relationship by a changed copy."""
 
     def run(call: Call, rel: Any, *rest: Any) -> Iterator[Any]:
         if rel is None or (rest and rest[0] is None):
@@ -476,7 +476,7 @@ def categorize(
 def _holding(
     call: Call, root: GraphReads, chosen: Any, key: str | None, label: str | None = None
 ) -> Iterator[tuple[int, Any]]:
-    """Nodes with a label, and those of ``chosen`` only if it is given, that have a property."""
+    """The nodes with a label and a property, restricted to ``chosen`` if that is given."""
     if chosen:
         pages: Iterator[Any] = iter([ids_of(nodes_of(root, chosen))])
     else:

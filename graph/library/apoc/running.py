@@ -1,4 +1,4 @@
-"""``apoc.cypher``, ``apoc.when``, ``apoc.case`` and ``apoc.do``: statements that are values."""
+"""``apoc.cypher``, ``apoc.when``, ``apoc.case`` and ``apoc.do``: run Cypher given as a string."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ for _name, _writes, _text in (
 
 @RUNNING.procedure(
     f"apoc.cypher.runTimeboxed(statement :: STRING, params :: MAP, timeout :: INTEGER) :: {_VALUE}",
-    "The rows of a statement that reads, as far as they come within so many milliseconds.",
+    "The rows that a read-only statement returns before a timeout, in milliseconds.",
 )
 def run_timeboxed(call: Call, text: str, given: Parameters, milliseconds: int) -> Iterator[Any]:
     found: list[Any] = []

@@ -180,9 +180,7 @@ def join(texts: Sequence[Any], delimiter: str | None) -> str | None:
     return delimiter.join(parts)
 
 
-@TEXTS.function(
-    "apoc.text.repeat(item :: STRING, count :: INTEGER) :: STRING", "A string so many times."
-)
+@TEXTS.function("apoc.text.repeat(item :: STRING, count :: INTEGER) :: STRING", "Repeats a string.")
 @demands(lambda item, count: check_chars(len(item) * count))
 def repeat(item: str, count: int) -> str:
     return item * count

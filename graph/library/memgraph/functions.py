@@ -74,7 +74,7 @@ text.replace(text :: STRING, regex :: STRING, replacement :: STRING) :: STRING =
 
 
 def source_of(name: str) -> tuple[Callable[..., Any], dict[str, Any], str]:
-    """What implements a function of APOC, how it is called, and what it does."""
+    """The implementation, call options and description of an APOC function."""
     space = next(space for space in NAMESPACES if name in space.sources)
     text = next(each.text for each in space.descriptions if each.name == name)
     return *space.sources[name], text
@@ -106,7 +106,7 @@ _DIGITS_MAX: Final = 400
 
 @FUNCTIONS.function(
     "math.round(value :: FLOAT, precision = 0 :: INTEGER, mode = 'HALF_UP' :: STRING) :: FLOAT",
-    "A number rounded to so many decimal places; fewer than none mean tens, hundreds and so on.",
+    "Rounds a number to the given decimal places. Negative places mean tens, hundreds and so on.",
 )
 def rounded(value: float, precision: int, mode: str) -> float:
     if value in (float("inf"), float("-inf")) or value != value:
@@ -136,7 +136,7 @@ _PLACEHOLDER: Final = re.compile(r"\{\{|\}\}|\{(\d*)\}")
 
 
 def formatted(text: str, values: list[Any]) -> str:
-    """The text with the values in the places of ``{}``, or of ``{0}``, ``{1}`` and so on."""
+    """Fill the placeholders ``{}``, or ``{0}``, ``{1}`` and so on, with values."""
     rest = iter(values)
 
     def value(found: re.Match[str]) -> str:
@@ -151,7 +151,7 @@ def formatted(text: str, values: list[Any]) -> str:
     return _PLACEHOLDER.sub(value, text)
 
 
-# Python's, of which each takes the next value.
+# Python's format specifiers. Each consumes the next value.
 _FORMATS: Final = re.compile(r"%[\d.]*[a-z]")
 
 

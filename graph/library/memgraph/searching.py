@@ -22,7 +22,7 @@ __all__ = ["SEARCHING", "VECTOR_INFO", "vector_indexes"]
 
 Row = tuple[Any, ...]
 _COLUMNS: Final = {NODE: "node", RELATIONSHIP: "edge"}
-# A phrase, or what Memgraph writes before the name of a property.
+# Matches a quoted phrase, or Memgraph's prefix of a property name.
 _PREFIX: Final = re.compile(r'"(?:[^"\\]|\\.)*"|\bdata\.(?=[\w`.]+:)')
 # A phrase, a range or a regular expression; or a word that is no operator, property or pattern.
 _WORD: Final = re.compile(
@@ -69,7 +69,7 @@ def _options(name: str, config: Any) -> tuple[Any, int]:
 
 
 def _fuzzy(query: str, distance: int) -> str:
-    """The query with each plain word as one that may differ by so many edits."""
+    """Make each plain word of a query a fuzzy term with the edit distance ``distance``."""
     return _WORD.sub(lambda found: f"{found[1]}~{distance}" if found[1] else found[0], query)
 
 
@@ -102,7 +102,7 @@ _AGGREGATIONS: Final[dict[str, Callable[[list[float]], float | None]]] = {
 
 
 def _aggregate(name: str, entity: str, call: Call, arguments: Row) -> Iterator[Chunk]:
-    """``{"name": {"avg": {"field": "data.price"}}}`` over what a query finds."""
+    """Aggregate a query's hits by a request like ``{"n": {"avg": {"field": "data.price"}}}``."""
     index, query, wanted, limit = arguments
     read = call.root.node_property if entity == NODE else call.root.relationship_property
     found = list(_texts(name, entity, _terms, call, (index, query, limit)))

@@ -1,4 +1,4 @@
-"""What a branch has changed, what has changed since a past state, and which states there are.
+"""Procedures that list past states, and the diff of a branch or since a past state.
 
 Entities are given as maps, because a deleted one is in no graph that the query could read.
 """

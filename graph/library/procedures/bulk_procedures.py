@@ -48,10 +48,10 @@ __all__ = [
 CREATE_ROWS: Final = "rayft.import.create"
 MERGE_ROWS: Final = "rayft.import.merge"
 FIND_NODES: Final = "rayft.import.find"
-# Instead of an id: no node has the key, or more than one.
+# The markers that replace an id if no node has the key, or if several have it.
 _NO_NODE: Final = -1
 SEVERAL: Final = -2
-# Between two looks at the time.
+# The number of keys that are looked up between two checks of the deadline.
 _FOUND_ROWS: Final = 65_536
 
 _CREATIONS: Final = (CreateNodes, CreateRelationships, NewNode, NewRelationship)
@@ -60,7 +60,7 @@ _UPDATES: Final = (SetNodeProperty, AddLabel, SetRelationshipProperty, DeleteRel
 
 def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     given = _decoded(CREATE_ROWS, arguments[0], ())
-    # Made anew, because its methods check names and values.
+    # The write set is rebuilt, because its methods validate names and values.
     step = WriteSet(allows_nested=call.budget.nested_properties)
     first = _add_nodes(call, given, step)
     _add_relationships(call, given, step)
@@ -182,7 +182,7 @@ def decoded_column(procedure: str, data: Any) -> Vector:
 
 
 def _find(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    """Give the id of each key's node, or null unless an index has only values of the keys' type.
+    """Look up each key's node id. Give null unless an index holds only values of the keys' type.
 
     An import takes ``5`` and ``'5'`` for one key, so it has to ask for both in an index of both.
     """

@@ -26,7 +26,7 @@ __all__ = ["BULK_READS", "PAGE_ROWS_MAX", "READ", "SCAN", "UNREADABLE", "decode_
 SCAN: Final = "rayft.import.scan"
 READ: Final = "rayft.import.read"
 UNREADABLE: Final = "rayft.import.unreadable"
-# A column of so many values is read between two looks at the time and the memory.
+# The number of values that are read between two checks of the time and memory limits.
 PAGE_ROWS_MAX: Final = 65_536
 
 
@@ -61,7 +61,7 @@ def _scan(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 
 def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    """Give the values of the first ids: of fewer if the values are large."""
+    """Read the properties of a prefix of the ids. The prefix is shorter if values are large."""
     (of_nodes, data, keys), root = arguments, call.root
     given = decoded_column(READ, data)
     has_keys = isinstance(keys, list) and all(type(key) is str for key in keys)

@@ -48,7 +48,7 @@ def _has_metadata(metadata: Mapping[str, Any], wanted: Mapping[str, Any]) -> boo
     return all(name in found and found[name] == value for name, value in wanted.items())
 
 
-# What a selector may say: for which changes, of what type the value is, and what it means.
+# For each field of a selector: the changes that it applies to, its value's type, and its test.
 _OF_EVENTS: Final[Mapping[str, tuple[str, type, Callable[[Any, Any], bool]]]] = {
     "operation": ("nr", str, lambda event, value: event["operation"] == value),
     "elementId": ("nr", str, lambda event, value: event["elementId"] == value),
@@ -74,7 +74,7 @@ def _is_end(end: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
 
 
 def is_selected(selectors: Any, change: Change) -> bool:
-    """Whether one of the selectors wants a change; none: all are wanted."""
+    """Whether any selector matches a change. Without selectors, every change matches."""
     return not selectors or any(_selects(selector, change) for selector in selectors)
 
 

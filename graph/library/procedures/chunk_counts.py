@@ -46,7 +46,7 @@ _TYPES = {
     columns.STRING: "STRING",
 }
 
-# (place of a group, type of value as in ``property_types.py``) -> how many entities have it.
+# Counts entities by the index of their group and their value's type (``property_types.py``).
 TypeCounts = Counter[tuple[int, str]]
 
 
@@ -61,14 +61,14 @@ class ChunkCounts:
     number: int  # of the chunk
     groups: Sequence[Any]
     sizes: Sequence[int]
-    places: npt.NDArray[np.int16]  # for each id of the chunk: that of its group, or -1
+    places: npt.NDArray[np.int16]  # the group index of each slot, or -1
     basis: Any  # what the groups depend on besides the chunk itself
     pack: bytes = b""  # of nodes: a hash of the ids in the chunk's slots, if it is packed
-    # Key -> the stamp of the column's chunk, and what was counted in it. None: the sparse cells.
+    # For each key, the stamp of its column's chunk and the counts. None is for the sparse cells.
     _types: dict[int | None, tuple[Hashable, Any]] = field(default_factory=dict)
 
     def types(self, properties: Properties) -> list[tuple[int, int, str, int]]:
-        """How many entities have which types: each entry is a key, a group, a type and a count."""
+        """Count the value types. Each entry has a key, a group, a type and a count."""
         found = [
             (key, place, name, count)
             for key in properties.dense_in(self.number)
@@ -188,7 +188,7 @@ def relationship_counts(
 
 
 def _labels_are_kept(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]) -> bool:
-    """Whether all nodes that both have have the same labels in both."""
+    """Whether every node that exists in both states has the same labels in both."""
     old_packs, new_packs = ({c.pack for c in side.values() if c.pack} for side in (before, now))
     if old_packs != new_packs:  # nodes have moved to other slots
         return False

@@ -19,7 +19,7 @@ _PAGE: Final = 256
 
 
 def dump_database(call: Call, schema: list[str]) -> Iterator[Chunk]:
-    """One row for each statement, made as rows are asked for.
+    """Yield one row for each statement, lazily.
 
     ``schema``: statements that create the indexes and constraints.
     """

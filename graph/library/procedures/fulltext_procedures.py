@@ -19,7 +19,7 @@ __all__ = ["FULLTEXT_PROCEDURES", "query_texts"]
 
 
 def query_texts(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    """What the procedure ``name`` finds: entities with texts that answer a query, and scores.
+    """Search a full-text index for the procedure ``name``, giving entities and their scores.
 
     Args:
         arguments: the name of the index, a query in Lucene's syntax, and a map of options.

@@ -1,4 +1,4 @@
-"""What a graph is made of: which labels go together, which properties they have, what joins them.
+"""Infers a graph's schema: its label combinations, their properties, and their relationships.
 
 Browsers and tools that write queries by themselves ask for it
 (``procedures/schema_procedures.py``). A survey adds up the counters that the chunks of nodes and
@@ -34,11 +34,11 @@ class SchemaGroup:
 
     labels: tuple[str, ...]
     count: int = 0
-    # key -> type of value (``property_types.py``) -> how many have it.
+    # For each key, the number of entities by value type (``property_types.py``).
     properties: dict[str, Counter[str]] = field(default_factory=dict)
 
     def add(self, other: SchemaGroup) -> None:
-        """Count the entities of another group in this one, too."""
+        """Add another group's counts to this group."""
         self.count += other.count
         for key, types in other.properties.items():
             own = self.properties.get(key) or self.properties.setdefault(key, Counter())

@@ -1,4 +1,4 @@
-"""What OPTIONS may say of vector and full-text indexes: Neo4j's defaults, bounds and errors."""
+"""Validates the OPTIONS of vector and full-text indexes, with Neo4j's defaults and errors."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ _Read = Callable[[str, str, Any], Value]
 
 
 def _older_names(config: dict[str, Any]) -> dict[str, Any]:
-    """Settings of Neo4j 2026 in terms of those before.
+    """Translate the settings of Neo4j 2026 to their earlier equivalents.
 
     ``scalar`` and ``binary`` give the same codes. A search scores as many candidates as the errors
     of these codes call for, so it needs no factor of expansion.
@@ -138,7 +138,7 @@ def _analyzer(kind: str, name: str, value: Any) -> str:
     return value
 
 
-# Kind -> setting -> its default (None: it has none) and what reads a value.
+# For each kind of index and each setting: the default (or None), and the parser of a value.
 _SETTINGS: Final[dict[str, dict[str, tuple[Value | None, _Read]]]] = {
     VECTOR: {
         "vector.dimensions": (None, _integer(1, DIMENSIONS_MAX)),

@@ -1,8 +1,8 @@
-"""LOAD CSV, as a call of a procedure that the grammar writes and nobody can name.
+"""LOAD CSV, which the parser rewrites to a call of an internal procedure.
 
-The engine opens no files: who makes it hands in a ``CsvSource``, which gives the lines of a file as
-lists of strings, some at a time. Here they become values: lists, or maps by the names in the first
-line. Rows go on while the file is read, so a file may be larger than memory.
+The engine opens no files. Its owner provides a ``CsvSource``, which yields batches of lines as
+lists of strings. This module turns them into lists, or into maps keyed by the header line. Rows are
+streamed, so a file may be larger than memory.
 
 Neo4j's form gives null for an empty field, Memgraph's an empty string, or null for what its NULLIF
 says.
@@ -44,7 +44,7 @@ NO_FILES_MESSAGE = (
 
 @dataclass(frozen=True, slots=True)
 class CsvForm:
-    """How a file is written."""
+    """The dialect of a CSV file."""
 
     delimiter: str = ","
     quote: str = '"'
@@ -60,8 +60,8 @@ class CsvLines(NamedTuple):
     lines: list[list[str]]
 
 
-# Lines, some thousand at a time. Raises GraphError that says what is wrong with the file.
-# While it waits, it calls its last argument, which raises if the statement is to stop.
+# Yields a file's lines in batches of a few thousand, and raises GraphError for an unreadable file.
+# While it waits, it calls its last argument, which raises an error if the statement must stop.
 CsvSource = Callable[[str, CsvForm, Callable[[], None]], Iterator[CsvLines]]
 
 

@@ -33,7 +33,7 @@ __all__ = ["RANKED_CLAUSES", "RANKED_PROCEDURES"]
 
 # The paper's constant, which keeps one first place from outweighing several good ones.
 _RANK_OFFSET: Final = 60
-# Each index gives so many hits to a fusion, so that smaller limits agree on the order.
+# The minimum number of hits that each index contributes, so that smaller limits agree on the order.
 _FUSED_MIN: Final = 100
 
 Hits = tuple[IntArray, Scores]  # the best first
@@ -41,7 +41,7 @@ _NO_HITS: Final[Hits] = (np.empty(0, np.int64), np.empty(0, np.float64))
 
 
 class _IndexQuery(NamedTuple):
-    """An index, and what it is asked for."""
+    """An index and the query to run on it."""
 
     searched: Index
     query: Any

@@ -1,4 +1,4 @@
-"""SHOW commands as queries: a procedure that gives the rows, and what YIELD, WHERE, RETURN say."""
+"""Rewrites a SHOW command to a procedure call with the command's YIELD, WHERE and RETURN."""
 
 from __future__ import annotations
 

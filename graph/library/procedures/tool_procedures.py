@@ -1,4 +1,4 @@
-"""What tools ask a database about itself: its identity, settings, statistics, Memgraph's schema.
+"""Procedures for tools: the database's identity, settings, statistics, and Memgraph's schema.
 
 Answers are those that a tool can rely on: a setting is listed only if it is true here. Rayft does
 not collect queries, and says so.
@@ -61,7 +61,7 @@ def _list_config(root: GraphReads, arguments: Row) -> list[Row]:
 
 
 def _checked_name(root: GraphReads, arguments: Row) -> list[Row]:
-    """Refuse an empty name, and do nothing else: names exist once something has them."""
+    """Reject an empty name. Nothing is created, because a name is registered at its first use."""
     if not arguments[0]:
         raise CypherArgumentError(
             "A name must have at least one character.", code="Neo.ClientError.Schema.TokenNameError"
@@ -72,7 +72,7 @@ def _checked_name(root: GraphReads, arguments: Row) -> list[Row]:
 def of_gateways(
     name: str, inputs: Columns, outputs: Columns, text: str, defaults: Row = ()
 ) -> Procedure:
-    """A procedure that gateways answer. The engine only lists it: it knows no clients."""
+    """Declare a procedure that gateways answer, so that the engine can list it."""
 
     def refuse(root: GraphReads, arguments: Row) -> list[Row]:
         raise _not_by_itself(name)

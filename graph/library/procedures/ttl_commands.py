@@ -1,4 +1,4 @@
-"""What ENABLE TTL, STOP TTL and DISABLE TTL write, and what SHOW TTL and DUMP DATABASE show."""
+"""Implements ENABLE, STOP, DISABLE and SHOW TTL, and the TTL statements of DUMP DATABASE."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def _enabled(before: Schedule | None, given: Mapping[str, Any], now: int) -> Sch
 
 
 def ttl_statements(schema: Schema) -> list[str]:
-    """The statements that give another graph this one's time to live."""
+    """The statements that recreate this graph's TTL settings."""
     schedule = schedule_of(schema)
     if schedule is None:
         return []

@@ -1,10 +1,9 @@
-"""Functions and procedures of the users' own, as the engine calls them.
+"""Adapts user-defined functions and procedures to the engine.
 
-The engine gets them as values (``Engine(procedures, functions)``); what runs behind them, and that
-it ends in time, is the caller's affair. Here is what stands between: values go out as a client
-would see them (``graph.values``) and come back checked, so that nothing which is no Cypher value
-gets in. A scalar function is called once for each row; it counts as one that may give another value
-every time, so its calls are neither folded nor shared.
+They are passed to ``Engine(procedures, functions)``. The caller runs their code and enforces its
+timeouts. This module converts arguments to the types that a client sees (``graph.values``), and
+checks that results are Cypher values. A scalar function is called once for each row. It is treated
+as volatile, so its calls are neither constant-folded nor shared.
 """
 
 from __future__ import annotations
@@ -44,9 +43,9 @@ __all__ = [
     "with_user_functions",
 ]
 
-# Rows of a procedure that go on together.
+# The number of a procedure's rows in one chunk.
 _ROWS = 1_000
-# A value that holds itself must come to an end.
+# Limits the nesting of a value, which may be cyclic.
 _DEPTH_MAX = 100
 _PLAIN = (
     type(None),
@@ -112,7 +111,7 @@ def user_procedure(
     description: str = "",
     right: Right = Right.READ,
 ) -> Procedure:
-    """A procedure whose rows are taken as they come; inputs and outputs as in ``Procedure``."""
+    """Wrap a user's procedure, whose rows are streamed. See ``Procedure`` for the arguments."""
 
     def compute(given: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         values = tuple(python_value(argument, given.root) for argument in arguments)
@@ -210,10 +209,10 @@ def error_text(error: BaseException) -> str:
 
 
 def cypher_value(name: str, value: Any) -> Any:
-    """What the code of ``name`` gave, as a value of the engine.
+    """Convert a result of the user's function or procedure ``name`` to a value of the engine.
 
     Raises:
-        CypherTypeError: it is none.
+        CypherTypeError: the result is not a Cypher value.
     """
     try:
         return _converted(name, value, _DEPTH_MAX)

@@ -31,12 +31,12 @@ __all__ = [
     "searched_index",
 ]
 
-# What one search may ask for: each of them is looked at.
+# The maximum number of neighbours in one search. Each of them has to be scored.
 _NEIGHBOURS_MAX = 100_000
 
 
 def call_failed(procedure: str, reason: str) -> GraphError:
-    """What Neo4j answers when a procedure refuses its arguments."""
+    """The error that Neo4j raises when a procedure rejects its arguments."""
     return GraphError(
         f"Failed to invoke procedure `{procedure}`: {reason}",
         code="Neo.ClientError.Procedure.ProcedureCallFailed",
@@ -44,7 +44,7 @@ def call_failed(procedure: str, reason: str) -> GraphError:
 
 
 def searched_index(call: Call, procedure: str, name: Any, kind: str, entity: str) -> Any:
-    """The vector or full-text index of a name, filled. Raises ``GraphError`` if there is none."""
+    """Look up a vector or full-text index, and wait until it is filled. Raises ``GraphError``."""
     if name is None:
         raise call_failed(procedure, "'indexName' must not be null")
     index = call.root.schema.indexes.get(name)
@@ -72,7 +72,7 @@ def hits_chunk(entity: str, ids: IntArray, scores: npt.NDArray[Any]) -> Chunk:
 
 
 def query_vectors(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) -> Chunk:
-    """What the procedure ``name`` finds: the nearest entities in an index, and their scores.
+    """Search a vector index for the procedure ``name``, giving entities and their scores.
 
     Args:
         arguments: the name of the index, how many to find, and a vector.

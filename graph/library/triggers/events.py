@@ -1,4 +1,4 @@
-"""The events of a transaction: the net changes that a trigger hears of.
+"""The events of a transaction: the net changes that triggers receive.
 
 They are found by comparing the graphs before and after the transaction, for the entities that its
 write set names. So a value that was set twice is one event, and a node that came and went is none.
@@ -74,12 +74,12 @@ _KINDS_OF_STEPS: Final[dict[type, Kind]] = {
     }.items()
     for step in steps
 }
-# About what an event or a property takes as Python objects, with its place in a variable.
+# The estimated size of an event or a property as Python objects, including its variable's entry.
 _EVENT_BYTES: Final = 256
-# So many entities are read between two checks of the budget.
+# The number of entities that are read between two checks of the budget.
 _PAGE: Final = 1_024
-# By their labels, the keys that notes must have, and those that they may have besides. They are an
-# import's, and those of a write of a Ray dataset.
+# The required and the optional keys of progress notes, by label. Imports and writes of Ray datasets
+# create such notes.
 _NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
     ("RayftImport",): (
         {"import", "phase"},
@@ -104,7 +104,7 @@ def events_of(
     *,
     creations_update: bool = False,
 ) -> Events:
-    """The events of some kinds among the steps that have made ``after`` of ``before``.
+    """Find the events of the given kinds in the steps that turned ``before`` into ``after``.
 
     With ``creations_update``, the labels and properties of a new entity count as updates, as in
     APOC. Raises what ``budget`` raises.
@@ -155,7 +155,7 @@ def _is_note(root: Root, entity: str, id: int) -> bool:
 
 
 def _ids(steps: Sequence[Any], entity: str, root: Root, budget: Budget) -> list[int]:
-    """The ids of steps whose entities ``root`` has."""
+    """The ids that the steps name and that exist in ``root``."""
     exists, pages = _existence(root, entity), _pages(steps, budget)
     return [id for ids in pages for id in ids if exists(id) and not _is_note(root, entity, id)]
 
@@ -221,7 +221,7 @@ def _size(value: Any) -> int:
 
 
 def _entities(steps: Sequence[Any], entity: str, root: Root, budget: Budget) -> list[Any]:
-    """The entities of steps that ``root`` has, each once, with their properties."""
+    """The distinct entities that the steps name and that exist in ``root``, with properties."""
     ids = [*dict.fromkeys(_ids(steps, entity, root, budget))]
     read = root.nodes if entity == NODE else root.relationships
     found: list[Any] = []

@@ -27,13 +27,13 @@ from rayft.graph.storage.triggers import TriggerDefinition
 
 __all__ = ["Body", "body_of", "check_definition"]
 
-# As many as a few dozen databases may have.
+# The size of the cache of trigger bodies, which is enough for a few dozen databases.
 _BODIES_MAX: Final = 4_096
 _METADATA: Final = "metaData"
 
 
 class Body(NamedTuple):
-    """What is needed to run a trigger."""
+    """A trigger's rewritten statement, with the events and parameters that it needs."""
 
     text: str  # with parameters in the place of predefined variables
     fired_by: tuple[Kind, ...]
@@ -74,7 +74,7 @@ def body_of(definition: TriggerDefinition) -> Body:
 
 
 def _with_parameters(statement: str, names: Collection[str]) -> str:
-    """Write the variables with these names as parameters."""
+    """Rewrite the variables with these names to parameters."""
     tokens = tokenize(statement)
     text, ends = tokens.text, dict(zip(tokens.starts, tokens.ends, strict=True))
     edits: dict[int, tuple[int, str]] = {}  # by where each begins: its end, and the new text

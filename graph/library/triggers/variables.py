@@ -25,7 +25,7 @@ _SET, _REMOVED = "set", "removed"
 
 
 class TriggerVariable(NamedTuple):
-    """The kinds of events that a variable shows, and what makes its value of them and the graph."""
+    """A predefined variable: the kinds of events that it shows, and the builder of its value."""
 
     kinds: tuple[Kind, ...]
     value: Callable[[Events, Root], Any]
@@ -94,7 +94,7 @@ def _grouped(pairs: Iterable[tuple[str, Any]]) -> dict[str, list[Any]]:
 
 
 def _objects(events: Events, root: Root, entity: str, event: str) -> list[Any]:
-    """Memgraph's maps that say in ``event_type`` what has happened."""
+    """Build Memgraph's event maps, each of which has an ``event_type``."""
     word = _WORDS[entity]
     if event != UPDATE:
         found = _entities(events, root, entity, event)

@@ -1,1 +1,1 @@
-"""What the modules of APOC build on."""
+"""Helpers that the APOC modules share."""

@@ -71,7 +71,7 @@ AnyFunction = TypeVar("AnyFunction", bound=Callable[..., Any])
 
 
 class _Arguments:
-    """Names, types and defaults of what stands in the parentheses of a signature."""
+    """The names, types and defaults of a signature's arguments."""
 
     def __init__(self, name: str, text: str) -> None:
         self.function = name
@@ -89,7 +89,7 @@ class _Arguments:
         self.maps = [at for at, kind in enumerate(self.types) if kind in ("MAP", "LIST<MAP>")]
 
     def complete(self, values: tuple[Any, ...]) -> list[Any]:
-        """The values with defaults for those left out.
+        """Check the arguments' types, and append the defaults of omitted ones.
 
         Raises:
             CypherTypeError: a value has another type than the signature says.
@@ -154,7 +154,7 @@ def _default(text: str) -> Any:
 
 
 class Collected(NamedTuple):
-    """An aggregating function: the arguments of each row, and what makes a value of all rows."""
+    """An aggregating function that collects the arguments of all rows, and then reduces them."""
 
     least: int
     most: int
@@ -170,7 +170,7 @@ class Namespace:
         self.aggregates: dict[str, Collected] = {}
         self.descriptions: list[Description] = []
         self.procedures: dict[str, Procedure] = {}
-        # What implements a function, with how it is called, and a procedure: for other names of it.
+        # The implementations of functions (with their call options) and procedures, for aliases.
         self.sources: dict[str, tuple[Callable[..., Any], dict[str, Any]]] = {}
         self.steps: dict[str, Callable[..., Any]] = {}
 
@@ -216,7 +216,7 @@ class Namespace:
                     raise _explained(name, complete, error) from error
 
             assert name.lower() not in self.functions, f"{name} is declared twice"
-            # As Neo4j shows it, texts have no quotes.
+            # Neo4j shows default strings without quotes.
             shown = re.sub(r"= '([^']*)' ::", r"= \1 ::", signature)
             description = Description("", shown, text)
             self.descriptions.append(description)
@@ -321,8 +321,8 @@ def failure(message: str) -> GraphError:
     return CypherArgumentError(message, code=FAILED)
 
 
-# What an implementation raises for a value that it cannot take; the last two for a null, or for a
-# value in a map, whose types no signature says.
+# The exceptions that an implementation raises for an invalid argument. The last two come from nulls
+# and from values in maps, whose types the signature does not check.
 _FAILURES = (ValueError, ArithmeticError, TypeError, AttributeError)
 
 
@@ -339,7 +339,7 @@ def _explained(name: str, arguments: list[Any], error: Exception) -> Exception:
 
 
 def _parts(value: Any, seen: set[int]) -> Iterator[Any]:
-    """A value and all that its lists and maps hold. A shared part is entered once."""
+    """Yield a value and everything nested in it. A shared list or map is visited once."""
     yield value
     if type(value) in (list, tuple, dict) and id(value) not in seen:
         seen.add(id(value))

@@ -31,7 +31,7 @@ _UNIQUENESS = frozenset(
     for what in ("NODE", "RELATIONSHIP")
     for where in ("GLOBAL", "PATH", "LEVEL", "RECENT")
 ) | {"NONE"}
-# What a path that waits takes, roughly.
+# The estimated size of one queued path.
 _PATH_BYTES = 200
 _VERDICTS_MAX = 256
 
@@ -92,13 +92,13 @@ _ANY_LABELS = _LabelFilter()
 
 
 def _ids(root: GraphReads, *given: Any) -> frozenset[int]:
-    """The nodes of the first of some settings that names any."""
+    """The node ids in the first of the given settings that is not empty."""
     found = (frozenset(node.id for node in nodes_of(root, nodes)) for nodes in given)
     return next(filter(None, found), frozenset())
 
 
 def _filters(config: Mapping[str, Any], from_start: bool) -> tuple[list[str], list[str]]:
-    """The steps of the filter of labels, and those of the filter of relationships."""
+    """Parse the sequences of label filters and of relationship filters."""
     sequence = str(config.get("sequence") or "").strip()
     if not sequence:
         labels, types = (config.get(name) or "" for name in ("labelFilter", "relationshipFilter"))
@@ -109,7 +109,7 @@ def _filters(config: Mapping[str, Any], from_start: bool) -> tuple[list[str], li
 
 
 def _optional(config: Mapping[str, Any], name: str) -> int | None:
-    """A number that is -1, or left out, where there is no limit."""
+    """Read an optional limit. A missing value or -1 means no limit."""
     value = int(config.get(name, -1))
     return None if value < 0 else value
 
@@ -185,7 +185,7 @@ class Expansion:
         return self.uniqueness == "NODE_GLOBAL" and starts_first and is_uniform
 
     def judge(self, node: int, its_labels: tuple[str, ...], depth: int) -> _FilterVerdict:
-        """What all filters together say of a path to a node."""
+        """Apply all filters to a path that ends at ``node``."""
         labels, nodes = self.by_labels(its_labels, depth), self.by_nodes(node, depth)
         below_max = self.max_level is None or depth < self.max_level
         return _FilterVerdict(
@@ -226,7 +226,7 @@ class _Visited:
         self._found: set[Any] = set()
 
     def fresh(self, path: PathRef) -> bool:
-        """Whether the last step of a path is allowed; then it counts as taken."""
+        """Whether a path's last step passes the uniqueness rule. If so, mark it as visited."""
         if self.what == "NONE":
             return True
         items = path.nodes if self.what == "NODE" else path.relationships
@@ -255,7 +255,7 @@ def expand(
         return stored if allowance is None else partial(allowance.incident, stored)
 
     def add(paths: Iterable[PathRef]) -> None:
-        # Depth first, a path is taken when its turn comes: a longer one may be there before it.
+        # Depth first, a path is marked only when it is popped: a longer one may get there first.
         added = list(filter(seen.fresh, paths)) if wanted.breadth_first else list(paths)[::-1]
         call.budget.charge(sum([_PATH_BYTES + 16 * len(path.nodes) for path in added]))
         waiting.extend(added)

@@ -88,7 +88,7 @@ def _real(kind: str, value: float, precision: int, flags: str) -> str:
     if value != value or value in (float("inf"), float("-inf")):
         return "NaN" if value != value else "Infinity"
     if kind == "f":
-        # Java rounds a half up, and Python the even way.
+        # Java rounds half up, whereas Python rounds half to even.
         digits = Decimal(repr(abs(value))).quantize(Decimal(1).scaleb(-precision), ROUND_HALF_UP)
         return f"{digits:,f}" if "," in flags else f"{digits:f}"
     return format(abs(value), f".{precision}{kind}")

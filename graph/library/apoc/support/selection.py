@@ -64,7 +64,7 @@ def neighbours(
 
 
 def nodes_of(root: GraphReads, value: Any) -> Iterator[NodeRef]:
-    """The nodes that a value means: nodes, ids, element ids, or lists of them.
+    """Resolve an argument to nodes. It may be a node, an id, an element id, or a list of those.
 
     Raises:
         ValueError: it means something else, or a node that is not there.
@@ -73,7 +73,7 @@ def nodes_of(root: GraphReads, value: Any) -> Iterator[NodeRef]:
 
 
 def relationships_of(root: GraphReads, value: Any) -> Iterator[RelationshipRef]:
-    """The relationships that a value means, as ``nodes_of``."""
+    """Resolve an argument to relationships, like ``nodes_of``."""
     yield from _entities(root, value, RelationshipRef, relationship_number, "relationships_alive")
 
 

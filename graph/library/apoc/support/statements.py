@@ -25,7 +25,7 @@ from rayft.graph.values.references import boxed
 __all__ = ["prepare_statement", "rows_of", "run_statement", "with_variables"]
 
 FORBIDDEN = "Neo.ClientError.Security.Forbidden"
-# A statement that runs itself must come to an end, before the stack does.
+# Limits recursion, so that a statement that runs itself fails before the stack overflows.
 _NESTING_MAX = 10
 
 
@@ -38,7 +38,7 @@ def with_variables(text: str, names: Mapping[str, Any]) -> str:
 def run_statement(
     execution: Execution, text: str, parameters: Mapping[str, Any] | None, *, writes: bool
 ) -> Iterator[dict[str, Any]]:
-    """The rows of a statement whose parameters are variables, too."""
+    """Run a statement and return its rows. Its parameters are also bound as variables."""
     given = dict(parameters or {})
     prepared = prepare_statement(execution.context, with_variables(text, given), writes=writes)
     yield from rows_of(execution, prepared, given)

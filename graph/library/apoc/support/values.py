@@ -1,4 +1,4 @@
-"""What functions of APOC have in common in how they see values.
+"""Equality, conversions and size limits of values, shared by APOC's functions.
 
 A list finds its elements as DISTINCT does: 1 is 1.0, and lists and maps are equal by content. Null
 is one element of a set, and equals nothing that is looked for.
@@ -58,12 +58,12 @@ def _text(value: Any) -> str:
 
 
 def properties_from(context: Context, value: Any) -> dict[str, Any]:
-    """The properties of a node or relationship, a stand-in for one included; a map is itself."""
+    """The properties of a stored or virtual entity. A map is returned as it is."""
     return properties_in(context.root, value)
 
 
 def properties_in(root: GraphReads, value: Any) -> dict[str, Any]:
-    """What ``properties_from`` gives in a state of the graph."""
+    """Like ``properties_from``, but read from the given root."""
     if type(value) is NodeRef:
         found: dict[str, Any] = root.node_properties(value.id)
         return found
@@ -81,14 +81,14 @@ def map_from(context: Context, value: Any) -> Mapping[str, Any]:
 
 
 def check_elements(count: int) -> int:
-    """Return ``count``, or raise ``LimitError`` if a list may not have so many elements."""
+    """Return ``count``, or raise ``LimitError`` if it exceeds the maximum length of a list."""
     if count > LIST_ELEMENTS_MAX:
         raise too_large(f"A list may hold at most {LIST_ELEMENTS_MAX} elements.")
     return count
 
 
 def check_chars(count: int) -> int:
-    """Return ``count``, or raise ``LimitError`` if a string may not have so many characters."""
+    """Return ``count``, or raise ``LimitError`` if it exceeds the maximum length of a string."""
     if count > STRING_CHARS_MAX:
         raise too_large(f"A string may hold at most {STRING_CHARS_MAX} characters.")
     return count
