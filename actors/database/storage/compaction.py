@@ -89,6 +89,8 @@ class Compaction:
         self._threshold = threshold
         self._snapshot_index = snapshot_index
         self._index = snapshot_index  # last entry seen
+        # After a start, Raft sends no earlier entry to a follower, even if the files still have it.
+        self._first_sendable = snapshot_index + 1
         self._due = threshold - threshold * (server_id % PHASES) // PHASE_PARTS
         self._bytes = 0  # since the last snapshot was begun
         self._loaded_bytes = 0  # those of them in large entries
@@ -204,7 +206,7 @@ class Compaction:
             return 1
         kept = 0 if frees_space else max(self._threshold // KEPT_PART, 1)
         kept_bytes = min(limits.LOG_KEPT_BYTES_MAX, self.kept_bytes_max)
-        first = max(index + 1 - kept, self._first_within(kept_bytes))
+        first = max(index + 1 - kept, self._first_within(kept_bytes), self._first_sendable)
         if sending is not None:
             sent_bytes = min(
                 limits.LOG_BYTES_MAX, max(2 * self.bytes_max, limits.LOG_KEPT_BYTES_MAX)

@@ -103,6 +103,13 @@ def test_no_more_bytes_are_kept_than_allowed(monkeypatch: pytest.MonkeyPatch) ->
     assert compaction.keep_from(102, None) == 103, "entries after the snapshot are always kept"
 
 
+def test_entries_from_before_a_restart_are_kept_only_for_the_archive() -> None:
+    compaction = Compaction(50_000, 100)
+    apply(compaction, 101, 110, 100)
+    assert compaction.keep_from(110, None, archived=80) == 81
+    assert compaction.keep_from(110, None) == 101
+
+
 def test_what_a_follower_will_need_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "LOG_KEPT_BYTES_MAX", 500)
     monkeypatch.setattr(limits, "LOG_BYTES_MAX", 5_000)
