@@ -42,10 +42,15 @@ GROWTH_MAX = 1.2
 NAME, MOVING = "aged", "moving"
 # On a busy machine, the default timeouts would start elections that fail a statement.
 RAFT = {"election_timeout_min": 5_000, "election_timeout_max": 7_000}
+# Servers keep 4 MiB of log for followers. This value fills that in the second group's first cycles.
+BLOB_BYTES = 400_000
+# Servers take a last checkpoint five seconds after large writes. Samples are taken after that.
+REST_SECONDS_MIN = 10.0
 NEW_KEYS = 10  # in each round
 # The survivors of a round live for this many rounds.
 SURVIVED_ROUNDS = 8
-BATCHES, BATCH_TRANSACTIONS = 3, 80
+BATCHES, BATCH_TRANSACTIONS = 4, 60
+STARTS = 2
 SCHEMA = (
     "CREATE CONSTRAINT FOR (s:Session) REQUIRE s.id IS UNIQUE",
     "CREATE INDEX FOR (s:Session) ON (s.round)",
@@ -89,8 +94,8 @@ class Churn:
         flags = ["--every=1m", "--keep=2", f"--address={deployment.address(1)}"]
         self._backup_command = deployment.place.run_program(program + flags)
 
-    def cycle(self) -> list[Sample]:
-        """Run a round under each of two leaders, and return what is held afterwards."""
+    def cycle(self) -> None:
+        """Run a round under each of two leaders."""
         system, moving = self._system, self._system.use(MOVING)
         system.query(f"ALTER DATABASE {NAME} SET OPTION txLogEnrichment 'DIFF'")
         for group in (1, 0):
@@ -98,14 +103,19 @@ class Churn:
             system.query(f"SET SERVER {group + 1} TO LEADER")
             self._replace_sessions(self._db, self._sessions)
             self._replace_sessions(moving, 1_000)
+            moving.query("MATCH (hub:Hub) SET hub.blob = $blob", blob=os.urandom(BLOB_BYTES))
             self._replace_the_rest()
             moving.query("CREATE SNAPSHOT")
             self.rounds += 1
         system.query(f"ALTER DATABASE {NAME} REMOVE OPTION txLogEnrichment")
         self._db.query("CREATE SNAPSHOT")
-        costs = {"transaction_cost": self._transaction_cost()}
+
+    def measure(self) -> list[Sample]:
+        """Sample the cluster at rest. Other load only adds to a cost, so the least one counts."""
         held = [*sample(self._deployment), self._sample_backups()]
-        return [*held, Sample("the cluster", costs | {"start_cost": self._start_cost()})]
+        start_cost = min(self._start_cost() for _ in range(STARTS))
+        costs = {"start_cost": start_cost, "transaction_cost": self._transaction_cost()}
+        return [*held, Sample("the cluster", costs)]
 
     def _sample_backups(self) -> Sample:
         command = self._backup_command
@@ -152,7 +162,7 @@ class Churn:
                     driver.execute_query(text, database_=NAME)
 
     def _transaction_cost(self) -> float:
-        """The median cost of a small write on all servers. Batches with a checkpoint drop out."""
+        """The cost of a small write on all servers together, in the cheapest batch."""
         costs, members = [], self._deployment.members
         for batch in range(BATCHES):
             before, references = sum(map(self._processor_ms, members)), []
@@ -162,8 +172,9 @@ class Churn:
                     id=(self.rounds - 1) * self._sessions + batch * BATCH_TRANSACTIONS + number,
                 )
                 references.append(_reference_ms())
-            costs.append((sum(map(self._processor_ms, members)) - before) / sum(references))
-        return statistics.median(costs)
+            spent = sum(map(self._processor_ms, members)) - before
+            costs.append(spent / BATCH_TRANSACTIONS / statistics.median(references))
+        return min(costs)
 
     def _start_cost(self) -> float:
         """The cost of server 3 from its start to its first answer."""
@@ -171,7 +182,7 @@ class Churn:
         references = []
 
         def has_started() -> bool:
-            references.extend(_reference_ms() for _ in range(5))
+            references.extend(_reference_ms() for _ in range(10))
             return deployment.pid(3) not in (None, old) and bool(deployment.is_whole())
 
         deployment.kill(3)
@@ -180,7 +191,7 @@ class Churn:
             driver.execute_query(
                 "MATCH (s)-[:AT]->() RETURN sum(s.id)", database_=NAME, routing_="r"
             )
-        return self._processor_ms(3) / statistics.mean(references)
+        return self._processor_ms(3) / statistics.median(references)
 
     def _processor_ms(self, server: int) -> float:
         times = psutil.Process(self._deployment.pid(server)).cpu_times()
@@ -237,13 +248,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
     with OneCommand(**RAFT) as deployment, rayft.connect(f"neo4j://{deployment.address(1)}") as db:
         churn = Churn(deployment, db, 1_000 * options.thousands)
         end = time.monotonic() + options.hours * 3600
+        began, before = time.monotonic(), _processor_seconds(deployment)
         while time.monotonic() < end:
-            began, before = time.monotonic(), _processor_seconds(deployment)
-            samples.append(churn.cycle())
-            print(_row(churn.rounds, samples[-1]), flush=True)
+            churn.cycle()
             after = _processor_seconds(deployment)
             used = sum(seconds - before.get(pid, 0.0) for pid, seconds in after.items())
-            time.sleep(max(0.0, min(end, began + used / options.cores) - time.monotonic()))
+            time.sleep(max(REST_SECONDS_MIN, began + used / options.cores - time.monotonic()))
+            began, before = time.monotonic(), after
+            samples.append(churn.measure())
+            print(_row(churn.rounds, samples[-1]), flush=True)
         findings = deployment.trouble() + _judge(samples)
     print("\n" + "\n".join(findings or ["nothing grew beyond its bound"]))
     return int(bool(findings))
