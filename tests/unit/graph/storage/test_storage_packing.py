@@ -149,6 +149,23 @@ def test_a_checkpoint_shares_the_blocks_that_packing_has_not_touched(thin):
     assert diff(start, root).nodes.ids().tolist() == [OLD[0]]
 
 
+def test_a_branch_keeps_sharing_what_its_parent_has_not_packed(thin):
+    store, full = BlockStore(), 2**41 >> 12
+    parent = store.reopened(thin)
+    branch, expected = parent.fork(), answers(parent)
+    Repacker().pack(parent)
+    for ours, theirs in zip(arrays_of(parent), arrays_of(branch), strict=True):
+        assert ours.chunks.get(full) is theirs.chunks.get(full)
+    for ours, theirs in zip(parent.topology.sides(), branch.topology.sides(), strict=True):
+        assert ours.groups[full] is theirs.groups[full]
+    assert not branch.has_packs and answers(branch) == expected
+    store.write(parent)
+    assert store.written > 200_000
+    Repacker().pack(branch)
+    store.write(branch)
+    assert store.written < 2_000, "equal packs are stored once"
+
+
 def test_earlier_versions_and_images_are_written_without_packs(thin, packed):
     store = BlockStore(VERSION)
     assert version_of(store.write(packed), store) == VERSION
