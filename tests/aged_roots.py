@@ -25,6 +25,13 @@ _GAP = 2**33 + 1_021
 # Only the first ranges have gaps, so that a loop of small writes does not fill the memory.
 _LAST_GAP = FIRST_ID + 64 * _GAP
 _MEMORY_BYTES_MAX = 128 * 2**20
+# These tests compare the ids of two runs that reserve them in different portions. So they get no
+# further gaps while they run.
+_WITHOUT_NEW_GAPS = (
+    "test_fast_and_general_ways_agree",
+    "test_statements_of_one_transaction_see_each_other",
+    "test_what_applications_send_is_generated_and_agrees",
+)
 
 
 def age_roots(patch: pytest.MonkeyPatch) -> None:
@@ -56,6 +63,12 @@ def _with_gaps(reserve):
 
 def pytest_configure() -> None:
     age_roots(pytest.MonkeyPatch())
+
+
+@pytest.fixture(autouse=True)
+def _gaps(request, monkeypatch) -> None:
+    if request.node.originalname in _WITHOUT_NEW_GAPS:
+        monkeypatch.setitem(globals(), "_LAST_GAP", FIRST_ID)
 
 
 def pytest_collection_modifyitems(config, items) -> None:

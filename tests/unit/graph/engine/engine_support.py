@@ -78,6 +78,17 @@ class Graph:
         assert self.digest() == before
         return raised.value
 
+    def node_ids(self) -> list[int]:
+        """The ids of all nodes, ascending. Under ``make aged`` they are not 0, 1, 2 and so on."""
+        return self.fork().column("MATCH (n) RETURN id(n) ORDER BY id(n)")
+
+    def relationship_ids(self) -> list[int]:
+        return self.fork().column("MATCH ()-[r]->() RETURN id(r) ORDER BY id(r)")
+
+    def ranks(self, ids: list[int]) -> list[int]:
+        """The position of each of some ids in ``node_ids``."""
+        return list(map(self.node_ids().index, ids))
+
     def replayed(self) -> Root:
         """A fresh root to which everything written here was applied, by way of bytes."""
         root = Root.empty()

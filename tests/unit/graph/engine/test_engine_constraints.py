@@ -144,9 +144,9 @@ def test_a_relationship_gives_its_key_up() -> None:
 @pytest.mark.parametrize(
     ("rule", "reason"),
     [
-        ("n.p IS NOT NULL", "Node(1) with label `N` must have the property `p`"),
-        ("n.p IS :: STRING", "Node(0) with label `N` required the property `p`"),
-        ("(n.p, n.q) IS KEY", "Node(0) with label `N` must have the properties"),
+        ("n.p IS NOT NULL", "Node({1}) with label `N` must have the property `p`"),
+        ("n.p IS :: STRING", "Node({0}) with label `N` required the property `p`"),
+        ("(n.p, n.q) IS KEY", "Node({0}) with label `N` must have the properties"),
     ],
 )
 def test_data_that_breaks_a_new_constraint(rule: str, reason: str) -> None:
@@ -156,7 +156,7 @@ def test_data_that_breaks_a_new_constraint(rule: str, reason: str) -> None:
         CREATION,
         f"Unable to create constraint 'c': {error.message.partition(': ')[2]}",
     )
-    assert reason in error.message
+    assert reason.format(*graph.node_ids()) in error.message
     assert graph.run("SHOW CONSTRAINTS") == []
 
 

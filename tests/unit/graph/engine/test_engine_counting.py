@@ -393,10 +393,10 @@ def test_estimates_know_the_labels_at_the_ends_of_a_rare_type():
 def test_groups_with_a_null_key_keep_their_counts_when_a_statement_is_repeated():
     """The nodes come in the order of their ids at first, and then in none."""
     graph = _own(Graph("UNWIND range(0, 9999) AS i CREATE (:N {k: [1, 2, null][i % 3]})"))
-    place = "CASE WHEN i < 39000 THEN i / 4 ELSE i % 2 * 9000 END"
+    place = "$ids[CASE WHEN i < 39000 THEN i / 4 ELSE i % 2 * 9000 END]"
     text = f"UNWIND range(0, 39999) AS i MATCH (n) WHERE id(n) = {place} RETURN n.k, count(*)"
     for _ in range(3):
-        assert dict(graph.run(text)) == {1: 14_000, 2: 13_000, None: 13_000}
+        assert dict(graph.run(text, ids=graph.node_ids())) == {1: 14_000, 2: 13_000, None: 13_000}
 
 
 def test_threads_share_the_making_of_a_matrix(monkeypatch: pytest.MonkeyPatch) -> None:

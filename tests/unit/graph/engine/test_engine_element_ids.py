@@ -9,47 +9,47 @@ from engine_support import Graph
 
 UUID = "12345678-9abc-def0-1234-56789abcdef0"
 OTHER = "00000000-9abc-def0-1234-56789abcdef0"
+_GRAPH = Graph("CREATE (:A {k: 0})-[:R]->(:B {k: 1})")
+_GRAPH.root.database = UUID
+FIRST, SECOND = _GRAPH.node_ids()  # the relationship has the id FIRST, too
 
 
 @pytest.fixture
 def named() -> Graph:
-    graph = Graph()
-    graph.root.database = UUID
-    graph.run("CREATE (:A {k: 0})-[:R]->(:B {k: 1})")
-    return graph
+    return _GRAPH.fork()
 
 
 def test_the_form_that_clients_see(named: Graph) -> None:
     ((node, rel, path, ids),) = named.run(
         "MATCH p = (a)-[r]->(b) RETURN a, r, p, [elementId(a), elementId(r), elementId(b)]"
     )
-    expected = [f"4:{UUID}:0", f"5:{UUID}:0", f"4:{UUID}:1"]
+    expected = [f"4:{UUID}:{FIRST}", f"5:{UUID}:{FIRST}", f"4:{UUID}:{SECOND}"]
     assert ids == expected
     assert [node.element_id, rel.element_id, path.nodes[1].element_id] == expected
     ((fresh, listed),) = named.run(
         "MATCH ()-[r]->() UNWIND [r, startNode(r)] AS x RETURN collect(elementId(x)), collect(x)"
     )
-    assert fresh == [f"5:{UUID}:0", f"4:{UUID}:0"] == [x.element_id for x in listed]
+    assert fresh == [f"5:{UUID}:{FIRST}", f"4:{UUID}:{FIRST}"] == [x.element_id for x in listed]
 
 
 NODES = [
-    ("elementId(n) = $id", f"4:{UUID}:1", [1]),
-    ("elementId(n) = $id", "1", [1]),
-    ("$id = elementId(n)", "1", [1]),
-    ("elementId(n) = $id", f"5:{UUID}:1", []),
-    ("elementId(n) = $id", f"4:{OTHER}:1", []),
-    ("elementId(n) = $id", "01", []),
-    ("elementId(n) = $id", 1, []),
+    ("elementId(n) = $id", f"4:{UUID}:{SECOND}", [1]),
+    ("elementId(n) = $id", str(SECOND), [1]),
+    ("$id = elementId(n)", str(SECOND), [1]),
+    ("elementId(n) = $id", f"5:{UUID}:{SECOND}", []),
+    ("elementId(n) = $id", f"4:{OTHER}:{SECOND}", []),
+    ("elementId(n) = $id", f"0{SECOND}", []),
+    ("elementId(n) = $id", SECOND, []),
     ("elementId(n) = $id", None, []),
-    ("elementId(n) <> $id", "1", [0]),
-    ("elementId(n) <> $id", f"5:{UUID}:1", [0, 1]),
-    ("elementId(n) IN $id", [f"4:{UUID}:0", "1", "x", None, 0], [0, 1]),
-    ("elementId(n) IN $id", ["7", [f"4:{UUID}:0"]], []),
-    ("NOT elementId(n) IN $id", ["0"], [1]),
+    ("elementId(n) <> $id", str(SECOND), [0]),
+    ("elementId(n) <> $id", f"5:{UUID}:{SECOND}", [0, 1]),
+    ("elementId(n) IN $id", [f"4:{UUID}:{FIRST}", str(SECOND), "x", None, FIRST], [0, 1]),
+    ("elementId(n) IN $id", ["7", [f"4:{UUID}:{FIRST}"]], []),
+    ("NOT elementId(n) IN $id", [str(FIRST)], [1]),
     ("NOT elementId(n) IN $id", ["7", None], []),
-    ("elementId(head([n])) = $id", "1", [1]),
-    ("elementId(head([n])) <> $id", f"4:{UUID}:1", [0]),
-    ("elementId(head([n])) IN $id", ["0", f"4:{UUID}:1"], [0, 1]),
+    ("elementId(head([n])) = $id", str(SECOND), [1]),
+    ("elementId(head([n])) <> $id", f"4:{UUID}:{SECOND}", [0]),
+    ("elementId(head([n])) IN $id", [str(FIRST), f"4:{UUID}:{SECOND}"], [0, 1]),
 ]
 
 
@@ -60,12 +60,14 @@ def test_both_forms_are_found(named: Graph, predicate: str, id: Any, found: list
 
 
 def test_relationships_and_joins(named: Graph) -> None:
-    for id in ("0", f"5:{UUID}:0"):
+    for id in (str(FIRST), f"5:{UUID}:{FIRST}"):
         query = "MATCH ()-[r]->() WHERE elementId(r) = $id RETURN count(r)"
         assert named.run(query, id=id) == [(1,)]
     query = "MATCH ()-[r]->() WHERE elementId(r) = $id RETURN count(r)"
-    assert named.run(query, id=f"4:{UUID}:0") == [(0,)]
-    named.run("CREATE (:Kept {id: '1'}), (:Kept {id: $id})", id=f"4:{UUID}:1")
+    assert named.run(query, id=f"4:{UUID}:{FIRST}") == [(0,)]
+    named.run(
+        "CREATE (:Kept {id: $old}), (:Kept {id: $id})", old=str(SECOND), id=f"4:{UUID}:{SECOND}"
+    )
     query = "MATCH (k:Kept), (n:B) WHERE k.id = elementId(n) RETURN count(*)"
     assert named.run(query) == [(2,)]
 
@@ -85,7 +87,7 @@ def test_a_relationship_found_by_its_id_has_its_ends(
     named: Graph, pattern: str, expected: list[tuple[str, str]]
 ) -> None:
     query = f"MATCH {pattern} WHERE elementId(r) = $id RETURN labels(a)[0], labels(b)[0]"
-    assert sorted(named.run(query, id=f"5:{UUID}:0")) == expected
+    assert sorted(named.run(query, id=f"5:{UUID}:{FIRST}")) == expected
 
 
 def test_the_id_of_a_node_is_looked_up(named: Graph) -> None:

@@ -111,7 +111,7 @@ def test_pending_changes_do_not_reach_an_open_cursor() -> None:
     transaction, prepare = graph.transaction(explicit=True), graph.engine.prepare
     cursor = transaction.run(prepare("PROFILE MATCH (u:User {id: 1}) RETURN u.name"))
     transaction.run(prepare("MATCH (u:User {id: 1}) SET u.name = 'new'"))
-    assert transaction.root.node_properties(1)["name"] == "new"
+    assert transaction.root.node_properties(_SHOP.node_ids()[1])["name"] == "new"
     assert cursor.rows() == [("user 1",)]
 
 

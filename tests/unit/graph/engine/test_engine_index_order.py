@@ -176,7 +176,7 @@ def test_nodes_without_the_property_stand_where_null_does() -> None:
         "UNWIND [[1, 1], [null, 2], ['x', null], [null, 1], [0.0 / 0.0, 1], [1, null]] AS v "
         "CREATE (:N {a: v[0], b: v[1]})",
     )
-    wanted = [2, 0, 5, 4, 3, 1]
+    wanted = [graph.node_ids()[rank] for rank in (2, 0, 5, 4, 3, 1)]
     assert graph.column("MATCH (n:N) RETURN id(n) ORDER BY n.a, n.b") == wanted
     assert graph.column("MATCH (n:N) RETURN id(n) ORDER BY n.a DESC, n.b DESC") == wanted[::-1]
     assert repr(graph.run("MATCH (n:N) RETURN min(n.a), max(n.a)")) == "[('x', nan)]"

@@ -35,8 +35,9 @@ def test_keys_labels_and_properties_of_many_entities(x: str, maps: list[Any]) ->
     )
     found = rows(LOAD, read, maps=maps)
     assert len(found) == 2 * len(maps)
+    by_id = dict(zip(sorted({row[-1] for row in found}), maps, strict=True))
     for keys, labels, properties, node in found:
-        assert properties == maps[node] and keys == list(properties) and {*labels} == {*keys}
+        assert properties == by_id[node] and keys == list(properties) and {*labels} == {*keys}
 
 
 @pytest.mark.parametrize("function", ["keys", "properties"])

@@ -61,20 +61,20 @@ def test_later_rows_find_what_earlier_rows_created() -> None:
         "UNWIND [1, 2, 1, 1.0, 2] AS x MERGE (n:A {x: x}) "
         "ON CREATE SET n.count = 1 ON MATCH SET n.count = n.count + 1 RETURN id(n)"
     )
-    assert [row[0] for row in rows] == [0, 1, 0, 0, 1]
+    assert graph.ranks([row[0] for row in rows]) == [0, 1, 0, 0, 1]
     assert graph.column("MATCH (n:A) RETURN n.count ORDER BY n.x") == [3, 2]
 
 
 def test_all_matches_are_rows() -> None:
     graph = Graph("CREATE (:A {x: 1}), (:A {x: 1}), (:A {x: 2})")
-    assert graph.column("MERGE (n:A {x: 1}) RETURN id(n)") == [0, 1]
-    assert graph.column("MERGE (n:A) RETURN id(n)") == [0, 1, 2]
+    assert graph.ranks(graph.column("MERGE (n:A {x: 1}) RETURN id(n)")) == [0, 1]
+    assert graph.ranks(graph.column("MERGE (n:A) RETURN id(n)")) == [0, 1, 2]
 
 
 def test_labels_and_all_properties_must_agree() -> None:
     graph = Graph("CREATE (:A {x: 1, y: 1}), (:A:B {x: 1})")
-    assert graph.column("MERGE (n:A:B {x: 1}) RETURN id(n)") == [1]
-    assert graph.column("MERGE (n:A {x: 1, y: 2}) RETURN id(n)") == [2]
+    assert graph.ranks(graph.column("MERGE (n:A:B {x: 1}) RETURN id(n)")) == [1]
+    assert graph.ranks(graph.column("MERGE (n:A {x: 1, y: 2}) RETURN id(n)")) == [2]
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,8 @@ def test_labels_and_all_properties_must_agree() -> None:
 )
 def test_an_index_changes_nothing_but_speed(schema: str) -> None:
     graph = Graph(*([schema] if schema else []), "CREATE (:A {x: 1, y: 1}), (:A {x: 1, y: 2})")
-    assert graph.column("UNWIND [1, 2, 3] AS y MERGE (n:A {x: 1, y: y}) RETURN id(n)") == [0, 1, 2]
+    found = graph.column("UNWIND [1, 2, 3] AS y MERGE (n:A {x: 1, y: y}) RETURN id(n)")
+    assert graph.ranks(found) == [0, 1, 2]
 
 
 @pytest.mark.parametrize("value", [None, float("nan")])
@@ -111,13 +112,14 @@ def test_what_equals_nothing_cannot_be_merged(text: str, value: float | None) ->
 def test_relationships_between_bound_nodes() -> None:
     graph = Graph("CREATE (:A)-[:T {w: 1}]->(:B)")
     text = "MATCH (a:A), (b:B) MERGE (a)-[r:T {w: $w}]->(b) RETURN id(r)"
-    assert graph.column(text, w=1) == [0]
-    assert graph.column(text, w=2) == [1]
-    assert graph.column(text, w=2.0) == [1]
+    assert graph.column(text, w=1) == [graph.relationship_ids()[0]]
+    assert graph.column(text, w=2) == [graph.relationship_ids()[1]]
+    assert graph.column(text, w=2.0) == [graph.relationship_ids()[1]]
     backwards = "MATCH (a:A), (b:B) MERGE (b)-[r:T]->(a) RETURN id(r)"
-    assert graph.column(backwards) == [2]
+    assert graph.column(backwards) == [graph.relationship_ids()[2]]
     either = "MATCH (a:A), (b:B) MERGE (a)-[r:T]-(b) RETURN id(r)"
-    assert sorted(graph.column(either)) == [0, 1, 2]
+    assert sorted(graph.column(either)) == graph.relationship_ids()
+    assert graph.root.relationship_count == 3
 
 
 def test_undirected_relationships_are_one_for_both_ways() -> None:
@@ -134,7 +136,7 @@ def test_a_whole_path_is_one_thing() -> None:
     graph.run("MERGE (a:A)-[:T]->(b:B)-[:U]->(c:C)")
     assert graph.value("MATCH (n) RETURN count(*)") == 5
     ((path,),) = graph.run("MERGE p = (a:A)-[:T]->(b:B)-[:U]->(c:C) RETURN p")
-    assert [n.id for n in path.nodes] == [2, 3, 4]
+    assert graph.ranks([n.id for n in path.nodes]) == [2, 3, 4]
     assert graph.value("MATCH (n) RETURN count(*)") == 5
 
 
@@ -142,16 +144,16 @@ def test_maps_that_change_what_later_rows_find() -> None:
     graph = Graph()
     text = "UNWIND $rows AS r MERGE (n:A {x: r.x}) ON CREATE SET n += r.map RETURN id(n)"
     rows = [{"x": 1, "map": {"x": 2}}, {"x": 2, "map": {}}, {"x": 1, "map": {"x": 1, "y": 1}}]
-    assert graph.column(text, rows=rows) == [0, 0, 1]
+    assert graph.ranks(graph.column(text, rows=rows)) == [0, 0, 1]
     assert graph.run("MATCH (n:A) RETURN n.x, n.y ORDER BY n.x") == [(1, 1), (2, None)]
-    assert graph.column(text, rows=rows[1:]) == [0, 1]
+    assert graph.ranks(graph.column(text, rows=rows[1:])) == [0, 1]
 
 
 def test_paths_are_bound_by_every_way() -> None:
     graph = Graph()
-    assert [n.id for n in graph.value("MERGE p = (a:A {x: 1}) RETURN p").nodes] == [0]
+    assert graph.ranks([n.id for n in graph.value("MERGE p = (a:A {x: 1}) RETURN p").nodes]) == [0]
     text = "MATCH (a:A) CREATE (b:B) MERGE p = (a)-[:T]->(b) RETURN [n IN nodes(p) | id(n)]"
-    assert graph.value(text) == [0, 1]
+    assert graph.ranks(graph.value(text)) == [0, 1]
     assert len(graph.value("MERGE p = (:X)-[:T]->(:Y) RETURN p").nodes) == 2
 
 

@@ -10,9 +10,11 @@ import numpy as np
 import pytest
 from engine_support import NOW, Graph
 
+from rayft.graph.cypher.operators.parts import pages_of
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import CypherError, GraphError, LimitError
+from rayft.graph.storage.schema import NODE
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, DeleteNodes, WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -20,13 +22,14 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 
 def _count(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    """Numbers below ``limit`` in pieces, with the nodes of these ids."""
+    """Numbers below ``limit`` in pieces, with the nodes at these positions."""
     limit, step, word = arguments
+    nodes = np.concatenate(list(pages_of(call.root, NODE, None)))
     for start in range(0, limit, step):
         ids = np.arange(start, min(start + step, limit))
         columns = {
             "number": Vector(Kind.INT, ids),
-            "node": Vector(Kind.NODE, ids),
+            "node": Vector(Kind.NODE, nodes.take(ids, mode="wrap")),
             "word": Vector.constant(word, len(ids)),
         }
         yield Chunk(columns, len(ids))
@@ -123,18 +126,21 @@ def test_rows_of_an_import_are_created_together() -> None:
     numbers = Vector.from_values([4, None, 6])
     people = CreateNodes(np.array([0, 2]), ("A", "B"), {"x": numbers.take(np.array([0, 2]))})
     other = CreateNodes(np.array([1]), (), {})
-    assert graph.run(call, rows=encode(WriteSet([people, other]))) == [(1,)]
-    found = graph.run("MATCH (n) RETURN id(n), labels(n), n.x ORDER BY id(n)")
-    assert found == [(0, ["Old"], None), (1, ["A", "B"], 4), (2, [], None), (3, ["A", "B"], 6)]
+    first = graph.value(call, rows=encode(WriteSet([people, other])))
+    found = graph.run("MATCH (n) RETURN labels(n), n.x ORDER BY id(n)")
+    assert found == [(["Old"], None), (["A", "B"], 4), ([], None), (["A", "B"], 6)]
+    assert graph.node_ids()[1:] == [first, first + 1, first + 2]
 
     def between(*ends: int) -> bytes:
         sources, targets = (np.array([end]) for end in ends)
         return encode(WriteSet([CreateRelationships(np.array([9]), "R", sources, targets, {})]))
 
-    graph.run(call, rows=between(1, 3))
-    assert graph.run("MATCH (a)-[r:R]->(b) RETURN id(a), id(r), id(b)") == [(1, 0, 3)]
+    graph.run(call, rows=between(first, first + 2))
+    assert graph.run("MATCH (a)-[r:R]->(b) RETURN id(a), id(r) = 9, id(b)") == [
+        (first, False, first + 2)
+    ]
     refused = {
-        "Node 7": between(1, 7),
+        "Node 7": between(first, 7),
         "each once": encode(WriteSet([CreateNodes(np.array([0, 0]), (), {})])),
         "numbers 0 to 0": encode(WriteSet([CreateNodes(np.array([5]), (), {})])),
         "no more": encode(WriteSet([DeleteNodes(np.array([1]))])),

@@ -19,6 +19,7 @@ CREATE (ann:Person {name: 'Ann', age: 30}), (bob:Person {name: 'Bob', age: 25}),
 """
 
 # query -> rows, in the order given where the query orders them, else in any order
+_IDS = Graph(_SCRIPT).node_ids()
 _QUERIES: list[tuple[str, list[tuple[Any, ...]]]] = [
     ("RETURN 1 AS one, 'two' AS two", [(1, "two")]),
     ("MATCH (n:Person) RETURN n.name ORDER BY n.name", [("Ann",), ("Bob",), ("Cat",), ("Dan",)]),
@@ -163,10 +164,13 @@ _QUERIES: list[tuple[str, list[tuple[Any, ...]]]] = [
     ),
     ("MATCH (n:Person) RETURN count(DISTINCT labels(n))", [(2,)]),
     # ids
-    ("MATCH (n) WHERE id(n) = 2 RETURN n.name", [("Cat",)]),
-    ("MATCH (n) WHERE id(n) IN [1, 0, 1, 99] RETURN n.name ORDER BY n.name", [("Ann",), ("Bob",)]),
-    ("MATCH (n) WHERE elementId(n) = '1' RETURN n.name", [("Bob",)]),
-    ("MATCH (n) WHERE elementId(n) = '01' RETURN n.name", []),
+    (f"MATCH (n) WHERE id(n) = {_IDS[2]} RETURN n.name", [("Cat",)]),
+    (
+        f"MATCH (n) WHERE id(n) IN {[_IDS[1], _IDS[0], _IDS[1], 99]} RETURN n.name ORDER BY n.name",
+        [("Ann",), ("Bob",)],
+    ),
+    (f"MATCH (n) WHERE elementId(n) = '{_IDS[1]}' RETURN n.name", [("Bob",)]),
+    (f"MATCH (n) WHERE elementId(n) = '0{_IDS[1]}' RETURN n.name", []),
     # bound relationships
     (
         "MATCH (a)-[r:LIVES_IN]->(c {name: 'Oslo'}) MATCH (x)-[r]->(y) RETURN x.name, y.name",

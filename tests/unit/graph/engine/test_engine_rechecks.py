@@ -72,12 +72,13 @@ def test_only_a_matching_row_fails(graph, before, match):
         "o.shop = 1 AND o.number IN [1 / $n]",
         "o.name STARTS WITH toString(11 / $n)",
         "(o.id = -1 OR o.id = 1 / $n)",
-        "id(o) = 0 / $n",
+        "id(o) = FIRST_ID / $n",
         "r.id = 1 / $n",
         "EXISTS { (p)<--(:Order {id: 1 / $n}) }",
     ],
 )
 def test_a_lookup_fails_only_if_a_row_reaches_its_predicate(graph, test):
+    test = test.replace("FIRST_ID", str(graph.node_ids()[0]))
     text = (
         "CREATE (j:Job) WITH j MATCH (o:Order)-[r:PAID]->(p:Payment)"
         f" WHERE p.id + o.id >= $least AND {test} RETURN count(*)"

@@ -176,7 +176,8 @@ def test_a_hidden_holder_of_a_unique_value_is_not_named(graph, policy, texts):
     with pytest.raises(ConstraintError, match="hidden from this user") as caught:
         run(graph, NO_SECRETS, *texts, "MERGE (:Person {name: 'Cy'})", policy=policy)
     assert not re.search(r"\d", caught.value.message)
-    with pytest.raises(ConstraintError, match=r"Node\(0\) already exists .* 'Ann'"):
+    ann = graph.node_ids()[0]
+    with pytest.raises(ConstraintError, match=rf"Node\({ann}\) already exists .* 'Ann'"):
         run(graph, NO_SECRETS, *texts, "CREATE (:Person {name: 'Ann'})", policy=policy)
 
 
@@ -314,7 +315,8 @@ def test_explain_shows_estimates_of_what_is_visible(large):
 
 
 def test_a_refresh_reads_no_hidden_node(graph):
-    ids = {"ids": encode_column(Vector.from_values([2, 0]))}
+    ann, _, cy, *_ = graph.node_ids()
+    ids = {"ids": encode_column(Vector.from_values([cy, ann]))}
 
     def column(given, call):
         prepared = graph.engine.prepare(f"CALL rayft.import.{call} YIELD page RETURN page")
@@ -323,12 +325,13 @@ def test_a_refresh_reads_no_hidden_node(graph):
 
     for given, name in ((ALL, "Cy"), (NO_SECRETS, None)):
         assert column(given, "read(true, $ids, ['name'])") == [name, "Ann"]
-        assert (2 in column(given, "scan(true, 'Person', 0)")) == bool(name)
+        assert (cy in column(given, "scan(true, 'Person', 0)")) == bool(name)
 
 
 def test_an_import_finds_no_hidden_node_by_its_key(graph):
     keys = {"keys": encode_column(Vector.from_values(["Ann", "Cy"]))}
     find = graph.engine.prepare("CALL rayft.import.find('Person', 'name', $keys)")
-    for given, wanted in ((ALL, [0, 2]), (NO_SECRETS, [0, -1])):
+    ann, _, cy, *_ = graph.node_ids()
+    for given, wanted in ((ALL, [ann, cy]), (NO_SECRETS, [ann, -1])):
         ((ids,),) = graph.transaction(limits=limits_for(graph, given)).run(find, keys).rows()
         assert np.frombuffer(ids, "<i8").tolist() == wanted

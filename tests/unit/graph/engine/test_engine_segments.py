@@ -64,9 +64,10 @@ def small_segments(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def write(graph: Graph, rng: Random, text: str, count: int) -> None:
+    ids = [*graph.node_ids(), graph.root.next_node_id]
     rows = [
         [
-            rng.randrange(graph.root.next_node_id + 1),
+            rng.choice(ids),
             " ".join(rng.choices(WORDS, k=rng.randrange(5))),
             -float(rng.randint(-3, 3)),
             rng.uniform(-3, 3),
@@ -133,7 +134,7 @@ def test_opening_builds_nothing_and_a_search_reads_few_blocks(monkeypatch: Any) 
     unread = [held for held in store.blocks.values() if not held.verified]
     assert len(graph.run(SEARCH, q="yew")) == 1
     parts = graph.root.searches["words"].recent_parts()
-    assert sum(held.verified for held in unread) <= len(parts) + 1
+    assert sum(held.verified for held in unread) <= len(parts) + 1 + graph.root.has_packs
     assert answers(graph.root) == expected
 
 

@@ -99,8 +99,8 @@ def test_its_indexes_are_apart_from_those_of_users() -> None:
 def test_what_has_expired(value: object, is_expired: bool) -> None:
     graph = Graph("ENABLE TTL")
     graph.run("CREATE (:TTL {ttl: $v})-[:R {ttl: $v}]->({ttl: $v})", v=value)
-    for entity in (NODE, RELATIONSHIP):
-        assert list(ttl.expired(graph.root, entity, MOMENT)) == [0] * is_expired
+    for entity, ids in ((NODE, graph.node_ids()), (RELATIONSHIP, graph.relationship_ids())):
+        assert list(ttl.expired(graph.root, entity, MOMENT)) == ids[:1] * is_expired
     assert (ttl.next_expiry(graph.root) < MOMENT) == is_expired
 
 

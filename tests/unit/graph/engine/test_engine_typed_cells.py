@@ -151,7 +151,7 @@ def test_few_cells_become_objects(text: str, stored: bool) -> None:
     data = vars(TemporalVector)["data"]
     counted = property(lambda vector: asked.append(len(vector)) or data.fget(vector))
     graph = _graph(stored)
-    assert isinstance(graph.root.node_property(np.arange(_ROWS), "at"), TemporalVector)
+    assert isinstance(graph.root.node_property(np.array(graph.node_ids()), "at"), TemporalVector)
     with patch.object(TemporalVector, "data", counted):
         graph.run(f"MATCH (n:N) {text}")
     assert sum(asked) <= 20  # two for each of the ten years

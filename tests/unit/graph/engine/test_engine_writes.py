@@ -194,7 +194,8 @@ def test_effects(
     for text in script:
         graph.run(text, map={"p": 1, "q": "s"})
     assert graph.run(_ALL) == nodes
-    assert graph.run(_TIES) == ties
+    ids = graph.node_ids()
+    assert graph.run(_TIES) == [(ids[start], *rest, ids[end]) for start, *rest, end in ties]
     assert digest(graph.replayed()) == graph.digest()
 
 
@@ -269,7 +270,7 @@ def test_a_deleted_relationship_still_has_type_and_ends() -> None:
     rows = graph.run("MATCH ()-[r]->() WHERE r.w = 1 DELETE r RETURN type(r), r, [r] AS l")
     ((name, relationship, listed),) = rows
     assert (name, relationship.type, relationship.properties) == ("T", "T", {})
-    assert (relationship.start, relationship.end) == (0, 1)
+    assert graph.ranks([relationship.start, relationship.end]) == [0, 1]
     assert listed == [relationship]
     with pytest.raises(GraphError) as raised:
         graph.run("MATCH ()-[r:U]->() DELETE r RETURN r.w")
