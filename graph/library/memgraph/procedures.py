@@ -82,14 +82,14 @@ def _declare(line: str) -> None:
 for _line in _TABLE.strip().splitlines():
     _declare(_line)
 
-# What a path may go along, as APOC wants it.
+# The filters of a path expansion, in APOC's syntax.
 _FILTERS: Final = (
     "{minLevel: coalesce($config.minHops, 0), maxLevel: coalesce($config.maxHops, -1), "
     "relationshipFilter: apoc.text.join(coalesce($config.relationshipFilter, []), '|'), "
     "labelFilter: apoc.text.join(coalesce($config.labelFilter, []), '|'), "
     "filterStartNode: coalesce($config.filterStartNode, false)}"
 )
-# Meters between two nodes with lat and lng, on a ball with the radius that Memgraph takes.
+# The distance in metres between two nodes with lat and lng, using Memgraph's radius of the Earth.
 _METERS: Final = (
     "2 * 6371000 * asin(sqrt(haversin(radians(b.lat - a.lat)) + "
     "cos(radians(a.lat)) * cos(radians(b.lat)) * haversin(radians(b.lng - a.lng))))"
@@ -98,7 +98,7 @@ _DISTANCE: Final = (
     f"WITH *, {_METERS} / CASE $metrics WHEN 'km' THEN 1000 ELSE 1 END AS exact "
     "WITH CASE WHEN $decimals < 0 THEN exact ELSE round(exact, $decimals) END AS distance "
 )
-# Signature -> what it does, and the statement, which gets the arguments as parameters.
+# Maps a signature to its description and its statement, which gets the arguments as parameters.
 _STATEMENTS: Final = {
     "algo.all_simple_paths(start_node :: NODE, end_node :: NODE, "
     "relationship_types :: LIST<STRING>, max_length :: INTEGER) :: (path :: PATH)": (

@@ -1,4 +1,4 @@
-"""What the graph is made of, as Memgraph's library tells people, browsers and language models."""
+"""The schema introspection procedures of Memgraph's library."""
 
 from __future__ import annotations
 

@@ -13,13 +13,13 @@ from rayft.graph.storage.schema import NODE, RELATIONSHIP
 
 __all__ = ["BUILT_IN", "components", "components_25"]
 
-# What drivers and tools read to know which dialect is spoken. The Neo4j version whose Cypher and
-# procedures this engine follows.
+# The Neo4j version whose Cypher and procedures this engine follows. Drivers and tools read it to
+# choose their dialect.
 COMPATIBLE_VERSION = "5.26.0"
 
 
 def _in_use(root: GraphReads, names: Iterable[str], entity: str) -> Rows:
-    """These names, and those that an index or a constraint is about."""
+    """The given names, and those that an index or a constraint refers to."""
     indexed = (name for i in root.indexes() if i.entity == entity for name in i.labels)
     ruled = (rule.label for rule in root.constraints() if rule.entity == entity)
     return [(name,) for name in dict.fromkeys((*names, *indexed, *ruled)) if name]
@@ -49,7 +49,7 @@ def components(edition: str) -> Procedure:
 
 
 def components_25(plain: Procedure) -> Procedure:
-    """Make what ``dbms.components`` is in Cypher 25. Programs for Neo4j 5 expect a single row."""
+    """Make the Cypher 25 form of ``dbms.components``. Programs for Neo4j 5 expect a single row."""
     run = plain.run
     if run is None:  # a user's procedure has taken the name
         return replace(plain, name="@dbms.components")

@@ -61,7 +61,7 @@ def constraints(call: Call) -> Iterator[Any]:
 
 
 def _description(rule: dict[str, Any]) -> str:
-    """The text before which programs put DROP or CREATE."""
+    """The description of a rule, which programs turn into a command by prefixing DROP or CREATE."""
     (label,), entity = rule["labelsOrTypes"], rule["entityType"]
     variable = _name(label.lower())
     named = f"{variable}:{_name(label)}"

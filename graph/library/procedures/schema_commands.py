@@ -109,7 +109,7 @@ def constraint_of(command: SchemaCommand) -> ConstraintSpec:
 
 
 def _called(command: SchemaCommand, values: list[Any]) -> tuple[SchemaCommand, Any]:
-    """The command and its options that a call of ``createNodeIndex`` means."""
+    """Translate a call of ``createNodeIndex`` to a schema command and its options."""
     name, label, key, dimensions, similarity = values
     if not all(isinstance(text, str) and text for text in (name, label, key)):
         raise CypherTypeError("The name, label and property of an index must be strings.")
@@ -160,7 +160,7 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
         name = index.resolved_name()
         known = name in schema.indexes or name in schema.constraints
         if not (content and (known or index_in_the_way(schema, index))):
-            # Another transaction may be first, so the log says it, too.
+            # A concurrent transaction may create it first, so IF NOT EXISTS is logged, too.
             write_set.create_index(index, content)
         return
     constraint = constraint_of(command)
@@ -187,7 +187,7 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
 
 
 def free_name(spec: IndexSpec | ConstraintSpec, schema: Schema, taken: Container[str] = ()) -> str:
-    """The name of something new that was given none.
+    """Generate an unused name for an index or constraint that was given none.
 
     Names made of labels and keys may coincide, as those of ``:User(account_id)`` and
     ``:User_account(id)`` do; then a number tells them apart.
@@ -201,7 +201,7 @@ def free_name(spec: IndexSpec | ConstraintSpec, schema: Schema, taken: Container
 
 
 def _same(wanted: ConstraintSpec, root: GraphReads) -> bool:
-    """Whether a constraint asks for the same already; a key asks for uniqueness too."""
+    """Whether an equivalent constraint exists. A key constraint implies uniqueness."""
     kinds = (UNIQUE, KEY) if wanted.kind == UNIQUE else (wanted.kind,)
     place = (wanted.entity, wanted.label, wanted.properties, wanted.type)
     return any(
@@ -230,7 +230,7 @@ def stored_types(wanted: ValueType, *, with_vectors: bool = False) -> str:
 
 
 def _index_name(command: SchemaCommand, root: GraphReads) -> str | None:
-    """The index that Memgraph's DROP describes. That of a constraint is none."""
+    """Find the index that Memgraph's DROP describes, ignoring those that constraints own."""
     return _name_among(command, (info for info in root.indexes() if info.constraint is None))
 
 

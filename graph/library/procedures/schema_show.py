@@ -1,4 +1,4 @@
-"""What SHOW commands show that the engine answers by itself.
+"""The SHOW commands that the engine answers by itself.
 
 Each is a procedure (``show.py`` makes a query of the command), so YIELD, WHERE and RETURN work on
 it. Its only argument are the types that the words of the command allow; none: all rows.
@@ -160,7 +160,7 @@ SHOW_COLUMNS: dict[str, tuple[str, ...]] = {
     "edge types": ("edge types",),
     "dump": ("QUERY",),  # DUMP DATABASE
 }
-# What is shown without YIELD, where that is not everything.
+# The default columns of the commands that show only some columns without YIELD.
 SHOWN_COLUMNS = {
     what: SHOW_COLUMNS[what][:count]
     for what, count in {
@@ -343,7 +343,7 @@ _FUNCTIONS = Procedure(
 
 
 def _numbered(infos: Iterable[Any]) -> list[tuple[int, Any]]:
-    """In order of names, with numbers in the order in which they were made."""
+    """Sort by name, and number the entries in the order of their creation."""
     return sorted(enumerate(infos, 1), key=lambda each: getattr(each[1], "info", each[1]).name)
 
 
@@ -474,7 +474,7 @@ def _create_constraint(info: ConstraintInfo) -> str:
 
 
 def _constraint_info(root: GraphReads) -> Iterator[Row]:
-    """Memgraph's form, which knows of constraints on nodes alone; a key is two of them."""
+    """The constraints on nodes in Memgraph's form. A key constraint is listed as two."""
     for info in root.constraints():
         if info.entity != NODE:
             continue
