@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.path_sets import Fold, MustListError, PathSet, least_costs
 from rayft.graph.traversal.propagation import propagate_best
 from rayft.graph.traversal.subgraph import FloatArray, Subgraph
@@ -69,7 +70,7 @@ class CheapestFirst:
         positions, offsets, heads = graph.nodes.data, graph.offsets.data, graph.targets.data
         entries, terms, estimates = graph.relationships.data, costs.terms.data, rest.data
         hops = None if paths.maximum is None else paths.hops_to_ends().data
-        trail = _Trail(paths)
+        trail, held = _Trail(paths), HeldMemory(paths.budget)
         # The priority, the newest first, the partial path, the move from it, and the node reached.
         firsts = zip((costs.first + rest.take(starts)).tolist(), starts.tolist(), strict=True)
         queue = [
@@ -81,7 +82,7 @@ class CheapestFirst:
             if work >= check_at:
                 check_at = work + _WORK_PER_CHECK
                 paths.budget.check()
-                paths.budget.expect(_QUEUED_BYTES * (len(queue) + trail.count))
+                held.resize(_QUEUED_BYTES * (len(queue) + trail.count))
                 if work > work_max:
                     raise MustListError
             cost, _, before, entry, node = heappop(queue)

@@ -53,7 +53,7 @@ class PairSearch:
         if not isinstance(found, SearchTree):
             return -1 if found is None else len(found.relationships)
         place = found.place(target if found.nodes.item(0) == source else source)
-        return found.depths.item(place.item()) if len(place) else -1
+        return len(found.paths(place).relationships) if len(place) else -1
 
     def _search(self, source: int, target: int) -> PathRef | SearchTree | None:
         if self._tree is not None and self._tree[1] == (target if self._tree[0] else source):
@@ -83,7 +83,7 @@ class PairSearch:
     def _complete(self, backwards: bool, start: int, work: int) -> SearchTree | None:
         """The complete tree from one end, if ``work`` has paid for it."""
         compact = (self._backward if backwards else self._forward).compact(work // 2)
-        if compact is None or work < compact.scipy_work(FULL_SEARCH_WORK // 2):
+        if compact is None or work < compact.scipy_work(FULL_SEARCH_WORK / 4):
             return None
         if (position := compact.subgraph.position(start)) < 0:
             return None
@@ -99,4 +99,4 @@ def _is_hub_beside(near: BreadthFirst, far: BreadthFirst) -> bool:
         return False
     if network.rules is not None or network.root.restrictions is not None:
         return False  # to count the steps would cost as much as to take them
-    return len(network.incident(int(near.frontier[0]))[1]) > network.narrow_entries_max
+    return len(network.incident(int(near.frontier[0]))[1]) > Network.narrow_entries_max

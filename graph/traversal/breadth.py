@@ -17,7 +17,7 @@ import numpy as np
 
 from rayft.graph.storage.adjacency import Edges, Incident
 from rayft.graph.traversal.compiled import scipy_breadth_first
-from rayft.graph.traversal.limits import HeldMemory, SearchBudget
+from rayft.graph.traversal.limits import DEEP_LEVELS, HeldMemory, SearchBudget
 from rayft.graph.traversal.network import Network, SubgraphNetwork
 from rayft.graph.traversal.numbering import NodeNumbers
 from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
@@ -35,18 +35,45 @@ __all__ = [
 ]
 
 # SciPy's work for each node and entry of a subgraph: to prepare a search, and to search it all.
-_PREPARING_WORK, FULL_SEARCH_WORK = 1, 4
+_PREPARING_WORK, FULL_SEARCH_WORK = 0.125, 4
+# A search that is far from its maximum depth is expected to take up to this multiple of its work.
+_FORECAST_MAX = 8
 # The expected work of the next step, for each node of the frontier.
 _FRONTIER_NODE_WORK = 300
 # A lazy search reports its tree whenever that has grown by this factor.
 _GROWTH = 4
 _NARROW_NODE_BYTES, _WIDE_NODE_BYTES, _UNCHARGED_BYTES_MAX = 48, 24, 1 << 16
-_LEVEL_BYTES, _INCIDENT_BYTES = 100, 400
+_LEVEL_BYTES, _INCIDENT_BYTES, _LOGGED_STEP_BYTES = 100, 400, 96
 
 Level = list[int] | IntArray
 # The steps to a level. Narrow: all steps of each node before it. Wide: for each of its nodes, the
 # place of the parent in the level before, and the relationship.
 _Steps = list[Incident] | tuple[IntArray, IntArray]
+
+
+class _StepLog:
+    """All steps that a search has read, so that they need not be read again."""
+
+    def __init__(self, budget: SearchBudget) -> None:
+        self._held = HeldMemory(budget)
+        self._wide: list[Edges] = []
+        self._narrow: tuple[list[int], list[int], list[int]] = [], [], []
+
+    def add_narrow(self, nodes: list[int], incidents: list[Incident], ends: list[int]) -> None:
+        self._held.add(_LOGGED_STEP_BYTES * len(ends))
+        sources, relationships, targets = self._narrow
+        targets += ends
+        for node, (ids, _) in zip(nodes, incidents, strict=True):
+            sources += [node] * len(ids)
+            relationships += ids
+
+    def add_wide(self, steps: Edges) -> None:
+        self._held.add(_LOGGED_STEP_BYTES * len(steps[0]))
+        self._wide.append(steps)
+
+    def steps(self) -> Edges:
+        sources, relationships, targets = np.array(self._narrow, dtype=np.int64)
+        return _joined([(sources, relationships, targets), *self._wide])
 
 
 class BreadthFirst:
@@ -58,6 +85,7 @@ class BreadthFirst:
     __slots__ = (
         "_held",
         "_levels",
+        "_log",
         "_steps",
         "_uncharged_bytes",
         "depth",
@@ -66,7 +94,15 @@ class BreadthFirst:
         "numbers",
     )
 
-    def __init__(self, network: Network, starts: Level, *, with_paths: bool = False) -> None:
+    def __init__(
+        self,
+        network: Network,
+        starts: Level,
+        *,
+        with_paths: bool = False,
+        log: _StepLog | None = None,
+    ) -> None:
+        self._log = log
         self.network, self.numbers = network, NodeNumbers(network)
         self.frontier: Level
         if isinstance(starts, list) or len(starts) <= network.narrow_nodes_max:
@@ -104,6 +140,8 @@ class BreadthFirst:
                 return node, steps[0][[*ends].index(goal)], goal
             neighbours += ends
         network.count_narrow_step(len(incidents), len(neighbours))
+        if self._log is not None:
+            self._log.add_narrow(_listed(self.frontier), incidents, neighbours)
         level = self.numbers.add_few(neighbours)
         kept_bytes = 0 if self._steps is None else _INCIDENT_BYTES * len(incidents)
         self._enter(level, incidents, _NARROW_NODE_BYTES * len(level) + kept_bytes)
@@ -116,6 +154,8 @@ class BreadthFirst:
             if goals is not None and len(met := (goals.find(neighbours) >= 0).nonzero()[0]):
                 at = met.item(0)
                 return frontier.item(places.item(at)), relationships.item(at), neighbours.item(at)
+            if self._log is not None:
+                self._log.add_wide((frontier.take(places), relationships, neighbours))
             new = self.numbers.add(neighbours)
             if self._steps is None:
                 parts.append((NO_IDS, NO_IDS, neighbours.take(new)))
@@ -161,7 +201,7 @@ class BreadthFirst:
         A search without paths may leave out the nodes of its frontier that ``last_level`` lacks.
         """
         levels = self._levels.copy() if last_level is None else [*self._levels[:-1], last_level]
-        depths = np.arange(len(levels)).repeat([*map(len, levels)])
+        depths = partial(np.arange(len(levels)).repeat, [*map(len, levels)])
         links = partial(_links, levels, self._steps)
         return SearchTree(self.network.budget, _flattened(levels), links, depths=depths)
 
@@ -237,17 +277,21 @@ def _trees(
     """The trees of a search: one when it has ``report_at`` nodes, and so on, and the last one."""
     search = BreadthFirst(network, starts, with_paths=with_paths)
     starts = np.asarray(search.frontier, dtype=np.int64)
-    begun, scipy_at = network.work - earlier_work, inf
+    begun, scipy_work = network.work - earlier_work, inf
     if isinstance(network, SubgraphNetwork):
         # SciPy cannot stop early, so a search that may do so must have paid for all of it.
         is_complete = depth_max is None and report_at == inf
-        scipy_at = begun + network.scipy_work(_PREPARING_WORK if is_complete else FULL_SEARCH_WORK)
+        scipy_work = network.scipy_work(_PREPARING_WORK if is_complete else FULL_SEARCH_WORK)
     while len(search.frontier) and search.depth != depth_max:
         if search.numbers.count >= report_at:
             yield search.tree()
             report_at = _GROWTH * search.numbers.count
         next_work = _FRONTIER_NODE_WORK * len(search.frontier)
-        if network.work + next_work >= scipy_at and isinstance(network, SubgraphNetwork):
+        work = network.work - begun
+        forecast = 1.0
+        if depth_max is not None and search.depth >= DEEP_LEVELS and report_at == inf:
+            forecast = min(depth_max / search.depth, _FORECAST_MAX)
+        if forecast * work + next_work >= scipy_work and isinstance(network, SubgraphNetwork):
             del search
             yield scipy_breadth_first(network, starts, depth_max)
             return
@@ -255,7 +299,7 @@ def _trees(
         is_ending = search.depth + 1 == depth_max and search.is_narrow()
         if not is_ending and (compact := network.compact(next_work)) is not None:
             del search
-            positions, work = compact.subgraph.positions(starts), network.work - begun
+            positions = compact.subgraph.positions(starts)
             present = (positions >= 0).nonzero()[0]
             for tree in _trees(compact, positions[present], depth_max, with_paths, report_at, work):
                 tree = tree.in_ids(compact.subgraph)
@@ -302,7 +346,7 @@ def reachable(
 def steps_within(network: Network, tree: SearchTree, depth: int) -> Iterator[Edges]:
     """The steps within a tree from its levels above ``depth``: place, relationship and place."""
     numbers = NodeNumbers(network)
-    numbers.add(tree.nodes)
+    numbers.add_new(tree.nodes)
     inner = tree.nodes[: tree.depths.searchsorted(depth)]
     for places, relationships, neighbours in network.expand(inner):
         reached = numbers.find(neighbours).astype(np.int64)
@@ -312,15 +356,24 @@ def steps_within(network: Network, tree: SearchTree, depth: int) -> Iterator[Edg
 
 def reached_subgraph(network: Network, starts: IntArray, depth_max: int | None = None) -> Subgraph:
     """The nodes and steps of all walks from ``starts`` that have at most ``depth_max`` steps."""
-    nodes, _ = reachable(network, starts, None if depth_max is None else max(depth_max - 1, 0))
-    inner = NO_IDS if depth_max == 0 else np.sort(nodes)
-    compact = network.compact() if len(inner) else None
-    if compact is not None and (positions := compact.subgraph.positions(inner)).min() >= 0:
-        whole = compact.subgraph
-        network.budget.expect(48 * int(whole.degrees(positions).sum()))
-        return whole.leaving(positions)
-    held, parts = HeldMemory(network.budget), [(NO_IDS, NO_IDS, NO_IDS)]
-    for places, relationships, neighbours in network.expand(inner):
-        held.add(96 * len(places))
-        parts.append((inner.take(places), relationships, neighbours))
-    return Subgraph.of_steps(*_joined(parts), nodes)
+    log = _StepLog(network.budget)
+    search = BreadthFirst(network, starts, log=log)
+    while len(search.frontier) and search.depth != depth_max:
+        if (compact := network.compact(_FRONTIER_NODE_WORK * len(search.frontier))) is not None:
+            del search, log
+            return _reached_part(compact, starts, depth_max)
+        search.advance()
+    return Subgraph.of_steps(*log.steps(), starts)
+
+
+def _reached_part(network: SubgraphNetwork, starts: IntArray, depth_max: int | None) -> Subgraph:
+    whole, inner_depth_max = network.subgraph, None if depth_max is None else depth_max - 1
+    positions = whole.positions(starts)
+    positions = positions[positions >= 0]
+    inner = np.sort(breadth_first_tree(network, positions, inner_depth_max, with_paths=False).nodes)
+    network.budget.expect(48 * int(whole.degrees(inner).sum()))
+    part = whole.leaving(inner)
+    if len(positions) == len(starts):
+        return part
+    sources, targets = part.nodes.take(part.sources()), part.nodes.take(part.targets)
+    return Subgraph.of_steps(sources, part.relationships, targets, starts)

@@ -31,7 +31,7 @@ _QUEUE_MAX = 192
 # The heap settles this many nodes between two decisions about the method.
 _NODES_AT_A_TIME = 16
 # SciPy's work for each node and entry of a subgraph, to prepare a search.
-_PREPARING_WORK = 1
+_PREPARING_WORK = 0.25
 # A complete search of this many nodes and entries costs about as much as one more call of SciPy.
 _SMALL_SIZE_MAX = 4_096
 _NODE_BYTES = 250
@@ -164,7 +164,7 @@ def _by_scipy(
         return scipy_dijkstra(network, source, cost_max)
     factor, reached = 3.0, 0
     while True:
-        is_large = 12 * reached > len(network.subgraph.nodes)
+        is_large = 32 * reached > len(network.subgraph.nodes)
         is_last = targets is None or is_large or not radius
         radius = cost_max if is_last else min(factor * radius, cost_max)
         tree = scipy_dijkstra(network, source, radius)

@@ -6,20 +6,23 @@ whether a subgraph is small enough for that. SciPy is imported by the first call
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.network import SubgraphNetwork
 from rayft.graph.traversal.subgraph import Positions, Subgraph
-from rayft.graph.traversal.tree import ParentLinks, SearchTree
+from rayft.graph.traversal.tree import ParentLinks, SearchTree, lineage
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["scipy_breadth_first", "scipy_depth_first", "scipy_dijkstra", "scipy_dijkstra_block"]
+
+# The levels up to a maximum depth are looked for among this many nodes at first.
+_FIRST_NODES = 4_096
 
 
 def scipy_breadth_first(
@@ -30,25 +33,48 @@ def scipy_breadth_first(
     from scipy.sparse import csgraph, csr_array
 
     subgraph, count = network.subgraph, len(network.subgraph.nodes)
-    # SciPy takes one start, so an extra node leads to all starts.
-    targets = np.concatenate((subgraph.targets, starts), dtype=np.int32)
-    offsets = np.concatenate((subgraph.offsets, [len(targets)]), dtype=np.int32)
+    targets, offsets = (
+        e.astype(np.int32, copy=False) for e in (subgraph.targets, subgraph.offsets)
+    )
+    if len(starts) == 1:
+        origin = starts.item()
+    else:  # SciPy takes one start, so an extra node leads to all starts
+        origin, count = count, count + 1
+        targets = np.concatenate((targets, starts), dtype=np.int32)
+        offsets = np.concatenate((offsets, [len(targets)]), dtype=np.int32)
     ones = np.broadcast_to(1.0, len(targets))
-    matrix = csr_array((ones, targets, offsets), shape=(count + 1, count + 1))
-    order, before = csgraph.breadth_first_order(matrix, count)
-    order = order[1:].astype(np.int64)
+    matrix = csr_array((ones, targets, offsets), shape=(count, count))
+    order, before = csgraph.breadth_first_order(matrix, origin)
+    order = order if len(starts) == 1 else order[1:]
+    before[starts] = -1
+    depths: IntArray | Callable[[], IntArray]
+    if depth_max is None or depth_max >= len(order):
+        order = order.astype(np.int64)
+        depths = partial(_depths, order, before, len(starts), len(order))
+    else:
+        size = _FIRST_NODES + len(starts)
+        while len(depths := _depths(order[:size], before, len(starts), depth_max)) == size:
+            size *= 8
+        order = order[: len(depths)].astype(np.int64)
+    if subgraph.weights is not None:
+        subgraph = replace(subgraph, weights=None)
+    links = partial(_links, subgraph, order, before)
+    route = partial(_route, subgraph, order, before, network.budget)
+    return SearchTree(network.budget, order, links, depths=depths, route=route)
+
+
+def _depths(order: Positions, before: Positions, start_count: int, depth_max: int) -> IntArray:
+    """The depths of the first nodes of a breadth-first order, as far as ``depth_max``."""
+    children = np.bincount(before.take(order[start_count:]), minlength=len(before)).take(order)
     # The children of the first n places follow the starts, so each level's end gives the next.
-    children = np.bincount(before.take(order), minlength=count).take(order).cumsum()
-    following = (children + len(starts)).data
-    end, ends = len(starts), [0, len(starts)]
-    for _ in range(len(order) if depth_max is None else depth_max):
-        if following[end - 1] == end:
+    children[:1] += start_count
+    following = children.cumsum(out=children).data
+    end, ends, count = start_count, [0, start_count], len(order)
+    for _ in range(depth_max):
+        if end == count:
             break
         ends.append(end := following[end - 1])
-    before[starts] = -1
-    depths = np.arange(len(ends) - 1).repeat(np.diff(ends))
-    links = partial(_links, replace(subgraph, weights=None), order[:end], before)
-    return SearchTree(network.budget, order[:end], links, depths=depths)
+    return np.arange(len(ends) - 1).repeat(np.diff(ends))
 
 
 def scipy_depth_first(network: SubgraphNetwork, start: int) -> SearchTree:
@@ -81,7 +107,8 @@ def scipy_dijkstra_block(
     for costs, before in zip(all_costs, all_before, strict=True):
         reached = (costs < np.inf).nonzero()[0]
         links = partial(_links, network.subgraph, reached, before)
-        yield SearchTree(network.budget, reached, links, costs=costs.take(reached))
+        route = partial(_route, network.subgraph, reached, before, network.budget)
+        yield SearchTree(network.budget, reached, links, costs=costs.take(reached), route=route)
 
 
 def _announce(network: SubgraphNetwork) -> None:
@@ -96,6 +123,13 @@ def _links(subgraph: Subgraph, reached: IntArray, before: Positions) -> ParentLi
     parents = before.take(reached)
     parents = np.where(parents < 0, -1, places.take(parents, mode="clip"))
     return ParentLinks(parents, lambda wanted: _entries_to(subgraph, before, reached.take(wanted)))
+
+
+def _route(
+    subgraph: Subgraph, reached: IntArray, before: Positions, budget: SearchBudget, place: int
+) -> tuple[IntArray, IntArray]:
+    positions = lineage(before.data, reached.item(place), budget)
+    return positions, _entries_to(subgraph, before, positions[1:])
 
 
 def _entries_to(subgraph: Subgraph, before: Positions, nodes: IntArray) -> IntArray:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.subgraph import Subgraph
 from rayft.graph.values.vector import IntArray
 
@@ -22,7 +22,8 @@ _ELEMENT_BYTES = 48
 
 def strong_components(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
     """The component of each position. No entry leads to a component with a lower number."""
-    budget.expect(_ELEMENT_BYTES * subgraph.size)
+    held = HeldMemory(budget)
+    held.add(_ELEMENT_BYTES * subgraph.size)
     sources, count = subgraph.sources(), len(subgraph.nodes)
     # Histories and hierarchies are often created in a topological order.
     if (sources < subgraph.targets).all():
@@ -30,20 +31,29 @@ def strong_components(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
     if (sources > subgraph.targets).all():
         return np.arange(count - 1, -1, -1)
     if subgraph.size >= _SCIPY_SIZE_MIN and subgraph.fits_one_call:
-        numbers = _by_scipy(subgraph, budget)
+        numbers = _by_scipy(subgraph, sources, budget)
         # SciPy numbers the components as it completes them, but does not promise that.
         if (numbers.take(sources) <= numbers.take(subgraph.targets)).all():
             return numbers
     return _by_tarjan(subgraph, budget)
 
 
-def _by_scipy(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
+def _by_scipy(subgraph: Subgraph, sources: IntArray, budget: SearchBudget) -> IntArray:
     budget.before_long_step()
     budget.before_rows(subgraph.size // 16)
-    from scipy.sparse import csgraph
+    from scipy.sparse import csgraph, csr_array
 
-    matrix = subgraph.matrix().copy()
-    matrix.sum_duplicates()  # SciPy's search does not allow for parallel entries
+    # SciPy's search does not allow for parallel entries, so the repeated ones are left out.
+    pairs = sources << 32
+    pairs |= subgraph.targets
+    pairs.sort()
+    repeated = (pairs[1:] == pairs[:-1]).nonzero()[0]
+    targets, offsets = subgraph.targets, subgraph.offsets
+    if len(repeated):
+        targets = np.delete(pairs, repeated).astype(np.int32)
+        offsets = (offsets - repeated.searchsorted(offsets)).astype(np.int32)
+    ones = np.broadcast_to(1.0, len(targets))
+    matrix = csr_array((ones, targets, offsets), shape=(len(subgraph.nodes),) * 2)
     count, labels = csgraph.connected_components(matrix, connection="strong")
     numbers: IntArray = count - 1 - labels.astype(np.int64)
     return numbers

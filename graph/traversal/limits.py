@@ -18,7 +18,7 @@ __all__ = [
 
 # The fixed cost of one step with arrays, and of one call of SciPy.
 ARRAY_STEP_WORK = 30_000
-SCIPY_CALL_WORK = 200_000
+SCIPY_CALL_WORK = 70_000
 # The cost of each relationship that a step follows.
 ENTRY_WORK = 40
 # A search of this many levels is in a deep graph, where the cost of a level matters most.
@@ -58,6 +58,10 @@ class HeldMemory:
         """Count more memory, or less if negative. Raises ``LimitError`` if there is no room."""
         self._size_bytes += size_bytes
         self._budget.keep(size_bytes)
+
+    def resize(self, size_bytes: int) -> None:
+        """Like ``add``, given the new total."""
+        self.add(size_bytes - self._size_bytes)
 
     def __del__(self) -> None:
         self._budget.used_bytes -= self._size_bytes  # ``release`` could raise

@@ -173,7 +173,7 @@ class SubgraphNetwork(Network):
     def dense_bound(self) -> int:
         return len(self.subgraph.nodes)
 
-    def scipy_work(self, work_per_element: int, *, by_weight: bool = False) -> float:
+    def scipy_work(self, work_per_element: float, *, by_weight: bool = False) -> float:
         """The work after which a search should go to SciPy; infinite if it must not."""
         needed_bytes = 64 * len(self.subgraph.nodes) + 8 * len(self.subgraph.targets)
         fits = self.subgraph.fits_one_weighted_call if by_weight else self.subgraph.fits_one_call

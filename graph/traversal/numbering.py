@@ -80,6 +80,14 @@ class NodeNumbers:
         self.count += len(places)
         return places
 
+    def add_new(self, nodes: IntArray) -> None:
+        """Add distinct nodes, none of which is known."""
+        if (table := self._table_for(len(nodes))) is None:
+            self.add(nodes)
+            return
+        table[nodes] = np.arange(self.count + 1, self.count + 1 + len(nodes), dtype=np.int32)
+        self.count += len(nodes)
+
     def find(self, nodes: IntArray) -> Positions:
         """The number of each node, or -1."""
         table = self._table_for(len(nodes))

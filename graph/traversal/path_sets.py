@@ -8,9 +8,9 @@ from typing import Any, Literal
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.traversal.breadth import reachable
+from rayft.graph.traversal.breadth import breadth_first_tree, reachable
 from rayft.graph.traversal.cheapest import CheapestPaths
-from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.network import SubgraphNetwork
 from rayft.graph.traversal.subgraph import FloatArray, Subgraph
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -25,6 +25,7 @@ __all__ = [
     "Unique",
     "least_costs",
     "least_hops",
+    "reached_mask",
 ]
 
 # An array of integers, of floats, or of objects if it has both or has None for null.
@@ -59,6 +60,7 @@ class PathSet:
     unique: Unique
     undirected: bool
     budget: SearchBudget
+    held: HeldMemory | None = None  # for the subgraph, and for the arrays of a method
 
     def hops_to_ends(self) -> FloatArray:
         """The distance from each position to the nearest end; infinite if there is no way."""
@@ -116,6 +118,14 @@ def least_hops(
     positions, depths = reachable(SubgraphNetwork(subgraph, budget), starts, hops_max)
     hops[positions] = depths
     return hops
+
+
+def reached_mask(subgraph: Subgraph, starts: IntArray, budget: SearchBudget) -> BoolArray:
+    """Which positions a walk from some start leads to."""
+    tree = breadth_first_tree(SubgraphNetwork(subgraph, budget), starts, with_paths=False)
+    mask = np.zeros(len(subgraph.nodes), dtype=np.bool_)
+    mask[tree.nodes] = True
+    return mask
 
 
 def least_costs(

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.path_sets import Numbers
 from rayft.graph.traversal.subgraph import NO_IDS
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -59,7 +59,8 @@ def _pages(
     moves: Moves, terms: Numbers, budget: SearchBudget
 ) -> Iterator[Iterable[tuple[int, int, float]]]:
     """The tail, head and term of each move whose term is not null."""
-    budget.expect(_VALUE_BYTES * moves.states)
+    held = HeldMemory(budget)
+    held.add(_VALUE_BYTES * moves.states)
     for start in range(0, len(moves.tails), _MOVES_PER_CHECK):
         budget.check()
         _, tails, heads, entries = moves.take(slice(start, start + _MOVES_PER_CHECK))

@@ -80,13 +80,20 @@ class Subgraph:
         """Like ``fits_one_call``, for Dijkstra's algorithm."""
         return self.size <= _WEIGHTED_CALL_SIZE_MAX
 
+    @property
+    def _has_no_gaps(self) -> bool:
+        count = len(self.nodes)
+        return count > 0 and self.nodes.item(-1) - self.nodes.item(0) + 1 == count
+
+    def ids(self, positions: IntArray) -> IntArray:
+        """The id of each position."""
+        return positions + self.nodes[:1] if self._has_no_gaps else self.nodes.take(positions)
+
     def positions(self, ids: IntArray) -> IntArray:
         """The position of each id, or -1 if the subgraph lacks that node."""
         if not len(self.nodes):
             return np.full(len(ids), -1)
-        first = self.nodes.item(0)
-        has_no_gaps = self.nodes.item(-1) - first + 1 == len(self.nodes)
-        places = ids - first if has_no_gaps else self.nodes.searchsorted(ids)
+        places = ids - self.nodes.item(0) if self._has_no_gaps else self.nodes.searchsorted(ids)
         places[self.nodes.take(places, mode="clip") != ids] = -1
         return places
 
@@ -97,7 +104,7 @@ class Subgraph:
 
     def sources(self) -> IntArray:
         """For each entry, the position that it leaves."""
-        return np.arange(len(self.nodes)).repeat(np.diff(self.offsets))
+        return np.arange(len(self.nodes)).repeat(self.offsets[1:] - self.offsets[:-1])
 
     def entries_of(self, positions: IntArray) -> tuple[IntArray, IntArray]:
         """All entries of some positions: for each, its place in ``positions``, and its number."""

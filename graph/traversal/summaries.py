@@ -106,10 +106,13 @@ def _propagated(paths: PathSet, request: SummaryRequest) -> Summary:
     columns = [flow.measured(fold, wanted) for fold, wanted in request.measures]
     # A measure without nulls also tells which states have a path.
     complete = [at for at, (fold, _) in enumerate(request.measures) if not fold.has_nulls]
-    if complete and not request.counts:
+    if request.counts:
+        counts, has_path = flow.counts()
+    elif complete:
         counts, has_path = NO_IDS, columns[complete[0]][1]
     else:
-        counts, has_path = flow.counts()
+        is_reached = graph.reached(paths.budget, backwards=request.by_source)
+        counts, has_path = NO_IDS, is_reached.take(flow.outputs)
     states = flow.outputs[has_path]
     used = graph.used.take(states).tolist() if request.trails else []
     return Summary(
@@ -232,7 +235,10 @@ def steps_on_paths(paths: PathSet) -> IntArray:
     is_used = paths.ends.take(subgraph.targets)
     if paths.minimum > 1 or paths.unique == "nodes" or not is_used.all():
         is_used[:] = False
-        is_used[counted_steps(paths)[1]] = True
+        graph = unfolded(paths)
+        is_on_path = graph.reached(budget, backwards=False).take(graph.moves.tails)
+        is_on_path &= graph.reached(budget, backwards=True).take(graph.moves.heads)
+        is_used[graph.moves.entries[is_on_path]] = True
     entries = is_used.nonzero()[0]
     if len(entries) > 2 * len(subgraph.nodes):
         return entries

@@ -15,7 +15,7 @@ from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["ParentLinks", "PathArrays", "SearchTree"]
+__all__ = ["ParentLinks", "PathArrays", "SearchTree", "lineage"]
 
 # Up to this many paths are followed one by one, in plain Python.
 _FEW_PATHS = 24
@@ -53,9 +53,12 @@ class ParentLinks(NamedTuple):
 
 
 class SearchTree:
-    """The ``nodes`` that a search has reached. A *place* is an index into them."""
+    """The ``nodes`` that a search has reached. A *place* is an index into them.
 
-    __slots__ = ("_budget", "_costs", "_depths", "_held", "_links", "nodes")
+    ``route`` gives the nodes and relationships on the way to one place, faster than ``links`` can.
+    """
+
+    __slots__ = ("_budget", "_costs", "_depths", "_held", "_links", "_route", "nodes")
 
     def __init__(
         self,
@@ -63,9 +66,11 @@ class SearchTree:
         nodes: IntArray,
         links: ParentLinks | Callable[[], ParentLinks],
         *,
-        depths: IntArray | None = None,
+        depths: IntArray | Callable[[], IntArray] | None = None,
         costs: FloatArray | None = None,
+        route: Callable[[int], tuple[IntArray, IntArray]] | None = None,
     ) -> None:
+        self._route = route
         self._budget, self._held = budget, HeldMemory(budget)
         self._held.add(_PLACE_BYTES * len(nodes))
         self.nodes, self._links, self._depths, self._costs = nodes, links, depths, costs
@@ -84,7 +89,9 @@ class SearchTree:
     @property
     def depths(self) -> IntArray:
         """The number of steps to each place. If unknown, it is computed by pointer doubling."""
-        if self._depths is None:
+        if callable(self._depths):
+            self._depths = self._depths()
+        elif self._depths is None:
             parents = self.links.parents
             ahead = np.where(parents < 0, np.arange(len(parents)), parents)
             depths = (parents >= 0).astype(np.int64)
@@ -101,7 +108,7 @@ class SearchTree:
 
     def in_ids(self, subgraph: Subgraph) -> SearchTree:
         """Translate a tree of a subgraph's positions and entries into ids."""
-        given = self._links
+        given, given_route = self._links, self._route
 
         def links() -> ParentLinks:
             parents, entries_at = given if isinstance(given, ParentLinks) else given()
@@ -109,14 +116,25 @@ class SearchTree:
                 parents, lambda places: subgraph.relationships.take(entries_at(places))
             )
 
-        nodes = subgraph.nodes.take(self.nodes)
-        return SearchTree(self._budget, nodes, links, depths=self._depths, costs=self._costs)
+        def route(place: int) -> tuple[IntArray, IntArray]:
+            assert given_route is not None
+            positions, entries = given_route(place)
+            return subgraph.ids(positions), subgraph.relationships.take(entries)
+
+        return SearchTree(
+            self._budget,
+            subgraph.ids(self.nodes),
+            links,
+            depths=self._depths,
+            costs=self._costs,
+            route=None if given_route is None else route,
+        )
 
     def lineages(self, places: IntArray) -> tuple[IntArray, IntArray]:
         """The places along the paths to ``places``, end to end, and where each path ends."""
         parents = self.links.parents
         if len(places) <= _FEW_PATHS:
-            lines = [self._lineage(parents.data, place) for place in places.tolist()]
+            lines = [lineage(parents.data, place, self._budget) for place in places.tolist()]
             return np.concatenate([NO_IDS, *lines]), np.cumsum([*map(len, lines)], dtype=np.int64)
         ends = (self.depths.take(places) + 1).cumsum()
         self._budget.expect(_PATH_STEP_BYTES * ends.item(-1))
@@ -129,16 +147,11 @@ class SearchTree:
             places, cursors = places[going], cursors[going] - 1
         return along, ends
 
-    def _lineage(self, parents: memoryview, place: int) -> IntArray:
-        self._budget.check()
-        line = []
-        while place >= 0:
-            line.append(place)
-            place = parents[place]
-        return np.array(line[::-1], dtype=np.int64)
-
     def paths(self, places: IntArray) -> PathArrays:
         """The path from a start to each of ``places``."""
+        if len(places) == 1 and self._route is not None:
+            nodes, relationships = self._route(places.item())
+            return PathArrays(np.array([len(nodes)]), nodes, relationships)
         return self.paths_along(*self.lineages(places))
 
     def paths_along(self, along: IntArray, ends: IntArray) -> PathArrays:
@@ -151,3 +164,13 @@ class SearchTree:
         """The path from a start to a node, or None if the node was not reached."""
         place = self.place(node)
         return self.paths(place).references(0, 1)[0] if len(place) else None
+
+
+def lineage(parents: memoryview, last: int, budget: SearchBudget) -> IntArray:
+    """The indexes from a root, whose parent is negative, down to ``last``."""
+    budget.check()
+    line = []
+    while last >= 0:
+        line.append(last)
+        last = parents[last]
+    return np.array(line[::-1], dtype=np.int64)

@@ -17,10 +17,17 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct, spans
 from rayft.graph.traversal.components import strong_components
-from rayft.graph.traversal.limits import HeldMemory
-from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX, UFUNCS, Fold, MustListError, PathSet
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
+from rayft.graph.traversal.path_sets import (
+    EXACT_FLOAT_MAX,
+    UFUNCS,
+    Fold,
+    MustListError,
+    PathSet,
+    reached_mask,
+)
 from rayft.graph.traversal.propagation import Moves, propagate_best
-from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, stable_order
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph, stable_order
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["StateGraph", "unfolded"]
@@ -55,6 +62,14 @@ class StateGraph:
         """The moves of state ``i`` are ``offsets[i]:offsets[i + 1]``."""
         return np.append(0, np.bincount(self.moves.tails, minlength=len(self.positions)).cumsum())
 
+    def reached(self, budget: SearchBudget, *, backwards: bool) -> BoolArray:
+        """Which states a start leads to; or ``backwards``, which lead to an accepting state."""
+        offsets, heads = self.offsets().astype(np.int32), self.moves.heads.astype(np.int32)
+        graph = Subgraph(np.arange(len(self.positions)), offsets, heads, self.moves.entries)
+        if backwards:
+            return reached_mask(graph.transposed(), self.accepting.nonzero()[0], budget)
+        return reached_mask(graph, self.starts, budget)
+
 
 def unfolded(paths: PathSet, apart: Sequence[Fold] = ()) -> StateGraph:
     """The states in topological order. The paths to one state agree in the folds ``apart``."""
@@ -79,7 +94,10 @@ def _of_nodes(paths: PathSet) -> StateGraph:
 
 
 def _without_cycles(paths: PathSet) -> StateGraph:
-    graph, components = _of_nodes(paths), strong_components(paths.subgraph, paths.budget)
+    graph = _of_nodes(paths)
+    if (graph.moves.tails < graph.moves.heads).all():
+        return graph
+    components = strong_components(paths.subgraph, paths.budget)
     is_inner = components.take(graph.moves.tails) == components.take(graph.moves.heads)
     if is_inner.any():
         graph = _with_trails(graph, paths, components, is_inner)
@@ -182,7 +200,8 @@ def _by_length(
 ) -> StateGraph:
     """Copy the states for each length, for as long as the length or a value matters."""
     is_open = maximum is None and not apart  # so the graph itself can follow the lower bound
-    if is_open and not paths.minimum:
+    shortest = 0 if graph.accepting.take(graph.starts).any() else 1
+    if is_open and paths.minimum <= shortest:
         return graph
     offsets, terms = graph.offsets(), [_as_keys(fold) for fold in apart]
     states, values = graph.starts, [fold.first.astype(np.float64) for fold in apart]

@@ -26,6 +26,25 @@ def waves_of(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
     moves = graph.moves
     if len(moves.heads) < _SMALL_WAVES * _WAVE_MOVES_MIN:
         return None
+    return _consecutive_waves(moves) or _earliest_waves(graph, budget)
+
+
+def _consecutive_waves(moves: Moves) -> list[Moves] | None:
+    """Cut the moves into waves as they stand, which suits states that are numbered by level."""
+    first_incomplete = np.minimum.accumulate(moves.heads[::-1])[::-1]
+    waves, start = list[Moves](), 0
+    while start < len(moves.heads):
+        if start < _WAVE_MOVES_MIN * (len(waves) - _SMALL_WAVES):
+            return None
+        stop = int(moves.tails.searchsorted(first_incomplete[start]))
+        assert stop > start, "the states are in topological order"
+        waves.append(moves.take(slice(start, stop)))
+        start = stop
+    return waves
+
+
+def _earliest_waves(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
+    moves = graph.moves
     offsets, waiting = graph.offsets(), np.bincount(moves.heads, minlength=moves.states)
     ready, degrees = (waiting == 0).nonzero()[0], np.diff(offsets)
     waves, credit = list[Moves](), _SMALL_WAVES * _WAVE_MOVES_MIN

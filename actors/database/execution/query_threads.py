@@ -272,6 +272,9 @@ class QueryThreads:
         with self._lock:
             self._leave_level(thread)
             thread.level = level
+            if level.holder is None and not level.queue:
+                level.holder, level.since = thread, time.monotonic()
+                return
             thread.has_turn.clear()
             level.queue.append(thread)
             self._offer(level)

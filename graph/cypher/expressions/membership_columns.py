@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import itertools
 from operator import is_
+from typing import NamedTuple
 
 import numpy as np
 
@@ -28,7 +29,7 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.nested.structs import StructVector, TupleVector
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.text_vector import distinct_codes
-from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
+from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, Vector
 
 __all__ = ["members_by_columns"]
 
@@ -59,6 +60,8 @@ def members_by_columns(
         return _compared(left, lists, context)
     if index is None or index.table is not lists.table or index.is_full:
         index = context.cache[node, _ElementIndex] = _ElementIndex(lists.table)
+    if (found := index.find_entities(left, lists, context)) is not None:
+        return repeat(found, length)
     index.credit -= total
     if index.credit >= 0:
         return _compared(left, lists, context)
@@ -90,16 +93,43 @@ def _compared(left: Vector, lists: ListVector, context: Context) -> Vector:
     return Vector(Kind.BOOL, found, found | ~unknown if unknown.any() else None)
 
 
+class _EntityMask(NamedTuple):
+    """Whether each id from ``first_id`` on is a member. The first and the last are not."""
+
+    kind: Kind
+    first_id: int
+    mask: BoolArray
+
+
+def _entity_mask(one_list: ListVector, context: Context) -> _EntityMask | None:
+    bytes_max = _PAIR_BYTES * int(one_list.sizes.sum())
+    context.budget.expect(bytes_max)
+    parts = [elements for _, elements in one_list.pieces(itertools.repeat(16 * CHUNK_ROWS))]
+    if (kind := parts[0].kind) not in (Kind.NODE, Kind.RELATIONSHIP):
+        return None
+    if any(part.kind is not kind or part.valid is not None for part in parts):
+        return None
+    ids = np.concatenate([part.data for part in parts])
+    first_id = int(ids.min()) - 1
+    if (size := int(ids.max()) + 2 - first_id) > bytes_max:
+        return None
+    mask = np.zeros(size, dtype=np.bool_)
+    mask[ids - first_id] = True
+    return _EntityMask(kind, first_id, mask)
+
+
 class _ElementIndex:
     """A hash index of the elements of a table's lists. Each list is added on first use."""
 
     __slots__ = (
+        "_entities",
         "_filter",
         "_grouper",
         "_has_null",
         "_is_entered",
         "_is_member",
         "_is_usable",
+        "_may_be_entities",
         "_members",
         "credit",
         "table",
@@ -111,6 +141,8 @@ class _ElementIndex:
         self._is_member = np.zeros(0, np.bool_)  # by group
         self._is_usable = True
         self._members = 0
+        self._entities: _EntityMask | None = None
+        self._may_be_entities = np.count_nonzero(table.sizes) == 1
         self._filter: BloomFilter | None = None  # once a list is entered
         # The number of elements to compare directly before indexing any, since indexing costs more.
         self.credit = 2 * int(table.sizes.sum())
@@ -118,6 +150,19 @@ class _ElementIndex:
     @property
     def is_full(self) -> bool:
         return self._grouper.group_count > 2 * self._members + _STRANGERS_MAX
+
+    def find_entities(self, values: Vector, lists: ListVector, context: Context) -> Vector | None:
+        """Like ``find``, if all rows have the same list of entities, whose ids lie close."""
+        is_entity = values.kind in (Kind.NODE, Kind.RELATIONSHIP) and values.valid is None
+        if not is_entity or len(values) < NESTED_ROWS_MIN or not lists.sizes.all():
+            return None
+        if self._may_be_entities:
+            self._may_be_entities = False
+            self._entities = _entity_mask(ListVector(lists.numbers[:1], self.table), context)
+        if self._entities is None or self._entities.kind is not values.kind:
+            return None
+        places = values.data - self._entities.first_id
+        return Vector(Kind.BOOL, self._entities.mask.take(places, mode="clip"))
 
     def find(self, values: Vector, lists: ListVector, context: Context) -> Vector | None:
         if not self._is_usable or not _is_hashable(values):

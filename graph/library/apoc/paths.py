@@ -39,10 +39,12 @@ def _paths(call: Call, start: Any, config: Config, **fixed: Any) -> Iterator[Pat
     yield from expanded_paths(call, list(nodes_of(call.root, start)), wanted)
 
 
-def _nodes(call: Call, start: Any, config: Config) -> Iterator[tuple[IntArray, IntArray]]:
-    """The nodes that an expansion reaches, each once, with their distances."""
+def _nodes(
+    call: Call, start: Any, config: Config, *, with_lengths: bool = False
+) -> Iterator[tuple[IntArray, IntArray]]:
+    """The nodes that an expansion reaches, each once, and perhaps their distances."""
     wanted = _expansion(call, {**(config or {}), "uniqueness": "NODE_GLOBAL"})
-    return expanded_nodes(call, list(nodes_of(call.root, start)), wanted)
+    return expanded_nodes(call, list(nodes_of(call.root, start)), wanted, with_lengths=with_lengths)
 
 
 def _references(call: Call, nodes: IntArray) -> list[NodeRef]:
@@ -145,7 +147,7 @@ def _rings(call: Call, node: Any, types: str | None, distance: int) -> list[list
     call.budget.charge(distance * _RING_BYTES)
     config = {"relationshipFilter": types, "minLevel": 1, "maxLevel": distance}
     rings: list[list[int]] = [[] for _ in range(distance)]
-    for nodes, depths in _nodes(call, node, config):
+    for nodes, depths in _nodes(call, node, config, with_lengths=True):
         call.budget.charge(_REFERENCE_BYTES * len(nodes))
         for near, depth in zip(nodes.tolist(), depths.tolist(), strict=True):
             rings[depth - 1].append(near)

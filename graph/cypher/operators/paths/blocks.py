@@ -228,7 +228,8 @@ class TrailsOperator(Operator):
                 stack.append(top)
             if trails >= many:
                 many, budget.advice = inf, LISTING_ADVICE
-                is_useful = self.pruning(execution, chunk) if work_max == inf else None
+                may_prune = work_max == inf or self.source == self.target
+                is_useful = self.pruning(execution, chunk) if may_prune else None
             if block is not None and is_useful is not None:
                 block = block.take(is_useful(block).nonzero()[0])
             if block is None or not len((block := self._within(execution, chunk, block)).rows):

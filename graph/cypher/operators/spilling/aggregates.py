@@ -40,7 +40,8 @@ class Accumulator:
         self._waiting: Sorter | None = None
         if budget.may_spill:
             if isinstance(aggregate, DistinctAggregate):
-                aggregate, self._distinct = aggregate.inner, DistinctRows((_GROUP, "0"), budget)
+                keys = (_GROUP, "0") if has_keys else ("0",)
+                aggregate, self._distinct = aggregate.inner, DistinctRows(keys, budget)
             if has_keys and isinstance(aggregate, CollectAggregate | PercentileAggregate):
                 self._waiting = Sorter(budget, ((_GROUP, False),), VALUE_BYTES)
         self._aggregate, self._execution = aggregate, execution

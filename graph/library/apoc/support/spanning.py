@@ -21,6 +21,7 @@ from rayft.graph.traversal.depth import depth_first_trees
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.listing import StepAllowance, TooManyStepsError
 from rayft.graph.traversal.stored import StepRules, StoredNetwork
+from rayft.graph.traversal.subgraph import NO_IDS
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.references import NodeRef, PathRef
@@ -51,16 +52,16 @@ def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> I
 
 
 def expanded_nodes(
-    call: Call, start: Sequence[NodeRef], wanted: Expansion
+    call: Call, start: Sequence[NodeRef], wanted: Expansion, *, with_lengths: bool
 ) -> Iterator[tuple[IntArray, IntArray]]:
-    """The last nodes and the lengths of an expansion's paths, in pieces that are not empty."""
+    """The last nodes of an expansion's paths, and perhaps their lengths. No piece is empty."""
     if not wanted.is_search(len(start)):
         paths, size = expand(call, start, wanted), 1
     elif (few := _few_paths(call, start, wanted)) is not None:
         paths, size = iter(few), len(few)
     else:
         for tree, places in _search(call, start, wanted, with_paths=False):
-            yield tree.nodes.take(places), tree.depths.take(places)
+            yield tree.nodes.take(places), tree.depths.take(places) if with_lengths else NO_IDS
         return
     while ends := [(path.nodes[-1], len(path.relationships)) for path in islice(paths, size)]:
         nodes, lengths = np.array(ends, dtype=np.int64).T.copy()
@@ -97,7 +98,9 @@ def _search(
     else:
         trees = depth_first_trees(network, starts.item(), wanted.max_level)
     for tree, first in trees:
-        places = first + np.flatnonzero(tree.depths[first:] >= wanted.min_level)
+        places = np.arange(first, len(tree.nodes))
+        if wanted.min_level > 0:
+            places = places[tree.depths[first:] >= wanted.min_level]
         if filters is not None and len(places):
             places = places[filters.verdicts(tree.nodes[places])[:, 0]]
         if len(places := places[:left]):

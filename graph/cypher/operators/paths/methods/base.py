@@ -32,6 +32,7 @@ from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.syntax import Direction, PathMode
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.traversal.breadth import reached_subgraph
+from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.path_sets import (
     EXACT_FLOAT_MAX,
     Fold,
@@ -51,7 +52,7 @@ MANY_PATHS, _TRIAL_PATH_BYTES = 1 << 19, 512
 # Paths of up to this many relationships are seldom far more than the relationships that they reach.
 _SHALLOW_HOPS = 6
 # Many rows with this few paths each, as in a forest, gain nothing by sharing a pass.
-_FOREST_ROWS_MIN, _FOREST_PATHS = 256, 8
+_FOREST_ROWS_MIN, _FOREST_PATHS, _SAMPLED_ROWS = 256, 8, 1_024
 _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WALK: "nothing"}
 
 # Gives the output for a group. It does all that may fail before it returns.
@@ -143,7 +144,8 @@ class PathMethodOperator(Operator):
         while start < count:
             stop = min(start + batch, count)
             paths_max = MANY_PATHS if is_shallow else _FEW_PATHS * (stop - start) * (count > 1)
-            if (rows := cuts[stop] - cuts[start]) >= _FOREST_ROWS_MIN:
+            rows = cuts[stop] - cuts[start]
+            if rows >= _FOREST_ROWS_MIN and self._may_be_forest(execution, rows_of(start, stop)):
                 paths_max = max(paths_max, _FOREST_PATHS * rows)
             paths_max //= self.row_cost
             if (few := self.listed_if_few(execution, rows_of(start, stop), paths_max)) is not None:
@@ -159,6 +161,13 @@ class PathMethodOperator(Operator):
                 for group in range(start, stop):
                     yield from self._by_method(execution, rows_of(group, group + 1), method)
             start = stop
+
+    def _may_be_forest(self, execution: Execution, chunk: Chunk) -> bool:
+        """False if a sample of very many rows has many paths, so that a trial of all would fail."""
+        if chunk.length < 16 * _SAMPLED_ROWS:
+            return True
+        sample = pick(chunk, np.arange(_SAMPLED_ROWS) * (chunk.length // _SAMPLED_ROWS), {})
+        return self.listed_if_few(execution, sample, 3 * _FOREST_PATHS * _SAMPLED_ROWS) is not None
 
     def _by_method(self, execution: Execution, group: Chunk, method: Method) -> Iterable[Chunk]:
         with Attempt(execution.budget):
@@ -233,7 +242,8 @@ class PathMethodOperator(Operator):
                 execution, group, 0, step.reverse
             )
             subgraph = reached_subgraph(network, starts, maximum)
-        execution.budget.expect(ENTRY_BYTES * subgraph.size)
+        held = HeldMemory(execution.budget)
+        held.add(ENTRY_BYTES * subgraph.size)
         starts, ends = subgraph.positions(sources), np.zeros(len(subgraph.nodes), dtype=np.bool_)
         ends[subgraph.targets] = True
         ends[starts] |= not steps.minimum
@@ -248,7 +258,15 @@ class PathMethodOperator(Operator):
         unique = _UNIQUE.get(step.mode, "relationships")
         undirected = step.direction is Direction.BOTH
         return PathSet(
-            subgraph, starts, ends, steps.minimum, maximum, unique, undirected, execution.budget
+            subgraph,
+            starts,
+            ends,
+            steps.minimum,
+            maximum,
+            unique,
+            undirected,
+            execution.budget,
+            held,
         )
 
     def surroundings(self, execution: Execution, group: Chunk) -> Surroundings | None:

@@ -18,7 +18,7 @@ from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
 from rayft.graph.storage.base.distinct import distinct, numbered
 from rayft.graph.traversal.breadth import reached_subgraph
 from rayft.graph.traversal.components import strong_components
-from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX, MustListError, least_costs, least_hops
 from rayft.graph.traversal.subgraph import FloatArray, Subgraph
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind
@@ -68,14 +68,17 @@ class Corridor:
         row, limit = RowContext(execution, chunk), goal.cost_limit
         near = limit and limit.subgraph(row, steps, starts, reverse=goal.reverse)
         self._subgraph = subgraph = near or reached_subgraph(network, starts, steps.maximum)
-        budget.expect(ENTRY_BYTES * subgraph.size)
+        self._held = HeldMemory(budget)
+        self._held.add(ENTRY_BYTES * subgraph.size)
+        if goal.target == goal.source:
+            self._subgraph = subgraph = _within_components(subgraph, starts, budget)
         ends, self._searches = _ends(row, subgraph, goal)
         if goal.cost_limit is None and len(ends[0]) == len(subgraph.nodes) and not goal.target:
             raise MustListError
-        self._held = HeldMemory(budget)
-        self._held.add(2 * subgraph.size_bytes + 8 * len(ends) * len(subgraph.nodes))
+        self._held.resize(2 * subgraph.size_bytes + 8 * len(ends) * len(subgraph.nodes))
         # No path leads from a later component to an earlier one, whichever search a row shares.
         self._components = self._last = None
+        self._is_closed = goal.target == goal.source
         if goal.target is not None and len(ends) > 1:
             self._components = strong_components(subgraph, budget)
             targets, _ = entity_ids(chunk.columns[goal.target], Kind.NODE)
@@ -90,12 +93,21 @@ class Corridor:
         hops = self._hops[self._searches.take(rows), positions] + trails.length
         allowed: BoolArray = hops < np.inf if self._maximum is None else hops <= self._maximum
         if self._components is not None and self._last is not None:
-            allowed &= self._components.take(positions) <= self._last.take(rows)
+            own, last = self._components.take(positions), self._last.take(rows)
+            allowed &= own == last if self._is_closed else own <= last
         if (costs := self._costs) is not None:
             places = costs.relationships.searchsorted(trails.matrix(np.arange(len(rows))))
             spent = costs.weights.take(places, mode="clip").sum(axis=1)
             allowed &= spent + costs.rest.take(positions) <= costs.limit
         return allowed & (positions >= 0)
+
+
+def _within_components(subgraph: Subgraph, starts: IntArray, budget: SearchBudget) -> Subgraph:
+    """The steps that lie on a cycle. A path back to its start has no others."""
+    components, sources = strong_components(subgraph, budget), subgraph.sources()
+    inner = (components.take(sources) == components.take(subgraph.targets)).nonzero()[0]
+    here, there = subgraph.nodes[sources[inner]], subgraph.nodes[subgraph.targets[inner]]
+    return Subgraph.of_steps(here, subgraph.relationships[inner], there, starts)
 
 
 def _ends(row: RowContext, subgraph: Subgraph, goal: Goal) -> tuple[list[IntArray], IntArray]:

@@ -15,14 +15,16 @@ from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.traversal.breadth import reached_subgraph
 from rayft.graph.traversal.components import strong_components
-from rayft.graph.values.vector import Chunk
+from rayft.graph.traversal.limits import HeldMemory, SearchBudget
+from rayft.graph.traversal.subgraph import Subgraph
+from rayft.graph.values.vector import Chunk, IntArray
 
 __all__ = ["OnCycleOperator"]
 
 # Fewer rows search one by one, because each of those searches may end early.
 _ROWS_MIN = 8
 # The work of reading what a row reaches. Rows for this share of all nodes take the whole graph.
-_ROW_WORK, _NODES_PER_ROW = 500, 4
+_ROW_WORK, _NODES_PER_ROW = 500, 16
 
 
 class OnCycleOperator(Operator):
@@ -36,31 +38,51 @@ class OnCycleOperator(Operator):
         self.input, self.plan, self.steps, self.search = input, plan, steps, search
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
+        known: list[_Components] = []
         for chunk in gathered(self.input.stream(execution), execution):
             chunk = rows_with_nodes(execution, chunk, {self.plan.source, self.plan.target})
             found = None
             if chunk.length >= _ROWS_MIN:
                 with Attempt(execution.budget):
-                    found = self._on_cycles(execution, chunk)
+                    found = self._on_cycles(execution, chunk, known)
             if found is None and self.search is not None:
                 yield from self.search.stream(replace(execution, argument=chunk))
             else:
                 yield from slices(found or chunk, execution.chunk_rows)
 
-    def _on_cycles(self, execution: Execution, chunk: Chunk) -> Chunk:
+    def _on_cycles(self, execution: Execution, chunk: Chunk, known: list[_Components]) -> Chunk:
+        """The rows that pass. ``known`` keeps the components of the whole graph between chunks."""
         plan = self.plan
         sources, targets = chunk.columns[plan.source].data, chunk.columns[plan.target].data
         network = self.steps.network(execution, chunk, 0, plan.reverse)
         whole = network.compact(_ROW_WORK * chunk.length)
-        if whole is not None and 0 < len(whole.subgraph.nodes) < _NODES_PER_ROW * chunk.length:
-            subgraph = whole.subgraph
+        if whole is None or not len(whole.subgraph.nodes):
+            known.clear()
+        elif not known or known[0].subgraph is not whole.subgraph:
+            known.clear()
+            if len(whole.subgraph.nodes) < _NODES_PER_ROW * chunk.length:
+                known.append(_Components(whole.subgraph, execution.budget))
+        if known:
+            components = known[0]
         else:
             subgraph = reached_subgraph(network, distinct(sources), plan.maximum)
-        components = strong_components(subgraph, execution.budget)
-        left = components.take(subgraph.sources())
-        has_cycle = np.zeros(len(components), dtype=np.bool_)
-        has_cycle[left[left == components.take(subgraph.targets)]] = True
-        starts, ends = subgraph.positions(sources), subgraph.positions(targets)
-        own = components.take(starts)
-        passed = has_cycle.take(own) & (starts >= 0) & (ends >= 0) & (components.take(ends) == own)
-        return pick(chunk, passed.nonzero()[0], {})
+            components = _Components(subgraph, execution.budget)
+        return pick(chunk, components.on_one_cycle(sources, targets), {})
+
+
+class _Components:
+    """The strongly connected components of a subgraph."""
+
+    def __init__(self, subgraph: Subgraph, budget: SearchBudget) -> None:
+        self.subgraph, self._held = subgraph, HeldMemory(budget)
+        self._numbers = numbers = strong_components(subgraph, budget)
+        self._held.add(numbers.nbytes + subgraph.size_bytes)
+        self._is_on_cycle = np.bincount(numbers).take(numbers) > 1
+        self._is_on_cycle[subgraph.targets[subgraph.sources() == subgraph.targets]] = True
+
+    def on_one_cycle(self, sources: IntArray, targets: IntArray) -> IntArray:
+        """The places of the pairs of ids that lie on a closed walk."""
+        starts = self.subgraph.positions(sources)
+        places = (self._is_on_cycle.take(starts) & (starts >= 0)).nonzero()[0]
+        ends = self.subgraph.positions(targets.take(places))
+        return places.compress((ends >= 0) & (self._numbers[ends] == self._numbers[starts[places]]))
