@@ -281,7 +281,7 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
         if flags["check_only"]:
             for path in found.scripts:
                 check_script(path, flags["encoding"])
-            _finish(check(plan.sources, cluster))
+            _finish(check(plan.fitted_to(cluster).sources, cluster))
         if cluster and not only_reads:
             _run(cluster, plan, flags)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from rayft.actors.tools.client.display.notebook import NO_FORMULAS
@@ -25,6 +25,7 @@ RETURN data, nodes, relationships,
             RETURN [relType, propertyName, propertyTypes] } AS ofRelationships
 """
 _RULE: Final = "name, type, entityType, labelsOrTypes, properties"
+_GRAPH_TYPE: Final = "CALL db.schema.graphType()"
 _TABLE_ROWS_MAX: Final = 50
 _NOTHING: Final = "The graph has no labels, relationships, indexes or constraints."
 
@@ -44,12 +45,16 @@ class Schema:
             leads from and to.
         indexes, constraints: ``name``, ``type``, ``entityType``, ``labelsOrTypes`` and
             ``properties`` of each, as in SHOW INDEXES. Empty if the user may not list them.
+        graph_type: a graph type that the data satisfies, with the present constraints, as the text
+            that follows ``ALTER CURRENT GRAPH TYPE SET``. Empty if the user may not list
+            constraints.
     """
 
     labels: dict[str, dict[str, Any]]
     types: dict[str, dict[str, Any]]
     indexes: list[dict[str, Any]]
     constraints: list[dict[str, Any]]
+    graph_type: str = field(default="", repr=False)
 
     def __str__(self) -> str:
         lines = []
@@ -124,7 +129,9 @@ def read_schema(runner: QueryRunner) -> Schema:
         types[link.type]["ends"].append((label_of[link.start], label_of[link.end]))
     indexes = f"SHOW INDEXES YIELD {_RULE}, owningConstraint WHERE owningConstraint IS NULL"
     rules = f"{indexes} RETURN {_RULE}", f"SHOW CONSTRAINTS YIELD {_RULE}"
-    return Schema(labels, types, *(_listed(runner, statement) for statement in rules))
+    indexes_found, constraints = (_listed(runner, statement) for statement in rules)
+    inferred = "".join(row["specification"] for row in _listed(runner, _GRAPH_TYPE))
+    return Schema(labels, types, indexes_found, constraints, inferred)
 
 
 def _groups(counts: list[dict[str, Any]], key: str) -> dict[str, dict[str, Any]]:
@@ -140,6 +147,6 @@ def _listed(runner: QueryRunner, statement: str) -> list[dict[str, Any]]:
     try:
         return runner.run(statement, {}, QueryOptions(read=True)).data()
     except QueryError as error:
-        if error.code != codes.FORBIDDEN:
+        if error.code not in (codes.FORBIDDEN, codes.PROCEDURE_NOT_FOUND):  # an older server
             raise
         return []

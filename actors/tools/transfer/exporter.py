@@ -12,6 +12,10 @@ from typing import Any, Final, Protocol
 
 import neo4j
 
+from rayft.actors.tools.transfer.databases.source_schema import (
+    GRAPH_TYPE_STATEMENTS,
+    HAS_GRAPH_TYPES,
+)
 from rayft.actors.tools.transfer.driver_values import with_local_times
 from rayft.actors.tools.transfer.entities import GraphWriter
 
@@ -58,14 +62,17 @@ class ExportReader:
         return int(count)
 
     def schema(self) -> Sequence[str]:
-        """The statements that create the graph's indexes and constraints."""
+        """The statements that create the graph's indexes, constraints and graph type."""
         found = []
         for query in (
             "SHOW CONSTRAINTS YIELD createStatement",
             "SHOW INDEXES YIELD createStatement, owningConstraint "
             "WHERE owningConstraint IS NULL RETURN createStatement",
         ):
-            found += [row[0] for row in self._transaction.run(query)]
+            found += [row[0] for row in self._transaction.run(query) if row[0]]
+        if list(self._transaction.run(HAS_GRAPH_TYPES)):
+            ((statements,),) = self._transaction.run(GRAPH_TYPE_STATEMENTS)
+            found += statements
         return found
 
     def write(self, writer: GraphWriter, progress: Callable[[], None]) -> Sequence[str]:

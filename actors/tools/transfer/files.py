@@ -8,7 +8,7 @@ from __future__ import annotations
 import glob
 import hashlib
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -338,8 +338,12 @@ def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
     return sorted(groups, key=lambda group: group[0].name == SCHEMA_FILE)
 
 
-def name_of(paths: Sequence[Path], flags: str) -> str:
-    """The name of an import: a digest of its files' contents and its flags."""
+def name_of(paths: Sequence[Path], flags: str, interrupted: Container[str] = ()) -> str:
+    """The name of an import: a digest of its files' contents and its flags.
+
+    Releases up to 0.6.0 hashed only both ends of each file. An import that one of them has begun is
+    among the ``interrupted`` under that name, and keeps it.
+    """
     digest = hashlib.sha256(flags.encode())
     for path in paths:
         with path.open("rb") as file:
@@ -348,4 +352,8 @@ def name_of(paths: Sequence[Path], flags: str) -> str:
             for place in (0, max(size - _DIGEST_BYTES, 0)):
                 file.seek(place)
                 digest.update(file.read(_DIGEST_BYTES))
+    for path in () if digest.hexdigest()[:24] in interrupted else paths:
+        if path.stat().st_size > 2 * _DIGEST_BYTES:
+            with path.open("rb") as file:
+                digest.update(hashlib.file_digest(file, "sha256").digest())
     return digest.hexdigest()[:24]

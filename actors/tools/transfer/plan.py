@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -16,6 +16,7 @@ import msgspec
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
+from rayft.actors.tools.transfer.declared_schema import fitted_to_graph_type
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import ImportInput
 from rayft.actors.tools.transfer.existing import has_first_nodes
@@ -100,6 +101,10 @@ class ImportPlan:
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
         return cls(files, mapped, options, proposal.is_guessed, append, notes, proposal.offers)
 
+    def fitted_to(self, database: ImportTarget | None) -> ImportPlan:
+        """Adapt the mappings to a database's graph type, or raise ``FileProblem``."""
+        return replace(self, tables=fitted_to_graph_type(database, self.tables))
+
     @property
     def sources(self) -> list[ImportInput]:
         return sources_of(self.tables, self.files.graphs)
@@ -160,6 +165,7 @@ def carried_out(
         FileProblem: no rows were imported.
         ImportStopped: what was imported stays, and the message says how to go on.
     """
+    plan = plan.fitted_to(cluster)
     found, encoding = plan.files, plan.options.encoding
     # Like an upload, a downloaded script is in a new folder each time.
     copies = [path for path in found.scripts if is_upload or found.shown(str(path)) != str(path)]
@@ -168,10 +174,11 @@ def carried_out(
         check_script(path, encoding, _CHECKED_STATEMENTS)
     paths = [path for path in found.paths if path not in found.scripts]
     digest = found.external.digest if found.external else ""
-    name = name_of(paths, plan.meaning + digest)
+    cut_off = unfinished(cluster)
+    name = name_of(paths, plan.meaning + digest, cut_off)
     others = (source for one in plan.tables if not one.table.paths for source in one.table.sources)
     shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(others)])))[:200]
-    if digest and any(key != name and files == shown for key, files in unfinished(cluster).items()):
+    if digest and any(key != name and files == shown for key, files in cut_off.items()):
         raise FileProblem(
             f"an import of {shown} was cut off, and its rows or flags have changed since. Add "
             "--undo to delete what it imported and begin again, or --forget to keep and update that"

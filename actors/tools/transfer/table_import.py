@@ -10,6 +10,7 @@ from neo4j.exceptions import Neo4jError
 
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, rows_if_allowed
 from rayft.actors.tools.transfer.constraints import read_constraints
+from rayft.actors.tools.transfer.declared_schema import fitted_to_graph_type
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import Batch, ImportInput
 from rayft.actors.tools.transfer.importer import Importer, ImportReport
@@ -68,6 +69,7 @@ def import_tables(
         ImportStopped: a row cannot be imported, or the cluster does not answer.
     """
     mapped = [MappedTable(table, mapping, append=append) for table, mapping in tables]
+    mapped = fitted_to_graph_type(database, mapped)
     constrain_keys(database, mapped)
     names = ", ".join(table.origin for table, _ in tables)[:200]
     importer = Importer(database, uuid4().hex, names, skipped_max=0, progress=progress)

@@ -69,7 +69,7 @@ Mapped = list[tuple[Table, TableMapping]]
 def import_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, append: bool
 ) -> ImportSummary:
-    """Import the rows of a frame as nodes, for ``ImportTarget.import_nodes``."""
+    """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
     frame, labels = _KeyedFrame(source), _labels(label)
     if frame.is_blank:
         return ImportSummary()
@@ -82,7 +82,7 @@ def import_nodes(
 def refresh_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, options: RefreshOptions
 ) -> RefreshSummary:
-    """Make a label equal to the rows of a frame, for ``ImportTarget.refresh_nodes``."""
+    """Make a label equal to the rows of a frame, for ``Database.refresh_nodes``."""
     frame = _KeyedFrame(source)
     mapping = _node_mapping(frame, _labels(label), key)
     if not mapping.key:
@@ -114,7 +114,7 @@ def import_relationships(
     missing_nodes: str,
     append: bool,
 ) -> ImportSummary:
-    """Import the rows of a frame as relationships, for ``ImportTarget.import_relationships``."""
+    """Import the rows of a frame as relationships, for ``Database.import_relationships``."""
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source)
     if frame.is_blank:
@@ -135,7 +135,7 @@ def refresh_relationships(
     missing_nodes: str,
     options: RefreshOptions,
 ) -> RefreshSummary:
-    """Make a type equal to the rows of a frame, for ``ImportTarget.refresh_relationships``."""
+    """Make a type equal to the rows of a frame, for ``Database.refresh_relationships``."""
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source)
     with _database(runner) as database, notebook_progress(frame.row_count) as progress:
@@ -184,7 +184,7 @@ def _relationship_table(
 def import_networkx(
     runner: QueryRunner, graph: Any, label: str | None, kind: str | None, key: str | None
 ) -> ImportSummary:
-    """Import the nodes and edges of a NetworkX graph, for ``ImportTarget.import_networkx``."""
+    """Import the nodes and edges of a NetworkX graph, for ``Database.import_networkx``."""
     if not hasattr(graph, "is_multigraph"):
         raise _refused(f"a graph of NetworkX is needed, not {type(graph).__name__}")
     for what, name in (("label", label), ("type", kind), ("key", key)):

@@ -13,15 +13,26 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any, Final
 
-from neo4j.exceptions import Neo4jError
+from neo4j.exceptions import ClientError, Neo4jError
 
 from rayft.graph.cypher.syntax.literals import CONTROLS, literal, quoted_name
 from rayft.graph.errors import GraphError
 
-__all__ = ["SourceSchema", "missing_schema", "read_schema"]
+__all__ = [
+    "GRAPH_TYPE_STATEMENTS",
+    "HAS_GRAPH_TYPES",
+    "SourceSchema",
+    "missing_schema",
+    "read_schema",
+]
 
 Row = Mapping[str, Any]
 Query = Callable[[str], Sequence[Row]]
+
+# This has a row for Rayft from 0.7 on. Asking others for a graph type would fail a transaction.
+HAS_GRAPH_TYPES: Final = "SHOW PROCEDURES YIELD name WHERE name = 'db.schema.graphType'"
+GRAPH_TYPE_STATEMENTS: Final = "SHOW CURRENT GRAPH TYPE YIELD createStatements"
+_CREATING_ACTIONS: Final = ("create", "add", "close")
 
 # The target has the same index or constraint, perhaps under another name.
 _EXISTS: Final = re.compile(r"\.(EquivalentSchemaRule|Index|Constraint)AlreadyExists$")
@@ -79,7 +90,7 @@ def missing_schema(
     def create(statement: str) -> bool:
         """Return whether the statement has changed the schema. Raises ``GraphError``."""
         prepared = engine.prepare(statement)
-        if prepared.kind != "schema" or prepared.schema_command.action != "create":
+        if prepared.kind != "schema" or prepared.schema_command.action not in _CREATING_ACTIONS:
             raise GraphError("It creates neither an index nor a constraint.")
         ids, rng = IdAllocator(0, 0), Random(0)  # noqa: S311
         transaction = Transaction(engine, root, ids, now=0, random=rng, limits=limits)
@@ -91,7 +102,9 @@ def missing_schema(
                 if create(statement):
                     yield statement
             except GraphError as error:
-                if not _EXISTS.search(error.code):
+                # A statement may have many element types, of which the target has only some.
+                is_partial = statement.startswith("ALTER") and statement not in existing.constraints
+                if is_partial or not _EXISTS.search(error.code):
                     problems.append(f"{_first_line(statement)}: {_first_line(error.message)}")
 
     list(tried([*existing.constraints, *existing.indexes], []))
@@ -115,6 +128,9 @@ def _neo4j_schema(query: Query) -> SourceSchema:
         and row.get("uniqueness") != "UNIQUE"
     ]
     schema = SourceSchema()
+    graph_type = _graph_type(query)
+    if graph_type:
+        constraints = [row for row in constraints if row.get("classification") != "dependent"]
     for rows, statements in ((constraints, schema.constraints), (indexes, schema.indexes)):
         for row in rows:
             statement = _BTREE_OPTIONS.sub("", row["createStatement"] or "")
@@ -122,7 +138,16 @@ def _neo4j_schema(query: Query) -> SourceSchema:
                 statements.append(re.sub("^CREATE BTREE ", "CREATE ", statement))
             else:
                 schema.problems.append(_first_line(f"{row['name']}, of the type {row['type']}"))
+    schema.constraints += graph_type
     return schema
+
+
+def _graph_type(query: Query) -> list[str]:
+    """The statements that create a Rayft database's element types, and close its schema."""
+    try:
+        return [text for row in query(GRAPH_TYPE_STATEMENTS) for text in row["createStatements"]]
+    except ClientError:
+        return []
 
 
 def _memgraph_schema(query: Query, nested: bool) -> SourceSchema:

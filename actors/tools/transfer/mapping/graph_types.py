@@ -14,6 +14,7 @@ from typing import Final
 
 from rayft.actors.tools.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.actors.tools.transfer.constraints import Constraint, read_constraints
+from rayft.actors.tools.transfer.declared_schema import COLUMN_TYPES
 from rayft.actors.tools.transfer.table_import import has_range_index
 from rayft.actors.tools.transfer.tables.cell_forms import types_of_text
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING
@@ -22,20 +23,6 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["GraphTypes"]
 
-_COLUMN_TYPES: Final = {
-    "BOOLEAN": "boolean",
-    "DATE": "date",
-    "DURATION": "duration",
-    "FLOAT": "double",
-    "INTEGER": "long",
-    "LOCAL DATETIME": "localdatetime",
-    "LOCAL TIME": "localtime",
-    "POINT": "point",
-    "STRING": "string",
-    "UUID": "uuid",
-    "ZONED DATETIME": "datetime",
-    "ZONED TIME": "time",
-}
 # Entities that an interrupted import has created must not change the mapping of its next run.
 _NODES: Final = "(x:{}) WHERE id(x) < $node"
 _RELATIONSHIPS: Final = "(a)-[x:{}]->(b) WHERE id(a) < $node AND id(b) < $node AND id(x) < $link"
@@ -89,8 +76,8 @@ class GraphTypes:
     def _look_up(self, owner: str, name: str, of_nodes: bool) -> str:
         for one in self.constraints:
             is_meant = (one.owner, one.properties, one.of_nodes) == (owner, (name,), of_nodes)
-            if is_meant and one.types in _COLUMN_TYPES:
-                return _COLUMN_TYPES[one.types]
+            if is_meant and one.types in COLUMN_TYPES:
+                return COLUMN_TYPES[one.types]
         pattern = (_NODES if of_nodes else _RELATIONSHIPS).format(quoted_name(owner))
         query = _SAMPLE.format(pattern=pattern, name=quoted_name(name))
         return _prevailing_type(*self._database.run(query, self._first_imported_ids)[0])
@@ -100,7 +87,7 @@ def _prevailing_type(type_names: Sequence[str], values: Sequence[str | float]) -
     """The column type that explains most values of a sample, which begins with the oldest."""
     votes: Counter[str] = Counter()
     for name, value in zip(type_names, values, strict=True):
-        kind = _COLUMN_TYPES.get(name.removesuffix(" NOT NULL"), "")
+        kind = COLUMN_TYPES.get(name.removesuffix(" NOT NULL"), "")
         votes[kind] += name == type_names[0] or not _may_be_misfit(value)
     return max(votes, key=lambda kind: (votes[kind], kind != "string"), default="")
 

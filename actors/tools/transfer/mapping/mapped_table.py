@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -37,16 +37,26 @@ class MappedTable:
     """A table with its mapping, as a ``Source`` of an import.
 
     With ``append``, rows without a key are not matched with equal ones in the graph.
+    ``implied_labels`` has the further labels of the nodes that references create, by their label.
 
     Raises:
         FileProblem: the mapping does not fit the table.
     """
 
-    def __init__(self, table: Table, mapping: TableMapping, *, append: bool = False) -> None:
+    def __init__(
+        self,
+        table: Table,
+        mapping: TableMapping,
+        *,
+        append: bool = False,
+        implied_labels: Mapping[str, Sequence[str]] | None = None,
+    ) -> None:
         mapping.validate(table.origin, table.header)
         table.text_columns = {n for n, column in mapping.columns.items() if column.type == "string"}
         self.table = table
         self.mapping = mapping
+        self._append = append
+        self._implied_labels = implied_labels or {}
         self._own_columns = mapping.own_columns(table.header)
         # An export's ids mean nothing in another graph, where equal nodes are still different
         # nodes.
@@ -56,6 +66,11 @@ class MappedTable:
         self._matching = Matching.UPDATE
         if (append and not mapping.key) or self.is_export:
             self._matching = Matching.NEVER
+
+    def with_mapping(
+        self, mapping: TableMapping, implied_labels: Mapping[str, Sequence[str]]
+    ) -> MappedTable:
+        return MappedTable(self.table, mapping, append=self._append, implied_labels=implied_labels)
 
     def nodes(self) -> Iterator[Batch]:
         mapping = self.mapping
@@ -81,7 +96,8 @@ class MappedTable:
                 values = dict(zip(reference.key, map(rows.vector, reference.columns), strict=True))
                 keys = rows.keys_of(reference, "")
                 values |= rows.properties(reference.properties)
-                batch = rows.batch(*rows.names((), [reference.label]), [keys], values)
+                labels = [reference.label, *self._implied_labels.get(reference.label, ())]
+                batch = rows.batch(*rows.names((), labels), [keys], values)
                 skipped = rows.misfits(reference, keys, seen) if reference.properties else []
                 yield replace(
                     batch, skipped=skipped, matching=Matching.FIRST, match_by=reference.key

@@ -13,6 +13,7 @@ from typing import Final
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
+from rayft.actors.tools.transfer.declared_schema import fitted_to_graph_type
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.importer import OF_ROWS, SHOWN_MAX
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
@@ -96,6 +97,7 @@ def refresh_tables(
         return comparison.run(tracks_ids=tracks_ids)
 
     options.validate()
+    tables = fitted_to_graph_type(database, tables)
     with _before_writing():
         difference = compare()
     summary, problems = difference.summary(), tuple(_problems(difference, options))

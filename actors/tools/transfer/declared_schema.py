@@ -1,0 +1,168 @@
+"""Adapts the mappings of an import to the database's graph type, before the first write.
+
+Columns get the declared types, and nodes their implied labels. A mapping is refused if the servers
+would refuse each of its rows: for a reversed relationship, or a name that a closed schema lacks.
+That also keeps the constraint on a table's key from declaring a misspelled label.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.tools.transfer.cluster import ImportTarget
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.importer import SHOWN_MAX
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.mapping.model import TableMapping
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
+from rayft.actors.tools.transfer.typed_text import JSON
+from rayft.graph.storage.base.names import similar_names
+
+__all__ = ["COLUMN_TYPES", "fitted_to_graph_type"]
+
+COLUMN_TYPES: Final = {
+    "BOOLEAN": "boolean",
+    "DATE": "date",
+    "DURATION": "duration",
+    "FLOAT": "double",
+    "INTEGER": "long",
+    "LOCAL DATETIME": "localdatetime",
+    "LOCAL TIME": "localtime",
+    "POINT": "point",
+    "STRING": "string",
+    "UUID": "uuid",
+    "ZONED DATETIME": "datetime",
+    "ZONED TIME": "time",
+}
+_LIST_TYPES: Final = {f"LIST<{name} NOT NULL>": f"{own}[]" for name, own in COLUMN_TYPES.items()}
+_NODE, _RELATIONSHIP = "NODE", "RELATIONSHIP"
+_STATE: Final = "SHOW CURRENT GRAPH TYPE YIELD * RETURN createStatements <> [], closed"
+_CONSTRAINTS: Final = """
+SHOW CONSTRAINTS YIELD type, entityType, labelsOrTypes, properties, propertyType, enforcedLabel
+"""
+
+
+def fitted_to_graph_type(
+    database: ImportTarget | None, tables: Sequence[MappedTable]
+) -> list[MappedTable]:
+    """Return the tables with adapted mappings. Raises ``FileProblem`` if one cannot fit."""
+    if database is None or not tables:
+        return list(tables)
+    try:
+        ((exists, is_closed),) = database.run(_STATE, {})
+    except Neo4jError as error:
+        if not (error.code or "").startswith("Neo.ClientError."):
+            raise
+        exists = False  # in a release before 0.7, or for a user who may not list constraints
+    if not exists:
+        return list(tables)
+    schema = _DeclaredSchema(database, is_closed)
+    fitted = [one.with_mapping(schema.adapted(one), schema.implied) for one in tables]
+    problems = [f"  {one.table.origin}: {text}" for one in fitted for text in schema.problems(one)]
+    if problems:
+        remedy = (
+            "Correct the mapping, or use ALTER CURRENT GRAPH TYPE. The type IGNORE leaves a column "
+            "out. No rows were written"
+        )
+        shown = list(dict.fromkeys(problems))[:SHOWN_MAX]
+        raise FileProblem("\n".join(["the input does not fit the graph type:", *shown, remedy]))
+    return fitted
+
+
+class _DeclaredSchema:
+    """A graph type as SHOW CONSTRAINTS lists it."""
+
+    def __init__(self, database: ImportTarget, is_closed: bool) -> None:
+        self._is_closed = is_closed
+        self.implied: dict[str, list[str]] = {}
+        self._ends: dict[str, list[str]] = defaultdict(lambda: ["", ""])
+        # By entity, label or type, and key: the declared type, which may be empty.
+        self._types: dict[str, dict[str, dict[str, str]]] = {_NODE: {}, _RELATIONSHIP: {}}
+        for kind, entity, (name,), keys, declared, label in database.run(_CONSTRAINTS, {}):
+            types = self._types[entity].setdefault(name, {})
+            types.update({key: declared or types.get(key, "") for key in keys or ()})
+            if label:
+                self._types[_NODE].setdefault(label, {})
+                if entity == _NODE:
+                    self.implied.setdefault(name, []).append(label)
+                else:
+                    self._ends[name]["TARGET" in kind] = label
+
+    def _with_implied(self, labels: Sequence[str]) -> tuple[str, ...]:
+        implied = (name for label in labels for name in sorted(self.implied.get(label, ())))
+        return tuple(dict.fromkeys([*labels, *implied]))
+
+    def _properties(self, entity: str, names: Sequence[str]) -> dict[str, str]:
+        found: dict[str, str] = {}
+        for name in self._with_implied(names) if entity == _NODE else names:
+            for key, declared in self._types[entity].get(name, {}).items():
+                found[key] = found.get(key) or declared
+        return found
+
+    def adapted(self, table: MappedTable) -> TableMapping:
+        mapping, declared = table.mapping, dict[str, str]()
+        for entity, names, keys in _destinations(table):
+            types = self._properties(entity, names)
+            declared |= {column: types[key] for column, key in keys.items() if types.get(key)}
+        columns = {name: _typed(mapping.column(name), one) for name, one in declared.items()}
+        labels = self._with_implied(mapping.labels)
+        return replace(mapping, labels=labels, columns={**mapping.columns, **columns})
+
+    def problems(self, table: MappedTable) -> Iterator[str]:
+        mapping = table.mapping
+        links = [(mapping.type, [end.label for end in mapping.ends])] if mapping.ends else []
+        for one in mapping.references:
+            ends = ["".join(mapping.labels[:1]), one.label]
+            links.append((one.type, ends[::-1] if one.reverse else ends))
+        for name, ends in links:
+            if all(ends) and ends != self._ends[name] == ends[::-1]:
+                yield f":{name} must lead from :{ends[1]} to :{ends[0]}, and not the other way"
+        if not self._is_closed:
+            return
+        types = [one.type for one in mapping.references]
+        yield from _undeclared("type", types, self._types[_RELATIONSHIP])
+        has_fixed_names = not (mapping.label_columns or mapping.type_column)
+        for entity, names, keys in _destinations(table):
+            noun = "label" if entity == _NODE else "type"
+            yield from (unknown := list(_undeclared(noun, names, self._types[entity])))
+            if names and has_fixed_names and not unknown:
+                known = self._properties(entity, names)
+                yield from _undeclared(f"property of :{names[0]}", keys.values(), known)
+
+
+def _destinations(table: MappedTable) -> Iterator[tuple[str, Sequence[str], dict[str, str]]]:
+    """Yield each entity that a row names: its kind, its labels or type, and its keys by column."""
+    mapping = table.mapping
+    for one in (*mapping.ends, *mapping.references):
+        if one.label and one.space is None:
+            keys = dict(zip(one.columns, one.key, strict=True))
+            yield _NODE, [one.label], keys | {n: mapping.column(n).name for n in one.properties}
+    keys = {name: mapping.column(name).name for name in mapping.own_columns(table.table.header)}
+    if mapping.ends:
+        yield _RELATIONSHIP, [mapping.type] if mapping.type else [], keys
+    else:
+        yield _NODE, mapping.labels, keys
+
+
+def _typed(column: ImportColumn, declared: str) -> ImportColumn:
+    """Give a column the declared type. Unions, vectors and the source's own lists stay as is."""
+    wanted = COLUMN_TYPES.get(declared)
+    if wanted is None and column.type not in (NATIVE, JSON):
+        wanted = _LIST_TYPES.get(declared)
+    if wanted is None or wanted == column.type:
+        return column
+    # Only the lenient conversion reads 12.0 as an integer, which pandas writes beside a gap.
+    is_lenient = wanted == "long" and column.type in (NATIVE, "double")
+    return replace(column, type=wanted, keeps_misfits=is_lenient)
+
+
+def _undeclared(noun: str, names: Iterable[str], known: Collection[str]) -> Iterator[str]:
+    for name in names:
+        if name not in known:
+            hint = "".join(f". Did you mean {one!r}?" for one in similar_names(name, known)[:1])
+            yield f"{name!r} is not a declared {noun}{hint}"

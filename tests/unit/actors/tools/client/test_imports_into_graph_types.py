@@ -1,0 +1,95 @@
+"""Imports and refreshes take types and labels from a graph type, and respect a closed schema."""
+
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+import rayft
+from rayft.actors.tools.transfer.files import name_of
+
+pytestmark = pytest.mark.extended
+
+DECLARE = """ALTER CURRENT GRAPH TYPE SET {
+  (:Package => :Item {id :: STRING IS KEY, size :: FLOAT, stars :: INT, day :: DATE,
+    tags :: LIST<STRING>}),
+  (:Team => :Item {id :: STRING}),
+  (:Package)-[:HAS_TEAM =>]->(:Team)
+}"""
+TYPES = """MATCH (p:Package:Item {id: '1'})
+RETURN [v IN [p.size, p.stars, p.day] | split(valueType(v), ' ')[0]]"""
+PACKAGES = {"id": [1, 2], "size": [3, 4], "stars": [5, None], "day": ["2024-01-02", None]}
+
+
+@pytest.fixture
+def db(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with rayft.open() as db:
+        db.run_script(f"{DECLARE}; ALTER DATABASE neo4j SET OPTION closedSchema true")
+        yield db
+
+
+@pytest.mark.parametrize("form", ["csv", "parquet", "frame"])
+def test_columns_get_the_declared_types(db, form):
+    frame = pd.DataFrame(PACKAGES)
+    if form == "frame":
+        db.import_nodes(frame, "Package", key="id")
+    else:
+        getattr(frame, f"to_{form}")(f"packages.{form}", index=False)
+        db.import_files(f"packages.{form}")
+    assert db.query(TYPES).single()[0] == ["FLOAT", "INTEGER", "DATE"]
+
+
+def test_foreign_keys_follow_their_keys_and_a_refresh_keeps_other_nodes(db):
+    with closing(sqlite3.connect("tracker.db")) as source:
+        source.executescript("""
+            CREATE TABLE teams (id int PRIMARY KEY);
+            CREATE TABLE packages (id int PRIMARY KEY, tags text, team int REFERENCES teams);
+            INSERT INTO teams VALUES (7), (8); INSERT INTO packages VALUES (1, 'a;b', 7)""")
+        db.query("CREATE (:Item)")
+        db.import_files("tracker.db")
+        source.executescript("UPDATE packages SET team = 8")
+    db.refresh_files("tracker.db", max_removed=1)
+    linked = db.query("MATCH (p)-->(t) RETURN p.tags, t.id, COUNT { (:Item) }")
+    assert list(linked.single()) == [["a", "b"], "8", 4]
+
+
+def test_created_ends_get_implied_labels_and_a_reversed_mapping_is_refused(db):
+    frame = pd.DataFrame({"p": [1], "t": [7]})
+    package, team = ("Package", {"id": "p"}), ("Team", {"id": "t"})
+    with pytest.raises(ValueError, match="must lead from :Package to :Team"):
+        db.import_relationships(frame, "HAS_TEAM", start=team, end=package, missing_nodes="create")
+    for missing in ("create", "raise"):
+        db.import_relationships(frame, "HAS_TEAM", start=package, end=team, missing_nodes=missing)
+    assert db.query("MATCH (:Item)-->(t:Item) RETURN t.id").single()[0] == "7"
+
+
+@pytest.mark.parametrize(
+    ("name", "column", "meant"), [("pakages", "size", "Package"), ("packages", "szie", "size")]
+)
+def test_an_undeclared_name_stops_an_import_before_it_writes(db, name, column, meant):
+    Path(f"{name}.csv").write_text(f"id,{column}\n1,2\n")
+    declared = db.query("SHOW CURRENT GRAPH TYPE").data()
+    for method in (db.import_files, db.refresh_files):
+        with pytest.raises(ValueError, match=f"Did you mean '{meant}'"):
+            method(f"{name}.csv")
+    assert db.query("SHOW CURRENT GRAPH TYPE").data() == declared
+    assert not db.query("MATCH (n) RETURN n").all()
+
+
+def test_drop_graph_removes_a_closed_schema(db):
+    db.run_script("CREATE (:Item); DROP GRAPH; CREATE (:Other)")
+    assert db.schema().graph_type == "{\n  (:`Other` => {})\n}"
+
+
+def test_a_change_in_the_middle_of_a_file_makes_another_import(tmp_path):
+    names = set()
+    for middle in (b"1", b"2"):
+        (path := tmp_path / "rows.csv").write_bytes(bytes(2**20) + middle + bytes(2**20))
+        names.add(name_of([path], ""))
+        assert (
+            name_of([path], "", ["5fbc1fe22ad028cc5456ac28"]) == "5fbc1fe22ad028cc5456ac28"
+        )  # from 0.6.0
+    assert len(names) == 2
