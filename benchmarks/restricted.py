@@ -3,7 +3,8 @@
 The engine alone, on a million nodes and two million relationships. Somebody else writes between any
 two statements, so each meets a new version of the graph. Figures are medians of processor time: an
 administrator's in microseconds, and those of two restricted users as multiples of that. One is
-denied a tenth of the nodes and a property; the other is granted one node in a hundred.
+denied a tenth of the nodes and a property; the other is granted one node in a hundred. The last
+column is for a user who is denied the same nodes by a property's value, as a multiple of the first.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ import numpy as np
 
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.privileges import Restrictions, privileges, restrictions_of
+from rayft.graph.property_conditions import PropertyCondition, operand_of
 from rayft.graph.storage.schema import FULLTEXT, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
@@ -27,14 +29,18 @@ from rayft.graph.values.vector import Kind, Vector
 
 NODES = 1_000_000
 ARTICLES = 100_000  # the first nodes, which have a text
+NO_SALARIES = privileges("ALL") | privileges(
+    "READ", labels=["Boss"], types=(), keys=["salary"], denied=True
+)
+(NO_PERSON,) = privileges("TRAVERSE", labels=["Person"], types=(), denied=True)
+SECRET_TEAM = PropertyCondition("team", "IN", operand_of(["team 5"]), negated=False)
 USERS = {
     "administrator": None,
     "denied": restrictions_of(
-        privileges("ALL")
-        | privileges("TRAVERSE", labels=["Secret"], types=(), denied=True)
-        | privileges("READ", labels=["Boss"], types=(), keys=["salary"], denied=True)
+        NO_SALARIES | privileges("TRAVERSE", labels=["Secret"], types=(), denied=True)
     ),
     "tenant": restrictions_of(privileges("MERGE", labels=["Tenant"])),
+    "by value": Restrictions(NO_SALARIES, conditional=frozenset({(NO_PERSON, SECRET_TEAM)})),
 }
 # Name, text, and how often it is run. A text with NEW in it is another one, and planned, each time.
 STATEMENTS = (
@@ -57,6 +63,7 @@ def graph(count: int) -> Root:
     parts = np.array_split(ids, count // 100_000 + 1)
     for part in parts:
         properties = {"id": Vector(Kind.INT, part), "salary": Vector(Kind.INT, part % 97)}
+        properties["team"] = Vector.from_values([f"team {n}" for n in range(10)]).take(part % 10)
         step.create_nodes(part, ("Person",), properties)
     for part in parts:
         for hop in (1, 2):
@@ -97,10 +104,12 @@ def seconds(head: Root, text: str, runs: int, restrictions: Restrictions | None)
 
 def main() -> None:
     head = graph(int(sys.argv[1]) if sys.argv[1:] else NODES)
-    print("| statement | administrator, µs | denied | tenant |\n|---|---|---|---|")
+    print("| statement | administrator, µs | denied | tenant | by value |\n|---|---|---|---|---|")
     for name, text, runs in STATEMENTS:
-        whole, *others = (seconds(head, text, runs, user) for user in USERS.values())
-        ratios = " | ".join(f"{each / whole:,.1f}" for each in others)
+        whole, denied, tenant, by_value = (
+            seconds(head, text, runs, user) for user in USERS.values()
+        )
+        ratios = f"{denied / whole:,.1f} | {tenant / whole:,.1f} | {by_value / denied:,.1f}"
         print(f"| {name} | {whole * 1e6:,.0f} | {ratios} |", flush=True)
 
 

@@ -6,24 +6,28 @@ from collections.abc import Callable, Iterable
 from functools import partial
 
 import numpy as np
+import numpy.typing as npt
 
 from rayft.graph.privileges import AccessRule, Case
 from rayft.graph.property_conditions import PropertyCondition
 from rayft.graph.restricted.value_tests import value_test
 from rayft.graph.storage.store import Root
-from rayft.graph.values.text_vector import TextVector, distinct_codes
+from rayft.graph.values.text_vector import Dictionary, TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["ValueJudge"]
 
 Test = Callable[[int], bool]
+_Verdicts = npt.NDArray[np.int8]
 
 # A view asks about an entity for each property that it reads, so verdicts are cached.
 _SINGLE_VERDICTS_MAX = 4_096
 # The cache for arrays has a byte for each id. It is made at the first question about this many
-# ids, and only if at least one in ``_IDS_PER_ENTITY_MAX`` ids is in use.
+# ids that does not continue a scan, and only if one in ``_IDS_PER_ENTITY_MAX`` ids is in use.
 _CACHED_ROWS_MIN = 512
 _IDS_PER_ENTITY_MAX = 8
+# The cache for strings has a byte for each code, so a small question does not make a large one.
+_CODES_PER_ROW_MAX = 256
 _UNKNOWN, _REFUSED, _ALLOWED = 0, 1, 2
 
 
@@ -39,13 +43,19 @@ class ValueJudge:
         self._of_nodes = of_nodes
         self._judged = judged
         self._root = root
-        self._verdicts: np.ndarray[tuple[int], np.dtype[np.int8]] | None = None
+        self._verdicts: _Verdicts | None = None
+        self._scanned_to = -1  # the last id of the last large question
+        # By the code of a string in the dictionary that was last met.
+        self._text_verdicts: dict[PropertyCondition, tuple[Dictionary, _Verdicts]] = {}
         self._single_verdicts: dict[int, bool] = {}
         self._case_tests: list[tuple[Test, bool]] | None = None
 
     def mask(self, ids: IntArray) -> BoolArray:
         """Return a mask of the entities that the rule allows."""
-        if self._verdicts is None and len(ids) >= _CACHED_ROWS_MIN:
+        if len(ids) >= _CACHED_ROWS_MIN and self._verdicts is None:
+            if ids.item(-1) > ids.item(0) > self._scanned_to:  # no id seems to have come twice
+                self._scanned_to = ids.item(-1)
+                return self._evaluate(ids)
             root = self._root
             bound = root.next_node_id if self._of_nodes else root.next_relationship_id
             count = root.node_count if self._of_nodes else root.relationship_count
@@ -54,13 +64,7 @@ class ValueJudge:
         verdicts = self._verdicts
         if verdicts is None or not len(ids) or ids.min() < 0 or ids.max() >= len(verdicts):
             return self._evaluate(ids)
-        found = verdicts.take(ids)
-        if not found.all():
-            rows = np.flatnonzero(found == _UNKNOWN) if found.any() else slice(None)
-            new = ids[rows]
-            found[rows] = verdicts[new] = self._evaluate(new).view(np.int8) + np.int8(_REFUSED)
-        is_allowed: BoolArray = found == _ALLOWED
-        return is_allowed
+        return _memoized(verdicts, ids, self._evaluate)
 
     def _evaluate(self, ids: IntArray) -> BoolArray:
         return self._covered(ids, self._rule.grants) & ~self._covered(ids, self._rule.denials)
@@ -71,9 +75,24 @@ class ValueJudge:
         for name, condition in cases:
             applies = self._have_name(ids, name)
             if condition is not None and applies.any():
-                applies = applies & _satisfy(read(ids, condition.key), condition)
+                applies = applies & self._satisfy(read(ids, condition.key), condition)
             covered |= applies
         return covered
+
+    def _satisfy(self, values: Vector, condition: PropertyCondition) -> BoolArray:
+        """Return a mask of the values that satisfy a condition. Each string is tested once."""
+        if not isinstance(values, TextVector):
+            return _satisfy(values, condition)
+        texts = values.dictionary
+        if texts.code_count > _CODES_PER_ROW_MAX * len(values):
+            return _satisfy(values, condition)
+        known, verdicts = self._text_verdicts.get(condition, (None, np.zeros(0, np.int8)))
+        if known != texts or len(verdicts) < texts.code_count:
+            verdicts = np.zeros(texts.code_count, np.int8)
+            self._text_verdicts[condition] = texts, verdicts
+        return _memoized(
+            verdicts, values.codes, lambda codes: _satisfy(TextVector(codes, texts), condition)
+        )
 
     def _have_name(self, ids: IntArray, name: str | None) -> BoolArray:
         if name is None or not len(ids):
@@ -115,6 +134,19 @@ class ValueJudge:
         read = (judged.node_reader if self._of_nodes else judged.relationship_reader)(condition.key)
         holds = value_test(condition)
         return lambda entity: has_name(entity) and holds(read(entity))
+
+
+def _memoized(
+    verdicts: _Verdicts, keys: IntArray, evaluate: Callable[[IntArray], BoolArray]
+) -> BoolArray:
+    """Look keys up in a table of verdicts, and enter those that it lacks."""
+    found = verdicts.take(keys)
+    if (known := np.count_nonzero(found)) < len(found):
+        rows = np.flatnonzero(found == _UNKNOWN) if known else slice(None)
+        new = keys[rows]
+        found[rows] = verdicts[new] = evaluate(new).view(np.int8) + np.int8(_REFUSED)
+    is_allowed: BoolArray = found == _ALLOWED
+    return is_allowed
 
 
 def _always(_: int, /) -> bool:

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any
 
 from rayft.graph.property_conditions import PropertyCondition
-from rayft.graph.values.semantics import compare, equals
+from rayft.graph.values.semantics import equals, inequality_holds
 
 __all__ = ["value_test"]
-
-# The results of ``compare`` for which each operator holds.
-_ORDERS: Final = {"<": (-1,), "<=": (-1, 0), ">": (1,), ">=": (0, 1)}
 
 
 @lru_cache(maxsize=4_096)
@@ -35,8 +32,7 @@ def _evaluator(operator: str, operand: Any) -> Callable[[Any], bool | None]:
             return lambda value: (
                 any(map(is_wanted, value)) if type(value) in (list, tuple) else None
             )
-    orders = _ORDERS[operator]
-    return lambda value: None if (order := compare(value, operand)) is None else order in orders
+    return lambda value: inequality_holds(operator, value, operand)
 
 
 def _membership(items: Sequence[Any]) -> Callable[[Any], bool | None]:

@@ -34,7 +34,14 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.single import Connector, Expander
 from rayft.graph.storage.store import Root
 
-__all__ = ["SHARED", "RestrictedRoot", "restricted", "rules_by_names", "stored_root"]
+__all__ = [
+    "SHARED",
+    "RestrictedRoot",
+    "restricted",
+    "rules_by_data",
+    "rules_by_names",
+    "stored_root",
+]
 
 # The attributes that a view passes through from its root. None reveals data about an entity.
 SHARED = (
@@ -223,6 +230,13 @@ def restricted(root: Root, restrictions: Restrictions | None, *, writes: bool) -
 def stored_root(root: GraphReads) -> Root:
     """The unrestricted root behind a view. Nothing read from it may reach the user."""
     return root._root if isinstance(root, CheckedWrites) else cast(Root, root)
+
+
+def rules_by_data(root: object) -> ReadRules | None:
+    """The rules of a view, if any other view of the same data with them would show the same."""
+    if isinstance(root, RestrictedRoot) and root._visible.follows_data and not root.dangling:
+        return root._visible.rules
+    return None
 
 
 def rules_by_names(root: object) -> ReadRules | None:

@@ -42,13 +42,13 @@ _LISTED_TYPES_MAX = 64
 class Visibility:
     """Visibility checks for one transaction. ``of_nodes`` selects nodes or relationships."""
 
-    __slots__ = ("_first_labels", "_judges", "_own", "_tests", "root", "rules")
+    __slots__ = ("_judges", "_original", "_own", "_tests", "root", "rules")
 
     def __init__(self, root: Root, rules: ReadRules) -> None:
         self.root = root
         self.rules = rules
-        # A root in which all nodes have their original labels; None while ``root`` still does.
-        self._first_labels: Root | None = None
+        # A root with the original labels and tested values; None while ``root`` still has them.
+        self._original: Root | None = None
         # The transaction's own writes, which might otherwise be hidden. A key maps to the entities
         # on which it set that property, and None to the entities that it created.
         self._own: dict[tuple[bool, str | None], Bitmap] = {}
@@ -58,8 +58,8 @@ class Visibility:
     def fork(self, root: Root) -> Visibility:
         """Copy this state for a fork of the root."""
         twin = Visibility(root, self.rules)
-        if self._first_labels is not None:
-            twin._first_labels = self._first_labels.fork()
+        if self._original is not None:
+            twin._original = self._original.fork()
         # Neither side owns the chunks that both now share.
         twin._own = {place: ids.copy(Epoch()) for place, ids in self._own.items()}
         self._own = {place: ids.copy(Epoch()) for place, ids in self._own.items()}
@@ -69,33 +69,38 @@ class Visibility:
 
     @property
     def judged(self) -> Root:
-        """The root whose labels and values decide about privileges."""
-        return self._first_labels or self.root
+        """The graph on which rules are evaluated, before the transaction changed what they test."""
+        return self._original or self.root
 
     @property
     def follows_labels(self) -> bool:
         """Whether the nodes' present labels and values alone say which of them are visible."""
-        return self._first_labels is None and (True, None) not in self._own
+        return self._original is None and (True, None) not in self._own
+
+    @property
+    def follows_data(self) -> bool:
+        """Whether the present data alone says what is visible, and no own write does."""
+        return self._original is None and not self._own
 
     @property
     def follows_names(self) -> bool:
         """Whether present labels, types and keys alone say what is visible, and no value does."""
-        return self._first_labels is None and not self._own and not self.rules.condition_keys
+        return self.follows_data and not self.rules.condition_keys
 
-    def keep_labels(self) -> None:
+    def keep_original_state(self) -> None:
         """Snapshot the current labels and values for later checks. Call this before they change."""
-        if self._first_labels is None:
-            self._first_labels = self.root.fork()
-            self._first_labels.schema, self._first_labels.ranges = Schema(), {}
-            self._first_labels.searches = {}
+        if self._original is None:
+            self._original = self.root.fork()
+            self._original.schema, self._original.ranges = Schema(), {}
+            self._original.searches = {}
             self.note_change()
 
     def note_new_nodes(self, ids: IntArray, labels: tuple[str, ...]) -> None:
         """Record the labels with which nodes are about to be created."""
-        if self._first_labels is not None:
+        if self._original is not None:
             created = WriteSet()
-            created.create_nodes(ids[~self._first_labels.nodes_alive(ids)], labels, {})
-            self._first_labels.apply(created)
+            created.create_nodes(ids[~self._original.nodes_alive(ids)], labels, {})
+            self._original.apply(created)
             self.note_change()
 
     def note_own(self, ids: IntArray, of_nodes: bool, key: str | None) -> None:

@@ -128,7 +128,7 @@ class CheckedWrites:
         """Like ``Root.apply``. Also raises ``GraphError`` if the user lacks a privilege."""
         steps = [step for step in write_set.steps if not isinstance(step, w.SCHEMA_OPERATIONS)]
         changes = [_CHANGES[type(step)](step) for step in steps]
-        self._keep_labels(changes)
+        self._keep_original_state(changes)
         for change in changes:
             if self._restrictions.hides:
                 self._check_visible(change)
@@ -155,15 +155,15 @@ class CheckedWrites:
         except ConstraintError as error:
             raise self._without_hidden(error) from None
 
-    def _keep_labels(self, changes: list[_WriteStep]) -> None:
+    def _keep_original_state(self, changes: list[_WriteStep]) -> None:
         """Ensure that the entities in ``changes`` are checked by original labels and values."""
         actions = {change.action for change in changes if change.of_nodes}
         if actions - {GraphAction.CREATE, GraphAction.SET_PROPERTY} or len(actions) > 1:
-            self._visible.keep_labels()
+            self._visible.keep_original_state()
         tested = self._visible.rules.condition_keys
         for change in changes if tested else ():
             if change.action is GraphAction.SET_PROPERTY and change.keys[0] in tested:
-                self._visible.keep_labels()
+                self._visible.keep_original_state()
         for change in changes:
             if change.of_nodes and change.action is GraphAction.CREATE:
                 self._visible.note_new_nodes(change.ids, change.names)

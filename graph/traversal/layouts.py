@@ -6,7 +6,8 @@ with a filter or weights also ends when a property of any relationship is writte
 nodes, it ends when a label or a property of any node is written, too.
 
 The layout of a restricted user is read through that user's view. It is kept under the restrictions,
-until any label changes, and only if labels, types and keys alone decide what the view shows.
+which include the values of ``username()`` and ``roles()``, until any label changes. If a privilege
+tests a value, the layout also ends when any property is written.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from weakref import WeakKeyDictionary
 
 import numpy as np
 
-from rayft.graph.restricted.view import rules_by_names, stored_root
+from rayft.graph.restricted.view import rules_by_data, stored_root
 from rayft.graph.storage.adjacency import Edges
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.reading.interface import GraphReads
@@ -69,12 +70,14 @@ def layout_of(
     """The cache's entry for some ways. ``variant`` identifies a filter and weights."""
     names = tuple([name for way in ways for name in way.types or ()])
     stored, restrictions = stored_root(root), root.restrictions
-    if restrictions is not None and rules_by_names(root) is None:
+    rules = rules_by_data(root)
+    if restrictions is not None and rules is None:
         return Layout()
+    tests_values = rules is not None and bool(rules.condition_keys)
     epochs = (
-        None if variant is None else stored.relationship_columns.epoch,
+        stored.relationship_columns.epoch if variant is not None or tests_values else None,
         stored.labels_members.epoch if reads_nodes or restrictions is not None else None,
-        stored.node_columns.epoch if reads_nodes else None,
+        stored.node_columns.epoch if reads_nodes or tests_values else None,
     )
     version = stored.topology_version(None if any(way.types is None for way in ways) else names)
     if version is None or stored.epoch in epochs:  # in its own epoch, a root writes in place

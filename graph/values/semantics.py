@@ -37,6 +37,7 @@ from rayft.graph.values.temporal.wide_dates import WideDate
 from rayft.graph.values.values import DeletedRelationship
 
 __all__ = [
+    "MIRRORED_OPERATORS",
     "NAN_KEY",
     "OWN_GROUP_KEYS",
     "UNORDERED",
@@ -45,6 +46,7 @@ __all__ = [
     "crs_name",
     "equals",
     "group_key",
+    "inequality_holds",
     "instant",
     "is_temporal",
     "order_key",
@@ -225,6 +227,18 @@ def _maps_equal(a: dict[str, Any], b: dict[str, Any], work: Work) -> bool | None
 
 
 # ----------------------------------------------------------------------------- comparability
+
+
+# The results of ``compare`` for which each inequality holds.
+_INEQUALITY_RESULTS = {"<": (-1,), "<=": (-1, 0), ">": (1,), ">=": (0, 1)}
+# The operator that means the same when the operands are swapped. ``<>`` is its own mirror, too.
+MIRRORED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+
+
+def inequality_holds(operator: str, a: Any, b: Any) -> bool | None:
+    """The result of ``<``, ``<=``, ``>`` or ``>=``; None where the values do not compare."""
+    order = compare(a, b)
+    return None if order is None else order in _INEQUALITY_RESULTS[operator]
 
 
 def compare(a: Any, b: Any, work: Work | None = None) -> int | None:

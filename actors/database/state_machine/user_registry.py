@@ -37,7 +37,7 @@ from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 
-__all__ = ["check_memgraph_privileges", "identity", "may_revoke", "shown_users", "users_change"]
+__all__ = ["check_privilege_formats", "identity", "may_revoke", "shown_users", "users_change"]
 
 
 def users_change(
@@ -78,7 +78,7 @@ def users_change(
         formats.require(formats.TIME_TO_LIVE, replica.format, "The privilege TTL MANAGEMENT")
     if PrivilegeAction.TRIGGER in added:
         formats.require(formats.TRIGGERS, replica.format, "The privilege TRIGGER")
-    check_memgraph_privileges(decided, replica.format)
+    check_privilege_formats(decided, replica.format)
     if is_dry_run:
         return b""
     return log_commands.encode(UsersChanged(decided, transaction_id(context)))
@@ -99,7 +99,7 @@ def may_revoke(request: requests.Request, users: Users) -> bool:
     return not isinstance(change, CreateUser | CreateRole | FirstAdministrator)
 
 
-def check_memgraph_privileges(change: UserChange, log_format: int) -> None:
+def check_privilege_formats(change: UserChange, log_format: int) -> None:
     """Raise ``GraphError`` if a change has privileges that some server could not read."""
     lists = (*(role.added for role in change.roles), *(user.privileges for user in change.users))
     if any(one.action is PrivilegeAction.MEMGRAPH for held in lists for one in held):

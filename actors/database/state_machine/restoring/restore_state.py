@@ -21,7 +21,7 @@ from rayft.actors.database.state_machine.commit.entry import done, transaction_i
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.log_commands import StandbyReported, UsersChanged
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.actors.database.state_machine.user_registry import check_memgraph_privileges
+from rayft.actors.database.state_machine.user_registry import check_privilege_formats
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
@@ -82,7 +82,7 @@ class StateSteps:
         if change is None:
             self._executor.reply(context, reply())
             return
-        check_memgraph_privileges(change, replica.format)
+        check_privilege_formats(change, replica.format)
         payload = log_commands.encode(UsersChanged(change, transaction_id(context)))
         self._writer.propose(payload, [(context, reply)])
 

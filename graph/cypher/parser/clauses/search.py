@@ -62,6 +62,7 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables
+from rayft.graph.values.semantics import MIRRORED_OPERATORS
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
@@ -82,8 +83,6 @@ _TEXT_NODES: Final = "db.index.fulltext.queryNodes"
 _TEXT_RELATIONSHIPS: Final = "db.index.fulltext.queryRelationships"
 
 _CANDIDATES: Final = " candidates"
-
-_FLIPPED: Final = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
 class _SearchedIndex(NamedTuple):
@@ -306,10 +305,11 @@ def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Express
         key, operator, value = _key(variable, where.operand), "=", Literal(False)
     elif isinstance(where, IsNull):
         key, operator = _key(variable, where.operand), "IS NOT NULL" if where.negated else "IS NULL"
-    elif isinstance(where, Binary) and where.operator in (*_FLIPPED, "IN"):
+    elif isinstance(where, Binary) and where.operator in (*MIRRORED_OPERATORS, "IN"):
         key, operator, value = _key(variable, where.left), where.operator, where.right
         if key is None and operator != "IN":
-            key, operator, value = _key(variable, where.right), _FLIPPED[operator], where.left
+            key, value = _key(variable, where.right), where.left
+            operator = MIRRORED_OPERATORS[operator]
     if key is None:
         parser.error(
             f"The WHERE of SEARCH compares properties of `{variable}` with values by =, <, <=, >,"

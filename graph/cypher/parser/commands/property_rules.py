@@ -20,12 +20,13 @@ from rayft.graph.cypher.parser.commands.reader import CommandReader
 from rayft.graph.cypher.syntax.commands import ChangePrivileges, WrittenCondition
 from rayft.graph.cypher.syntax.literals import literal, quoted_name
 from rayft.graph.cypher.syntax.privileges import NODE, RELATIONSHIP, PrivilegeAction
+from rayft.graph.values.semantics import MIRRORED_OPERATORS
 
 __all__ = ["read_property_rule"]
 
 _ACTIONS: Final = (PrivilegeAction.MATCH, PrivilegeAction.READ, PrivilegeAction.TRAVERSE)
 # The operator that means the same when the operands change sides.
-_MIRRORED: Final = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<=", "IN": "HAS"}
+_MIRRORED: Final = {**MIRRORED_OPERATORS, "IN": "HAS"}
 _CONSTRUCTORS: Final = (
     "date",
     "datetime",

@@ -16,9 +16,12 @@ from rayft.graph.cypher.operators.paths import blocks
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.library.apoc.support.expansion import Expansion
-from rayft.graph.privileges import privileges, restrictions_of
+from rayft.graph.privileges import GraphAction, Privilege, Restrictions, privileges, restrictions_of
+from rayft.graph.property_conditions import PropertyCondition, operand_of
+from rayft.graph.restricted.view import restricted
 from rayft.graph.storage.store import IdAllocator
 from rayft.graph.traversal import breadth, compiled, stored, subgraph
+from rayft.graph.traversal.layouts import Way, layout_of
 from rayft.graph.traversal.limits import HeldMemory
 from tests.unit.graph.engine.engine_support import Graph, plain
 from tests.unit.graph.traversal.search_methods import METHODS, forced
@@ -201,6 +204,27 @@ def test_a_new_label_hides_a_node_of_a_cached_subgraph():
             graph.run("MATCH (n:N {i: $i}) SET n:Stop", i=hidden)
             graph = graph.fork()
             assert ask(graph, SEARCHES[:1], 0, restrictions=restrictions) == [[[hidden - 1]]]
+
+
+@pytest.mark.parametrize("of_nodes", [True, False])
+def test_a_cached_subgraph_follows_the_values_that_a_rule_tests(of_nodes):
+    def user(name):
+        denial = Privilege(GraphAction.TRAVERSE, of_nodes, denied=True)
+        condition = PropertyCondition("bars", "=", operand_of(name), False)
+        return Restrictions(privileges("ALL"), conditional=frozenset({(denial, condition)}))
+
+    def layout(name):
+        return layout_of(restricted(graph.root, user(name), writes=False), (Way("out", ("R",)),))
+
+    graph = chain(12).fork()
+    everything = ask(graph, SEARCHES[:1], 0)
+    with forced("scipy"):
+        for hidden in 9, 4:
+            graph.run(f"MATCH ()-[r]->(n {{i: $i}}) SET {'rn'[of_nodes]}.bars = 'ann'", i=hidden)
+            graph = graph.fork()
+            assert ask(graph, SEARCHES[:1], 0, restrictions=user("ann")) == [[[hidden - 1]]]
+            assert ask(graph, SEARCHES[:1], 0, restrictions=user("ben")) == everything
+            assert layout("ann") is layout("ann") is not layout("ben")
 
 
 @pytest.mark.parametrize("weight", ["'heavy'", "-1"])
