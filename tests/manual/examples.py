@@ -23,6 +23,7 @@ _BLOCK = re.compile(
     r"^(?:<!-- example:(\w+) -->\n)?```(?!text)(\w+)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?",
     re.DOTALL | re.MULTILINE,
 )
+_PORT = re.compile(r"\b(7[06]\d\d|5432)\b")  # of Rayft, and of PostgreSQL
 _ESCAPE = re.compile(r"\x1b\[[0-9;?]*[a-zA-Z]")  # colours and movements of the cursor
 # Which server leads, and in which term, differs from run to run.
 _LEADER = re.compile(r"erver \d leads \(term \d+\)")
@@ -78,5 +79,5 @@ def _run_on_terminal(
 def examples(page: str, ports: Mapping[int, int], text: str = "") -> list[Example]:
     """The blocks of a page below docs/, with these ports in place of the page's."""
     text = text or (ROOT / "docs" / page).read_text("utf-8")
-    text = re.sub(r"\b7[06]\d\d\b", lambda port: str(ports.get(int(port[0]), "NO-PORT")), text)
+    text = re.sub(_PORT, lambda port: str(ports.get(int(port[0]), "NO-PORT")), text)
     return [Example(*parts) for parts in _BLOCK.findall(text)]

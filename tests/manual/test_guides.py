@@ -13,10 +13,12 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
 import rayft
+from tests import sql_servers
 from tests.cluster.running import ROOT, Cluster, free_ports, new_place
 from tests.manual.examples import examples
 from tests.manual.reader import ELSEWHERE, WAYS, Reader
@@ -126,10 +128,21 @@ def test_a_guide_works(
         _prepare(name, reader)
         ports = {7687 + number: cluster.first_port + number for number in range(3)}
         ports |= {7690: int(second.serve().rpartition(":")[2]), 7004: free_ports(1)}
+        if name == "schema.md":
+            ports[5432] = _start_postgresql(stack, monkeypatch)
         for example in examples(f"guides/{name}", ports):
             if (name, example.kind) not in ELSEWHERE:
                 WAYS[example.kind](reader, example)
         _check(name, reader.db, second)
+
+
+def _start_postgresql(stack: ExitStack, monkeypatch: pytest.MonkeyPatch) -> int:
+    pytest.importorskip("adbc_driver_postgresql")
+    if not sql_servers.program("initdb"):
+        pytest.skip("PostgreSQL is not installed")
+    monkeypatch.delenv("RAYFT_SOURCE_PASSWORD")
+    monkeypatch.setenv("PGPASSWORD", sql_servers.PASSWORD)
+    return urlsplit(stack.enter_context(sql_servers.postgresql())).port
 
 
 def _prepare(name: str, reader: Reader) -> None:

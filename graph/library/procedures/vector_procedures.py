@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -17,7 +18,7 @@ from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR
 from rayft.graph.storage.search.nearest import nearest
 from rayft.graph.values.number_vectors import numbers_of
-from rayft.graph.values.semantics import compare, equals
+from rayft.graph.values.semantics import equals, inequality_holds
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
@@ -149,10 +150,7 @@ VECTOR_PROCEDURES: Procedures = {
 
 _COMPARISONS: dict[str, Callable[[Any, Any], bool | None]] = {
     "=": equals,
-    "<": lambda a, b: compare(a, b) == -1,
-    "<=": lambda a, b: compare(a, b) in (-1, 0),
-    ">": lambda a, b: compare(a, b) == 1,
-    ">=": lambda a, b: compare(a, b) in (0, 1),
+    **{operator: partial(inequality_holds, operator) for operator in ("<", "<=", ">", ">=")},
     "IN": lambda a, b: b is not None and any(equals(a, each) for each in b),
     "IS NULL": lambda a, b: a is None,
     "IS NOT NULL": lambda a, b: a is not None,

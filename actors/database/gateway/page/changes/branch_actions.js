@@ -50,6 +50,8 @@ function outcomes(conflicts, side, parent) {
       schema: `An index or a constraint that both have defined is as in ${winner}.`,
       constraint:
         "The merged data would break a constraint. The merge is refused until that is corrected.",
+      undeclared:
+        "The closed schema lacks a name of the merged data. The merge is refused until that is corrected.",
     })[kind];
   const sentences = [...Map.groupBy(conflicts, outcomeOf)].map(
     ([sentence, own]) => `${counted(own.length, "conflict")}: ${sentence}`,
