@@ -16,7 +16,7 @@ from rayft.graph.cypher.planner.context import Way
 from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values.vector import IntArray, Vector
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["Sample"]
 
@@ -218,18 +218,18 @@ class Sample:
             self._values[entity, label, key] = _average(sum(found), len(ids)), distinct
         return self._values[entity, label, key]
 
-    def some_values(self, entity: str, label: str | None, key: str) -> tuple[Vector, int]:
-        """The values of a key for a sample of some entities, and the number of all of these."""
+    def some_holders(self, entity: str, label: str | None, key: str) -> tuple[IntArray, int]:
+        """A sample of the entities on which to test a key, and the number of all of them."""
         root, (ids, total) = self._root, self._holders(entity, label, key)
         if entity != "node":
-            return root.relationship_property(ids, key), total
+            return ids, total
         if total > _NODES_MAX:  # ids at even steps might all fail ``n.id % 2 = 1``
             near = np.minimum(
                 ids + _SHUFFLED[::-1][: len(ids)] % _JITTER_IDS, root.next_node_id - 1
             )
             fits = root.nodes_alive(near) if label is None else root.has_label(near, label)
             ids = np.where(fits, near, ids)
-        return root.node_property(ids, key), total
+        return ids, total
 
     def _holders(self, entity: str, label: str | None, key: str) -> tuple[IntArray, int]:
         """The entities whose values of a key are sampled, and the number of all such entities."""

@@ -27,7 +27,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.temporal.vector import TemporalVector
-from rayft.graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["Measurement", "RunValues", "measurement_of"]
 
@@ -46,7 +46,7 @@ _CHEAP_FUNCTIONS |= {"tofloat", "tointeger", "tolower", "tostring", "toupper"}
 _PARTS_MAX = 24
 # The characters of a small string, and the members of a small list or map.
 _CHARS_MAX, _MEMBERS_MAX = 256, 16
-# A sample serves this many runs. Then a new one shows what has been written since.
+# A sample serves this many runs. Then a new one includes the entities that were added since.
 _SAMPLE_USES = 32
 _UNUSED_RANDOM = Random(0)  # noqa: S311  # no cheap function is random
 
@@ -104,15 +104,25 @@ class _IndexCount(Measurement):
 
 
 class _SampleCount(Measurement):
+    """Keeps only the ids of its sample, so that a cached plan holds no value that is erased."""
+
     def __init__(self, probe: SampleProbe) -> None:
         self._probe = probe
         self._test = compile_expression(probe.test, Scope({SAMPLED_VALUE: None}))
-        self._sample: tuple[str, Vector, int] | None = None  # with its database and its total
+        self._sample: tuple[str, IntArray, int] | None = None  # with its database and its total
         self._uses = 0
+        self._skipped = 0  # the runs that still go without a sample, since its values were large
 
     def _size(self, context: Context) -> float | None:
+        if not _are_usable(self._test.parameters, context):
+            return None
+        if self._skipped > 0:
+            self._skipped -= 1
+            return None
         values, total = self._sampled(context.root)
-        if not len(values) or not _are_usable(self._test.parameters, context):
+        if not _are_small(values):
+            self._skipped = _SAMPLE_USES
+        if self._skipped or not len(values):
             return None
         rows = Chunk({SAMPLED_VALUE: values}, len(values))
         passed = int(true_rows(self._test.evaluate(rows, context)).sum())
@@ -122,10 +132,13 @@ class _SampleCount(Measurement):
         probe, sample = self._probe, self._sample
         self._uses += 1
         if sample is None or sample[0] != root.database or self._uses > _SAMPLE_USES:
-            values, total = Sample(root).some_values(probe.entity, probe.label, probe.key)
-            self._sample = sample = root.database, _detached(values), total
+            ids, total = Sample(root).some_holders(probe.entity, probe.label, probe.key)
+            self._sample = sample = root.database, ids, total
             self._uses = 0
-        return sample[1:]
+        _, ids, total = sample
+        if probe.entity == "node":
+            return root.node_property(ids[root.nodes_alive(ids)], probe.key), total
+        return root.relationship_property(ids[root.relationships_alive(ids)], probe.key), total
 
 
 class _ListLength(Measurement):
@@ -137,14 +150,12 @@ class _ListLength(Measurement):
         return float(len(members)) if isinstance(members, (list, tuple)) else None
 
 
-def _detached(values: Vector) -> Vector:
-    """Stored values in a form that keeps nothing of the store alive; none if some are large."""
-    if values.kind in (Kind.BOOL, Kind.INT, Kind.FLOAT):
-        return values
-    if isinstance(values, TemporalVector):
-        return TemporalVector(values.type, values.cells, values.present, values.zones)
-    listed = values.to_list()
-    return Vector.from_values(listed if all(map(_is_small, listed)) else [])
+def _are_small(values: Vector) -> bool:
+    if values.kind in (Kind.BOOL, Kind.INT, Kind.FLOAT) or isinstance(values, TemporalVector):
+        return True
+    if values.kind is Kind.STRING:
+        return max(map(len, filter(None, values.to_list())), default=0) <= _CHARS_MAX
+    return all(map(_is_small, values.to_list()))
 
 
 def _is_cheap(expression: s.Expression) -> bool:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import gc
 from unittest.mock import patch
 
+import numpy as np
 import pytest
 from engine_support import Graph
 
@@ -107,3 +109,16 @@ def test_an_estimate_does_not_show_hidden_entries_of_an_index(graph):
     graph.limits = QueryLimits(restrictions=rights)
     text = "MATCH (a:P) WHERE a.id < {} RETURN a"
     assert estimate_of(graph, text.format(500)) == estimate_of(graph, text.format(0)) < 10
+
+
+def test_a_cached_plan_keeps_no_sampled_value(graph):
+    graph.run("MATCH (n:P) SET n.note = 'secret ' + n.id")
+    text = TEXT.format("a.note ENDS WITH $x")
+    assert start_of(graph, text, x="997") == "a"
+    seen, pending = set(), [graph.engine.prepare(text).shape]
+    while pending:
+        held = pending.pop()
+        assert not (isinstance(held, str) and held.startswith("secret "))
+        if id(held) not in seen and not callable(held):
+            seen.add(id(held))
+            pending += [*held.flat] if isinstance(held, np.ndarray) else gc.get_referents(held)
