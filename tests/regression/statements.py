@@ -2,7 +2,8 @@
 
 Every statement has one right answer: it sorts by all columns or by none, and returns no floats and
 no lists whose order depends on the plan. Some values make predicates fail. An order without items
-has no good payment, and a person whose ``code`` is no number is ``banned``.
+has no good payment, and a person whose ``code`` is no number is ``banned``. The
+relationship to an order without items has the ``weight`` 0, and an ``open`` that is no boolean.
 """
 
 from __future__ import annotations
@@ -46,8 +47,10 @@ def graph_script(people: int) -> list[Statement]:
         " score: r[2], name: 'p' + r[0], banned: r[0] % 97 = 5,"
         " code: CASE r[0] % 97 WHEN 5 THEN 'none' ELSE r[2] END})": persons,
         "MATCH (a:Person {id: r[0]}), (b:Person {id: r[1]})"
-        " CREATE (a)-[:KNOWS {since: r[2], kind: r[2] % 10}]->(b)": knows,
-        "MATCH (p:Person {id: r[1]}) CREATE (p)-[:PLACED {at: r[2]}]->(:Order {id: r[0],"
+        " CREATE (a)-[:KNOWS {since: r[2], kind: r[2] % 10,"
+        " open: r[2] % 7 > 0, weight: 1 + r[2] % 8}]->(b)": knows,
+        "MATCH (p:Person {id: r[1]}) CREATE (p)-[:PLACED {at: r[2], weight: r[3],"
+        " open: CASE r[3] WHEN 0 THEN 'unknown' ELSE true END}]->(:Order {id: r[0],"
         " total: r[2], items: r[3], day: date('2020-01-01') + duration({days: r[0] % 1000})})"
         "-[:PAID]->(:Payment {id: r[0], ok: r[3] > 0})": orders,
     }
@@ -60,7 +63,8 @@ def graph_script(people: int) -> list[Statement]:
 def statement_of(seed: int, people: int) -> Statement:
     writer = _Writer(Random(seed), people)
     kinds = [writer.join, writer.far_ends, writer.far_ends, writer.paths, writer.paths]
-    kinds += writer.guarded, writer.shadowed, writer.write, writer.inner_statement, writer.subquery
+    fallible = (writer.guarded, writer.guarded_steps, writer.guarded_keys)[seed // 10 % 3]
+    kinds += fallible, writer.shadowed, writer.write, writer.inner_statement, writer.subquery
     text = " ".join(kinds[seed % len(kinds)]().split())
     parameters = {name: value for name, value in writer.parameters.items() if f"${name}" in text}
     writes = any(word in text for word in ("CREATE", "DELETE", "MERGE", "SET"))
@@ -280,6 +284,50 @@ class _Writer:
         before = self.one("", "", "CREATE (j:Marked) WITH j")
         after = "" if before else self.one("", "", "CALL (b) { SET b:Marked } IN TRANSACTIONS")
         return f"{before} {match} {after} {self.result('a', 'b')}"
+
+    def guarded_steps(self):
+        """A condition on each step of a path, which fails for steps that lead to no match."""
+        test = self.one("e.open", "e.open", "8 / e.weight > 1", "e.open AND e.weight < 7")
+        most, arrow = self.one(2, 3, 4), self.one("->", "->", "-")
+        listed = f"-[r:KNOWS|PLACED*1..{most}]{arrow}"
+        link, each = self.one(
+            (listed, f"all(e IN r WHERE {test})"),
+            (listed, f"NOT any(e IN r WHERE NOT ({test}))"),
+            (f"-[e:KNOWS|PLACED WHERE {test}]{arrow}{{1,{most}}}", "true"),
+            (f" (()-[:KNOWS]->()-[e:KNOWS|PLACED]->() WHERE {test}){{1,2}} ", "true"),
+        )
+        near, far = self.rng.sample([self.few, self.person], 2)
+        start, end, pattern = near("a"), far("b"), f"(a:Person){link}(b:Person)"
+        paid = f"(a:Person){link}(b:Order)-[:PAID]->(y:Payment)"
+        match = self.one(
+            f"MATCH {pattern} WHERE {start} AND {end} AND {each}",
+            f"MATCH (b:Person) WHERE {end} MATCH {pattern} WHERE {start} AND {each}",
+            f"MATCH (b:Person) WHERE {end} WITH b MATCH {pattern} WHERE {start} AND {each}",
+            f"MATCH (b:Order) WHERE b.items > 6 MATCH {paid} WHERE {start} AND {each}",
+            f"MATCH {paid} WHERE y.ok AND {start} AND {each}",
+        )
+        return f"{match} {self.result('a', 'b')}"
+
+    def guarded_keys(self):
+        """A key, a label or an end of a path that fails for orders without a good payment."""
+        rows = (
+            f"MATCH (b:Order) WHERE b.id < {self.value(self.one(30, 300))} WITH b,"
+            " CASE b.items WHEN 0 THEN 0 ELSE {id: b.items} END AS row,"
+            " CASE WHEN b.items > 0 THEN 'City' END AS label"
+        )
+        paid, joint = "MATCH (b)-[:PAID]->({ok: true})", self.one(",", " MATCH", " WITH * MATCH")
+        found = self.one(
+            "(a:Person {id: row.id})",
+            "(a:Person {id: b.total / b.items})",
+            "(a:Person {score: b.total / b.items})",
+            "(b)<-[:PLACED]-(a:Person {age: 20 + 8 / b.items})",
+            "(b)<--()-[:LIVES_IN]->(a:$(label) {id: b.items})",
+            "(a:Person) WHERE a.score IN [8 / b.items, b.id]",
+            "(a:Person) WHERE a.id = row.id OR a.name = 'p' + 8 / b.items",
+        )
+        ends = "SHORTEST 2 (b WHERE 8 / b.items > 1)-[:PAID]->+({ok: true})-->*(a)"
+        match = self.one(*[f"{paid}{joint} {found}"] * 6, f"MATCH {ends}")
+        return f"{rows} {match} {self.result('a', 'b')}"
 
     def shadowed(self):
         """Clauses that give the names ``a`` and ``b`` other meanings, and end with two people."""
