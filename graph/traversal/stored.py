@@ -51,6 +51,8 @@ _SCATTERED_FACTOR, _SCATTERED_NARROW_NODES = 4, 80
 # Ids are dense if there are at most this many for each node, beyond the first few.
 _IDS_PER_NODE, _SPARE_IDS = 8, 1 << 14
 
+_StepTest = Callable[[IntArray, IntArray, IntArray], BoolArray | None]
+
 
 @dataclass(frozen=True, slots=True)
 class StepRules:
@@ -62,13 +64,16 @@ class StepRules:
     ``key``: if not None, they read only the relationships' properties, and rules with an equal key
     give equal results. Their results are then cached between statements. With ``reads_nodes``, they
     may also read the labels and properties of a step's two nodes.
+    ``allowed_ahead`` replaces ``allowed`` ahead of the search and for the cache. It is needed if
+    ``allowed`` handles errors in a way that holds only for one search.
     """
 
-    allowed: Callable[[IntArray, IntArray, IntArray], BoolArray | None] | None = None
+    allowed: _StepTest | None = None
     weights: Callable[[IntArray, IntArray, IntArray], FloatArray] | None = None
     is_plain: bool = True
     key: Hashable = None
     reads_nodes: bool = False
+    allowed_ahead: _StepTest | None = None
 
 
 class StoredNetwork(Network):
@@ -123,12 +128,17 @@ class StoredNetwork(Network):
             return self
         rules = self.rules or StepRules()
 
-        def allowed(here: IntArray, ids: IntArray, there: IntArray) -> BoolArray:
+        def allowed(
+            test: _StepTest | None, here: IntArray, ids: IntArray, there: IntArray
+        ) -> BoolArray:
             mask: BoolArray = (relationships[:, None] != ids).all(axis=0)
-            passed = None if rules.allowed is None else rules.allowed(here, ids, there)
+            passed = None if test is None else test(here, ids, there)
             return mask if passed is None else mask & passed
 
-        fewer = replace(rules, allowed=allowed, key=None)
+        ahead = partial(allowed, rules.allowed_ahead or rules.allowed)
+        fewer = replace(
+            rules, allowed=partial(allowed, rules.allowed), allowed_ahead=ahead, key=None
+        )
         return StoredNetwork(self.root, self.budget, self.ways, fewer, backwards=self.backwards)
 
     def without_rules(self) -> StoredNetwork:
@@ -174,11 +184,15 @@ class StoredNetwork(Network):
             order = stable_order(places)
             yield places[order] + piece.start, relationships[order], neighbours[order]
 
-    def allowed(self, here: IntArray, relationships: IntArray, there: IntArray) -> BoolArray | None:
+    def allowed(
+        self, here: IntArray, relationships: IntArray, there: IntArray, *, is_ahead: bool = False
+    ) -> BoolArray | None:
         """Which of some steps the rules allow; None if they allow all."""
         if self.rules is None or self.rules.allowed is None or not len(relationships):
             return None
         first, second = (there, here) if self.backwards else (here, there)
+        if is_ahead and self.rules.allowed_ahead is not None:
+            return self.rules.allowed_ahead(first, relationships, second)
         return self.rules.allowed(first, relationships, second)
 
     def weights(self, here: IntArray, relationships: IntArray, there: IntArray) -> FloatArray:
@@ -221,7 +235,8 @@ class StoredNetwork(Network):
         )
         self.count_narrow_step(len(nodes), 0)
         self.count_wide_step(len(places))
-        if (mask := self.allowed(nodes[places], relationships, neighbours)) is not None:
+        mask = self.allowed(nodes[places], relationships, neighbours, is_ahead=nodes_max > 1)
+        if mask is not None:
             places, relationships, neighbours = places[mask], relationships[mask], neighbours[mask]
         weights = self.weights(nodes[places], relationships, neighbours)
         if len(nodes) == 1 and len(places) > _AHEAD_ENTRIES:  # no objects are made for a hub
@@ -328,7 +343,7 @@ class StoredNetwork(Network):
             mask = np.ones(len(subgraph.targets), dtype=np.bool_)
             for page, steps in subgraph.pages():
                 self.budget.check()
-                if (allowed := self.allowed(*steps)) is not None:
+                if (allowed := self.allowed(*steps, is_ahead=True)) is not None:
                     mask[page] = allowed
             subgraph = subgraph.where(mask)
         return subgraph if rules.weights is None else self.weighed(subgraph)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order, streams_in_order
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.compiler.remainders import guarded_input, remainder_check
 from rayft.graph.cypher.operators import (
     apply,
     joins,
@@ -66,12 +67,14 @@ def _cartesian(compiler: Compiler, plan: p.Cartesian, outer: Columns) -> tuple[O
 
 
 def _hash_join(compiler: Compiler, plan: p.HashJoin, outer: Columns) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    source, columns = guarded_input(compiler, plan, outer)
     right, added = compiler.compile(plan.right, {})
     pairs = zip(plan.left_keys, plan.right_keys, strict=True)
     keys = [compiler.equated(left, right, columns, added) for left, right in pairs]
     left_keys, right_keys = zip(*keys, strict=True)
-    operator = joins.HashJoinOperator(source, right, left_keys, right_keys, plan.timing)
+    operator = joins.HashJoinOperator(
+        source, right, left_keys, right_keys, plan.timing, remainder_check(compiler, plan)
+    )
     return operator, {**columns, **added}
 
 

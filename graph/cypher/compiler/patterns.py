@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.compiler.remainders import guarded_input, rejecting_test, remainder_check
 from rayft.graph.cypher.operators import expand, rows
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.paths import variable
@@ -16,7 +18,7 @@ from rayft.graph.cypher.operators.paths.methods.nearby import CostLimit
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
 from rayft.graph.cypher.operators.paths.step_traits import step_traits
-from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
+from rayft.graph.cypher.operators.paths.steps import StepRecovery, Steps, StepValue
 from rayft.graph.cypher.syntax import Case, Expression, Literal
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
@@ -34,7 +36,7 @@ _STEP_KINDS: Columns = {
 
 
 def _expand(compiler: Compiler, plan: p.Expand, outer: Columns) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    source, columns = guarded_input(compiler, plan, outer)
     columns = dict(columns)
     operator: Operator
     if plan.into:
@@ -94,7 +96,14 @@ def _steps(compiler: Compiler, plan: p.ShortestPath | p.VariableExpand, columns:
         step_value(compiler, getattr(plan, "weight", None), columns),
         longest=plan.longest and (compiler.expression(plan.longest[0], {}), plan.longest[1]),
         heaviest=compiler.optional(getattr(plan, "heaviest", None), {}),
+        recovery=_recovery(compiler, plan, columns),
     )
+
+
+def _recovery(compiler: Compiler, plan: p.FallibleStep, columns: Columns) -> StepRecovery | None:
+    if (check := remainder_check(compiler, plan)) is None:
+        return None
+    return StepRecovery(check, cache(lambda: step_value(compiler, rejecting_test(plan), columns)))
 
 
 def step_value(

@@ -8,6 +8,7 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.properties import streams_in_order
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.compiler.remainders import guarded_input
 from rayft.graph.cypher.functions.aggregates import make_aggregate
 from rayft.graph.cypher.operators import (
     aggregate,
@@ -147,7 +148,7 @@ def _limit(compiler: Compiler, plan: p.Limit, outer: Columns) -> tuple[Operator,
 
 
 def _unwind(compiler: Compiler, plan: p.Unwind, outer: Columns) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    source, columns = guarded_input(compiler, plan, outer)
     bounds = None
     if isinstance(plan.source, FunctionCall) and plan.source.name == "range":
         bounds = tuple(compiler.expression(a, columns) for a in plan.source.arguments)

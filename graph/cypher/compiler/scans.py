@@ -5,6 +5,7 @@ from __future__ import annotations
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import IndexScan
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.compiler.remainders import guarded_input, remainder_check
 from rayft.graph.cypher.operators import (
     index_scans,
     labels,
@@ -37,17 +38,17 @@ def _nodes_scan(
 def _access_union(
     compiler: Compiler, plan: p.AccessUnion, outer: Columns
 ) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    source, columns = guarded_input(compiler, plan, outer)
     parts = tuple(compiler.inner(part, columns, plan.row)[0] for part in plan.parts)
     kind = Kind.NODE if plan.entity == "node" else Kind.RELATIONSHIP
-    operator = AccessUnionOperator(source, plan, kind, parts)
+    operator = AccessUnionOperator(source, plan, kind, parts, remainder_check(compiler, plan))
     return operator, {**columns, plan.variable: kind}
 
 
 def _dynamic_label(
     compiler: Compiler, plan: p.DynamicLabelScan, outer: Columns
 ) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    source, columns = guarded_input(compiler, plan, outer)
     names = compiler.expression(plan.names, columns)
     values = compiler.items(plan.values, columns)
     operator = labels.DynamicLabelOperator(source, plan.variable, names, plan.every, values)
@@ -57,27 +58,35 @@ def _dynamic_label(
 def _dynamic_type(
     compiler: Compiler, plan: p.DynamicTypeScan, outer: Columns
 ) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    source, columns = guarded_input(compiler, plan, outer)
     names = compiler.expression(plan.names, columns)
     operator = labels.DynamicTypeOperator(source, plan.variable, names, plan.every)
     return operator, {**columns, plan.variable: Kind.RELATIONSHIP}
 
 
-def _members(plan: IndexScan, *keys: str, kind: str = RANGE) -> IndexTarget:
-    return IndexTarget(plan.variable, plan.entity, plan.label, keys, kind, plan.timing)
+def _members(compiler: Compiler, plan: IndexScan, *keys: str, kind: str = RANGE) -> IndexTarget:
+    return IndexTarget(
+        plan.variable,
+        plan.entity,
+        plan.label,
+        keys,
+        kind,
+        plan.timing,
+        remainder_check(compiler, plan),
+    )
 
 
 def _index_seek(compiler: Compiler, plan: p.IndexSeek, outer: Columns) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    source, columns = guarded_input(compiler, plan, outer)
     values = tuple(compiler.expression(value, columns) for value in plan.values)
-    members = _members(plan, *plan.keys)
+    members = _members(compiler, plan, *plan.keys)
     operator = index_scans.IndexSeekOperator(source, members, values)
     return operator, {**columns, plan.variable: members.vector}
 
 
 def _index_in(compiler: Compiler, plan: p.IndexIn, outer: Columns) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
-    members = _members(plan, plan.key)
+    source, columns = guarded_input(compiler, plan, outer)
+    members = _members(compiler, plan, plan.key)
     values = compiler.expression(plan.values, columns)
     operator = index_scans.IndexInOperator(source, members, (values,))
     return operator, {**columns, plan.variable: members.vector}
@@ -86,16 +95,16 @@ def _index_in(compiler: Compiler, plan: p.IndexIn, outer: Columns) -> tuple[Oper
 def _index_range(
     compiler: Compiler, plan: p.IndexRange, outer: Columns
 ) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
-    members = _members(plan, *plan.keys)
+    source, columns = guarded_input(compiler, plan, outer)
+    members = _members(compiler, plan, *plan.keys)
     given = tuple(compiler.expression(value, columns) for value in plan.given)
     operator = index_scans.IndexRangeOperator(source, members, given, plan.shape)
     return operator, {**columns, plan.variable: members.vector}
 
 
 def _index_area(compiler: Compiler, plan: p.IndexArea, outer: Columns) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
-    members = _members(plan, plan.key, kind=POINT)
+    source, columns = guarded_input(compiler, plan, outer)
+    members = _members(compiler, plan, plan.key, kind=POINT)
     values = tuple(compiler.expression(value, columns) for value in plan.values)
     operator = index_scans.IndexAreaOperator(source, members, plan.shape, values)
     return operator, {**columns, plan.variable: members.vector}
@@ -104,18 +113,20 @@ def _index_area(compiler: Compiler, plan: p.IndexArea, outer: Columns) -> tuple[
 def _index_search(
     compiler: Compiler, plan: p.IndexSearch, outer: Columns
 ) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
-    members = _members(plan, plan.key, kind=plan.kind)
+    source, columns = guarded_input(compiler, plan, outer)
+    members = _members(compiler, plan, plan.key, kind=plan.kind)
     value = compiler.expression(plan.value, columns)
     operator = index_scans.IndexSearchOperator(source, members, plan.comparison, value)
     return operator, {**columns, plan.variable: members.vector}
 
 
 def _id_seek(compiler: Compiler, plan: p.IdSeek, outer: Columns) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    source, columns = guarded_input(compiler, plan, outer)
     value = compiler.expression(plan.value, columns)
     kind = Kind.NODE if plan.entity == "node" else Kind.RELATIONSHIP
-    operator = scans.IdSeekOperator(source, plan.variable, value, plan.many, kind, plan.timing)
+    operator = scans.IdSeekOperator(
+        source, plan.variable, value, plan.many, kind, plan.timing, remainder_check(compiler, plan)
+    )
     return operator, {**columns, plan.variable: kind}
 
 

@@ -12,15 +12,15 @@ from collections.abc import Callable
 import numpy as np
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.expressions.logic import is_value_error
+from rayft.graph.cypher.expressions.logic import accepted_rows, is_value_error
 from rayft.graph.cypher.functions.signatures import signature_of
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, narrow, scatter
-from rayft.graph.cypher.syntax.trees import children, variables_in
+from rayft.graph.cypher.syntax.trees import children, variables_in, walk
 from rayft.graph.errors import CypherTypeError, GraphError
 from rayft.graph.values.references import boxed
-from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Vector
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["FallbackNode"]
+__all__ = ["FallbackNode", "PredicateFallbackNode", "caught_predicate_error"]
 
 _Compile = Callable[[s.Expression], Compiled]
 _Pieces = list[tuple[IntArray, Vector]]  # row numbers, and the values of those rows
@@ -31,6 +31,10 @@ _SPLIT_PARTS = 16
 # The rows of a failing group up to this size are evaluated one by one.
 _SINGLY_ROWS_MAX = 128
 _CONTAINERS: dict[type, str] = {dict: "map", list: "list", tuple: "list"}
+_TRUTHS = (bool, list, type(None))  # the types that a filter accepts as a predicate
+# Equal values of one of these types behave alike, whereas 0.0 and -0.0 do not.
+_EXACT = (bool, int, str, type(None))
+_ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 _CONDITIONAL = (s.Case, s.Comparison, s.ListComprehension, s.MapProjection, s.Quantifier)
 
 
@@ -52,6 +56,68 @@ class FallbackNode(Compiled):
         if len(rest := np.flatnonzero(failed)):
             pieces.append((rest, self.otherwise.evaluate(chunk.take(rest, len(rest)), context)))
         return pieces[0][1] if len(pieces) == 1 else scatter(pieces, chunk.length)
+
+
+class PredicateFallbackNode(FallbackNode):
+    """Evaluates a fallback with ``is_predicate``.
+
+    After an error, entities with equal properties are evaluated only once.
+    """
+
+    __slots__ = ("properties",)
+
+    def __init__(self, expression: s.Fallback, compile_part: _Compile) -> None:
+        super().__init__(expression, compile_part)
+        read = [] if self.volatile else _properties_read(expression.value)
+        self.properties = [*map(compile_part, read)]
+
+    def evaluate(self, chunk: Chunk, context: Context) -> Vector:
+        try:
+            return Vector(Kind.BOOL, accepted_rows(self.first.compiled.evaluate(chunk, context)))
+        except GraphError as error:
+            if not is_value_error(error):
+                raise
+            context.cache[caught_predicate_error] = error.with_traceback(None)
+        read, default = narrow(chunk, self.names), bool(self.otherwise.value(context))
+        equals, mask = self._first_equals(read, context), np.full(chunk.length, default)
+        firsts = np.flatnonzero(equals == np.arange(chunk.length))
+        for rows, values in self.first.evaluate(read.take(firsts, len(firsts)), context)[0]:
+            mask[firsts[rows]] = [bool(v) if type(v) in _TRUTHS else default for v in boxed(values)]
+        return Vector(Kind.BOOL, mask[equals])
+
+    def _first_equals(self, chunk: Chunk, context: Context) -> IntArray:
+        """For each row, the first row for which the first expression reads the same values."""
+        if not self.names and not self.volatile:
+            return np.zeros(chunk.length, np.int64)
+        if not self.properties or any(v.kind not in _ENTITIES for v in chunk.columns.values()):
+            return np.arange(chunk.length)
+        try:
+            columns = [boxed(each.evaluate(chunk, context)) for each in self.properties]
+        except GraphError as error:
+            if not is_value_error(error):
+                raise
+            return np.arange(chunk.length)  # an entity is deleted
+        keys = [
+            [(type(v), v) if type(v) in _EXACT else row for row, v in enumerate(column)]
+            for column in columns
+        ]
+        firsts: dict[object, int] = {}
+        rows = map(firsts.setdefault, zip(*keys, strict=True), range(chunk.length))
+        return np.fromiter(rows, np.int64, chunk.length)
+
+
+def caught_predicate_error(context: Context) -> GraphError | None:
+    """The last error that the fallback of a predicate has caught in this run."""
+    error: GraphError | None = context.cache.get(caught_predicate_error)
+    return error
+
+
+def _properties_read(value: s.Expression) -> list[s.Property]:
+    """The properties that an expression reads; none if it uses a variable in another way."""
+    nodes, names = [*walk(value)], variables_in(value)
+    variables = [node for node in nodes if isinstance(node, s.Variable) and node.name in names]
+    found = [node for node in nodes if isinstance(node, s.Property) and node.subject in variables]
+    return [*dict.fromkeys(found)] if len(found) == len(variables) else []
 
 
 class _FallibleExpression:

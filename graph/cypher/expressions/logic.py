@@ -35,6 +35,7 @@ __all__ = [
     "NotNode",
     "TryNode",
     "XorNode",
+    "accepted_rows",
     "as_bools",
     "is_value_error",
     "true_rows",
@@ -68,6 +69,22 @@ def true_rows(vector: Vector) -> BoolArray:
         CypherTypeError: an element is neither a boolean nor null.
     """
     return as_bools(vector)[0]
+
+
+def accepted_rows(vector: Vector) -> BoolArray:
+    """Where a predicate's value is true (neither false nor null), or a list that has elements."""
+    if vector.kind is Kind.BOOL:
+        return vector.data if vector.valid is None else vector.data & vector.valid
+    if vector.kind is Kind.OBJECT:
+        values = vector.data.tolist()
+        wrong = next((v for v in values if v is not None and type(v) not in (bool, list)), None)
+        if wrong is None:
+            return np.array([v is True or (type(v) is list and v != []) for v in values], np.bool_)
+    elif not vector.null_mask().all():
+        wrong = boxed(vector)[0]
+    else:
+        return np.zeros(len(vector), dtype=np.bool_)
+    raise CypherTypeError(f"Expected a boolean as the predicate, but got {wrong!r}.")
 
 
 def is_value_error(error: GraphError) -> bool:

@@ -11,6 +11,7 @@ from rayft.graph.cypher.operators.base import Execution, Operator, arange, pick,
 from rayft.graph.cypher.operators.deferred_errors import (
     defer_error,
 )
+from rayft.graph.cypher.operators.remainders import RemainderCheck, matching_rows
 from rayft.graph.cypher.operators.scans import all_ids
 from rayft.graph.cypher.plan import AccessUnion, Timing
 from rayft.graph.errors import GraphError
@@ -27,11 +28,26 @@ class AccessUnionOperator(Operator):
     An early union remembers all finds, because it repeats a part that has failed.
     """
 
-    __slots__ = ("fallback_label", "input", "is_early", "kind", "parts", "row", "variable")
+    __slots__ = (
+        "fallback_label",
+        "input",
+        "is_early",
+        "kind",
+        "parts",
+        "remainder",
+        "row",
+        "variable",
+    )
 
     def __init__(
-        self, input: Operator, plan: AccessUnion, kind: Kind, parts: tuple[Operator, ...]
+        self,
+        input: Operator,
+        plan: AccessUnion,
+        kind: Kind,
+        parts: tuple[Operator, ...],
+        remainder: RemainderCheck | None,
     ) -> None:
+        self.remainder = remainder
         self.input = input
         self.variable = plan.variable
         self.kind = kind
@@ -59,6 +75,7 @@ class AccessUnionOperator(Operator):
         # Each task is a part, or None for the fallback scan, and a range of the chunk's rows.
         tasks: list[tuple[Operator | None, int, int]]
         tasks = [(part, 0, chunk.length) for part in reversed(self.parts)]
+        failed: set[int] = set()
         while tasks:
             part, start, stop = tasks.pop()
             pieces = [seen]
@@ -76,11 +93,14 @@ class AccessUnionOperator(Operator):
                 defer_error(execution)
                 middle = (start + stop) // 2
                 if middle == start:
-                    tasks.append((None, start, stop))
+                    failed.add(start)
                 else:
                     tasks += (part, middle, stop), (part, start, middle)
             if len(pieces) > 1:
                 seen = distinct(np.concatenate(pieces))
+            if failed and not tasks:
+                rows = matching_rows(self.remainder, execution, chunk, sorted(failed))
+                tasks, failed = [(None, row, row + 1) for row in rows[::-1].tolist()], set()
         budget.release(seen.nbytes)
 
     def _found(

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.cypher.expressions.logic import accepted_rows as true_rows
 from rayft.graph.cypher.operators.profile import Profile
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
@@ -266,22 +267,6 @@ def pick(chunk: Chunk, rows: IntArray, added: dict[str, Vector]) -> Chunk:
     }
     columns.update(added)
     return Chunk(columns, len(rows))
-
-
-def true_rows(vector: Vector) -> BoolArray:
-    """Where a predicate's value is true (neither false nor null), or a list that has elements."""
-    if vector.kind is Kind.BOOL:
-        return vector.data if vector.valid is None else vector.data & vector.valid
-    if vector.kind is Kind.OBJECT:
-        values = vector.data.tolist()
-        wrong = next((v for v in values if v is not None and type(v) not in (bool, list)), None)
-        if wrong is None:
-            return np.array([v is True or (type(v) is list and v != []) for v in values], np.bool_)
-    elif not vector.null_mask().all():
-        wrong = boxed(vector)[0]
-    else:
-        return np.zeros(len(vector), dtype=np.bool_)
-    raise CypherTypeError(f"Expected a boolean as the predicate, but got {wrong!r}.")
 
 
 def entity_ids(vector: Vector, kind: Kind) -> tuple[IntArray, BoolArray | None]:

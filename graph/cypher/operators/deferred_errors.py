@@ -16,8 +16,10 @@ from typing import Any, TypeVar
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.labels import rows_by_names
 from rayft.graph.cypher.expressions.logic import is_value_error
-from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.operators.remainders import RemainderCheck, matching_rows
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import GraphError
@@ -26,6 +28,7 @@ from rayft.graph.values.vector import BoolArray, Chunk
 
 __all__ = [
     "FAILED",
+    "KeyGuardOperator",
     "attempts",
     "defer_error",
     "has_deferred_error",
@@ -94,8 +97,17 @@ def passing_rows(
     return mask
 
 
-def lookup_values(value: Compiled, timing: Timing, chunk: Chunk, execution: Execution) -> list[Any]:
-    """The value of each row. For an early lookup, ``FAILED`` takes the place of an error."""
+def lookup_values(
+    value: Compiled,
+    timing: Timing,
+    remainder: RemainderCheck | None,
+    chunk: Chunk,
+    execution: Execution,
+) -> list[Any]:
+    """The value of each row. For an early lookup, ``FAILED`` takes the place of an error.
+
+    A failed row that the ``remainder`` excludes gets null instead, which saves its candidates.
+    """
 
     def compute(rows: Chunk) -> list[Any]:
         if value.constant:
@@ -104,8 +116,54 @@ def lookup_values(value: Compiled, timing: Timing, chunk: Chunk, execution: Exec
 
     if timing is not Timing.EARLY:
         return compute(chunk)
-    values = [FAILED] * chunk.length
+    values: list[Any] = [None] * chunk.length
+    failed: list[int] = []
     for rows, found in attempts(compute, chunk, execution, 0 if value.constant else inf):
-        if found is not None:
+        if found is None:
+            failed += range(rows.start, rows.stop)
+        else:
             values[rows] = found
+    for row in matching_rows(remainder, execution, chunk, failed).tolist():
+        values[row] = FAILED
     return values
+
+
+class KeyGuardOperator(Operator):
+    """Drops the rows for which the next step would fail, if the rest of the pattern excludes them.
+
+    It protects a step that has no recheck. The step raises the errors of the rows that remain.
+    """
+
+    __slots__ = ("input", "keys", "labels", "remainder")
+
+    def __init__(
+        self,
+        input: Operator,
+        keys: tuple[Compiled, ...],
+        labels: Compiled | None,
+        remainder: RemainderCheck | None,
+    ) -> None:
+        self.input, self.keys, self.labels, self.remainder = input, keys, labels, remainder
+        self.number = -1  # it has no node in the plan
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        context, budget = execution.context, execution.budget
+
+        def evaluate(rows: Chunk) -> bool:
+            lent = budget.lent_bytes
+            for key in self.keys:
+                key.evaluate(rows, context)
+            if self.labels is not None:
+                rows_by_names(boxed(self.labels.evaluate(rows, context)))
+            budget.returned(budget.lent_bytes - lent, budget.holdings)
+            return True
+
+        for chunk in self.input.stream(execution):
+            outcomes = attempts(evaluate, chunk, execution)
+            if failed := [rows.start for rows, outcome in outcomes if outcome is None]:
+                kept = np.ones(chunk.length, np.bool_)
+                kept[failed] = False
+                kept[matching_rows(self.remainder, execution, chunk, failed)] = True
+                chunk = chunk.take(np.flatnonzero(kept), int(kept.sum()))
+            if chunk.length:
+                yield chunk

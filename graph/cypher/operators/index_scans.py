@@ -31,6 +31,7 @@ from rayft.graph.cypher.operators.deferred_errors import (
     FAILED,
     lookup_values,
 )
+from rayft.graph.cypher.operators.remainders import RemainderCheck
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled
@@ -61,7 +62,7 @@ _PAGED_ROWS = 64
 class IndexTarget:
     """The label and keys of an index, the output column, and the timing of the lookup."""
 
-    __slots__ = ("entity", "keys", "kind", "label", "timing", "variable", "vector")
+    __slots__ = ("entity", "keys", "kind", "label", "remainder", "timing", "variable", "vector")
 
     def __init__(
         self,
@@ -71,7 +72,9 @@ class IndexTarget:
         keys: tuple[str, ...],
         kind: str = RANGE,
         timing: Timing = Timing.WRITTEN,
+        remainder: RemainderCheck | None = None,
     ) -> None:
+        self.remainder = remainder
         self.timing = timing
         self.variable = variable
         self.entity = entity
@@ -125,8 +128,8 @@ class _RowsOperator(Operator):
             yield from self._row_by_row(execution, index, chunk)
 
     def _row_by_row(self, execution: Execution, index: IndexInfo, chunk: Chunk) -> Iterator[Chunk]:
-        timing = self.members.timing
-        columns = [lookup_values(value, timing, chunk, execution) for value in self.given]
+        timing, remainder = self.members.timing, self.members.remainder
+        columns = [lookup_values(each, timing, remainder, chunk, execution) for each in self.given]
         for row in range(chunk.length):
             execution.budget.check()
             values = [column[row] for column in columns]

@@ -13,6 +13,7 @@ from rayft.graph.cypher.operators.deferred_errors import (
     attempts,
 )
 from rayft.graph.cypher.operators.join_table import JoinTable
+from rayft.graph.cypher.operators.remainders import RemainderCheck, matching_rows
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.spilling.join import by_hash, joined
 from rayft.graph.cypher.operators.spilling.sorter import Sorter, lent
@@ -42,18 +43,26 @@ class _BuildSide:
 class _EarlyKey(Compiled):
     """A key for one run of an early join. A row for which it fails gets null, and is set aside."""
 
-    __slots__ = ("execution", "failed", "key")
+    __slots__ = ("execution", "failed", "key", "remainder")
 
-    def __init__(self, key: Compiled, execution: Execution, failed: list[Chunk]) -> None:
+    def __init__(
+        self,
+        key: Compiled,
+        remainder: RemainderCheck | None,
+        execution: Execution,
+        failed: list[Chunk],
+    ) -> None:
         super().__init__(key)
+        self.remainder = remainder
         self.key, self.execution, self.failed = key, execution, failed
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         pieces = [*attempts(lambda rows: self.key.evaluate(rows, context), chunk, self.execution)]
         if len(pieces) == 1 and pieces[0][1] is not None:
             return pieces[0][1]
-        if failed := [rows.start for rows, keys in pieces if keys is None]:
-            self.failed.append(chunk.take(np.array(failed), len(failed)))
+        failed = [rows.start for rows, keys in pieces if keys is None]
+        if len(kept := matching_rows(self.remainder, self.execution, chunk, failed)):
+            self.failed.append(chunk.take(kept, len(kept)))
         places = np.arange(chunk.length)
         found = [(places[rows], keys) for rows, keys in pieces if keys is not None]
         return scatter(found, chunk.length) if found else Vector.nulls(Kind.OBJECT, chunk.length)
@@ -135,10 +144,11 @@ class CartesianOperator(Operator):
 class HashJoinOperator(Operator):
     """Input rows with the rows of ``right`` whose keys are equal; null equals nothing.
 
-    In an early join, a row whose key fails is paired with all rows of the other side.
+    In an early join, a row whose key fails is paired with all rows of the other side, unless the
+    rest of the pattern excludes it.
     """
 
-    __slots__ = ("input", "left_keys", "right", "right_keys", "timing")
+    __slots__ = ("input", "left_keys", "remainder", "right", "right_keys", "timing")
 
     def __init__(
         self,
@@ -147,7 +157,9 @@ class HashJoinOperator(Operator):
         left_keys: tuple[Compiled, ...],
         right_keys: tuple[Compiled, ...],
         timing: Timing,
+        remainder: RemainderCheck | None,
     ) -> None:
+        self.remainder = remainder
         self.input = input
         self.right = right
         self.left_keys = left_keys
@@ -194,7 +206,7 @@ class HashJoinOperator(Operator):
     ) -> tuple[Compiled, ...]:
         if self.timing is not Timing.EARLY:
             return keys
-        return tuple(_EarlyKey(key, execution, failed) for key in keys)
+        return tuple(_EarlyKey(key, self.remainder, execution, failed) for key in keys)
 
 
 def _products(left: Chunk, rights: Iterable[Chunk], execution: Execution) -> Iterator[Chunk]:

@@ -22,6 +22,7 @@ from rayft.graph.cypher.operators.deferred_errors import (
     has_deferred_error,
     lookup_values,
 )
+from rayft.graph.cypher.operators.remainders import RemainderCheck
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.syntax import Direction
@@ -164,7 +165,7 @@ def denoted_id(value: Any, number_of: Callable[[str], int | None]) -> int | None
 class IdSeekOperator(Operator):
     """Nodes or relationships by id or element id; a filter above tests the exact form."""
 
-    __slots__ = ("input", "kind", "many", "timing", "value", "variable")
+    __slots__ = ("input", "kind", "many", "remainder", "timing", "value", "variable")
 
     def __init__(
         self,
@@ -174,7 +175,9 @@ class IdSeekOperator(Operator):
         many: bool,
         kind: Kind,
         timing: Timing,
+        remainder: RemainderCheck | None,
     ) -> None:
+        self.remainder = remainder
         self.timing = timing
         self.input = input
         self.variable = variable
@@ -190,7 +193,7 @@ class IdSeekOperator(Operator):
         exists = root.nodes_alive if of_nodes else root.relationships_alive
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
-            asked = lookup_values(self.value, self.timing, chunk, execution)
+            asked = lookup_values(self.value, self.timing, self.remainder, chunk, execution)
             rows, ids = _ids_asked(asked, lambda text: read(text, database), many=self.many)
             alive = exists(ids)
             rows, ids = rows[alive], ids[alive]

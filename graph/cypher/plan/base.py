@@ -9,6 +9,8 @@ from enum import Enum
 from functools import cache
 
 HIDDEN = "@"
+# The only result column of a plan for a ``Remainder``.
+REMAINDER_RESULT = f"{HIDDEN}remainder"
 
 
 class Timing(Enum):
@@ -31,6 +33,21 @@ class Step(Plan):
     """Base of the nodes that take their rows from one ``input``. The other nodes are leaves."""
 
     input: Plan
+
+
+class Remainder:
+    """The unmatched part of a pattern. See ``planner/matching/remainders.py``."""
+
+    __slots__ = ()
+    # It is not sent with a part of a read. The worker raises the error, and hands the part back.
+    stays_local = True
+
+
+@dataclass(frozen=True, slots=True)
+class FallibleStep(Step):
+    """Base of the steps that ignore an error if the ``remainder`` of their pattern has no match."""
+
+    remainder: Remainder | None = field(default=None, compare=False, repr=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan, Step, Timing
+from rayft.graph.cypher.plan.base import FallibleStep, Plan, Step, Timing
 from rayft.graph.cypher.syntax import Expression
 
 
@@ -65,7 +65,7 @@ class Cartesian(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class HashJoin(Step):
+class HashJoin(FallibleStep):
     """Rows of ``input`` and ``right`` whose keys are equal; ``right`` is held in a table."""
 
     right: Plan

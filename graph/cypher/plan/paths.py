@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Plan, Step
+from rayft.graph.cypher.plan.base import FallibleStep, Plan, Step
 from rayft.graph.cypher.syntax import Direction, Expression, PathMode
 
 
 @dataclass(frozen=True, slots=True)
-class Repeat(Step):
+class Repeat(FallibleStep):
     """From ``source`` over ``minimum`` to ``maximum`` repetitions of ``inner`` to ``target``.
 
     ``inner`` plans one repetition: it finds ``begin`` bound, and binds ``end`` and the

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Step
+from rayft.graph.cypher.plan.base import FallibleStep, Step
 from rayft.graph.cypher.syntax import Direction, DynamicLabels, Expression, PathMode
 
 
@@ -29,7 +29,7 @@ class BoundRelationship(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class Expand(Step):
+class Expand(FallibleStep):
     """From ``source`` over one relationship to ``target``.
 
     With ``into``, the target is already bound, and only relationships to it match.
@@ -81,7 +81,7 @@ class ExpandEnds(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class VariableExpand(Step):
+class VariableExpand(FallibleStep):
     """From ``source`` over ``minimum`` to ``maximum`` relationships to ``target``.
 
     With ``reverse``, the pattern is walked from its right end, and the list of relationships is

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from rayft.graph.cypher.plan.base import Step, Timing
+from rayft.graph.cypher.plan.base import FallibleStep, Step, Timing
 from rayft.graph.cypher.syntax import Expression
 
 
@@ -95,7 +95,7 @@ class Limit(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class Unwind(Step):
+class Unwind(FallibleStep):
     """One row for each element of a list. ``needed``: columns that are kept; ``None``: all."""
 
     source: Expression

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from rayft.graph.cypher.plan.base import Plan, Step, Timing
+from rayft.graph.cypher.plan.base import FallibleStep, Plan, Step, Timing
 from rayft.graph.cypher.syntax import Direction, Expression
 from rayft.graph.storage.index.ranges import RangeShape
 
@@ -30,7 +30,7 @@ class NodeLabelScan(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class AccessUnion(Step):
+class AccessUnion(FallibleStep):
     """The distinct entities that any of ``parts`` finds, for each input row.
 
     The parts have the rows of ``input`` as their argument, numbered in the column ``row``.
@@ -46,7 +46,7 @@ class AccessUnion(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class DynamicLabelScan(Step):
+class DynamicLabelScan(FallibleStep):
     """Nodes with all labels (without ``every``: one) that the value of ``names`` gives.
 
     ``values``: what properties must equal, so that an index can be used; they are not checked.
@@ -59,7 +59,7 @@ class DynamicLabelScan(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class DynamicTypeScan(Step):
+class DynamicTypeScan(FallibleStep):
     """At least the relationships that pass ``:$all(names)``, or ``:$any`` without ``every``."""
 
     variable: str
@@ -68,7 +68,7 @@ class DynamicTypeScan(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class IndexSeek(Step):
+class IndexSeek(FallibleStep):
     """Finds the entities whose ``keys`` equal ``values``, through an index."""
 
     variable: str
@@ -81,7 +81,7 @@ class IndexSeek(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class IndexIn(Step):
+class IndexIn(FallibleStep):
     """Finds the entities whose ``key`` is in the list ``values``, through an index."""
 
     variable: str
@@ -123,7 +123,7 @@ class KeyRange:
 
 
 @dataclass(frozen=True, slots=True)
-class IndexRange(Step):
+class IndexRange(FallibleStep):
     """Finds the entities whose first keys are ``equal`` and whose next key is in a range.
 
     Rows come in index order for each input row. Either bound may be missing. A filter above
@@ -173,7 +173,7 @@ class IndexRange(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class IndexSearch(Step):
+class IndexSearch(FallibleStep):
     """Finds the entities whose string ``key`` satisfies ``comparison value``, through an index.
 
     ``comparison``: ``STARTS WITH``, ``ENDS WITH``, ``CONTAINS`` or ``=``; ``kind``: the index's,
@@ -191,7 +191,7 @@ class IndexSearch(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class IndexArea(Step):
+class IndexArea(FallibleStep):
     """Finds the entities whose point ``key`` may lie in an area. A filter above decides.
 
     ``shape``: ``distance``, and ``values`` are the centre and how far the point may be from it; or
@@ -208,7 +208,7 @@ class IndexArea(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class IdSeek(Step):
+class IdSeek(FallibleStep):
     """``id(n) = value`` or, with ``many``, ``id(n) IN value``; the same for ``elementId``."""
 
     variable: str

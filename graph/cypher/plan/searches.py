@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from rayft.graph.cypher.plan.base import Step
+from rayft.graph.cypher.plan.base import FallibleStep
 from rayft.graph.cypher.syntax import Direction, Expression
 
 # The columns in which a step stands while its test or weight is evaluated: the relationship, the
@@ -21,7 +21,7 @@ STEP_COLUMNS: Final = (EDGE, STEP, WALKED, WEIGHT, FROM, PREVIOUS)
 
 
 @dataclass(frozen=True, slots=True)
-class ShortestPath(Step):
+class ShortestPath(FallibleStep):
     """Paths between two nodes that are shortest or, if there is a ``weight``, lightest.
 
     ``bound``: which ends are bound before, at least one. ``every``: all that are equally good and

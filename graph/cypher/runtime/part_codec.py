@@ -186,6 +186,8 @@ def pack_tree(node: Any) -> Any:
         return {_class_name(kind): node.name}
     if (names := field_names(kind)) is not None:
         return {_class_name(kind): {name: pack_tree(getattr(node, name)) for name in names}}
+    if getattr(kind, "stays_local", False):
+        return None
     return node if kind in _PLAIN else Ext(_STORED, encode_value(node))
 
 

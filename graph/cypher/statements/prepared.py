@@ -16,7 +16,6 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
-from functools import cache, partial
 from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import Analysed
@@ -26,7 +25,6 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
 from rayft.graph.cypher.plan.walk import walk
-from rayft.graph.cypher.planner.matching.step_errors import has_fallible_step
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.probes import (
     Measure,
@@ -202,8 +200,7 @@ class Shape:
     def _planned(self, root: GraphReads, measure: Measure) -> Executable:
         assert isinstance(self.statement, Query)
         asked: set[Counted] = set()
-        ignores_values = cache(partial(has_fallible_step, self.statement))
-        statistics = statistics_of(root, lambda probe: None if ignores_values() else measure(probe))
+        statistics = statistics_of(root, measure)
         statistics = noting_counts(statistics, asked)
         planned = plan_query(self.statement, statistics, self.procedures)
         plan = rewrite_plan(planned.plan, planned.fields, statistics)

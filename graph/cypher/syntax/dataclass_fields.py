@@ -47,5 +47,5 @@ class _TreeFields(dict[type, tuple[str, ...] | None]):
         return names
 
 
-_FLAT = re.compile(r"(?:\W|None|Direction|Timing|bool|float|int|str|tuple)*")
+_FLAT = re.compile(r"(?:\W|None|Direction|Remainder|Timing|bool|float|int|str|tuple)*")
 TREE_FIELDS = _TreeFields()

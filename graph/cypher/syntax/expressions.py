@@ -123,10 +123,15 @@ class Binary(Expression):
 
 @dataclass(frozen=True, slots=True)
 class Fallback(Expression):
-    """``value``, or ``otherwise`` in the rows for which that fails. Only the binder writes this."""
+    """``value``, or ``otherwise`` in the rows for which that fails. No text parses to this.
+
+    With ``is_predicate``, the result says whether a filter would accept ``value``, and
+    ``otherwise`` is a boolean literal.
+    """
 
     value: Expression
     otherwise: Expression
+    is_predicate: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,15 +21,18 @@ Each search takes dozens of NumPy calls, though, so trails that turn out to be f
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, entity_ids, pick, slices
 from rayft.graph.cypher.operators.deferred_errors import (
     has_deferred_error,
 )
 from rayft.graph.cypher.operators.paths.shared_end import SharedEnd
 from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import spans
 from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.traversal.frontiers import (
@@ -163,11 +166,18 @@ class ReachOperator(Operator):
         end = near.item(0), backwards
         kept: tuple[tuple[int, bool], SharedEnd] | None = cache.get((self, SharedEnd))
         if kept is None or kept[0] != end:
-            network = steps.network(execution, chunk, 0, self.reverse)
+            # The search also serves later chunks, for which a failed step may lie on a match.
+            network = replace(steps, recovery=None).network(execution, chunk, 0, self.reverse)
             network = network.reversed() if backwards else network
             kept = end, SharedEnd(network, end[0], steps.minimum, steps.maximum)
             cache[self, SharedEnd] = kept
-        return kept[1].lengths(far)
+        try:
+            return kept[1].lengths(far)
+        except GraphError as error:
+            if not is_value_error(error):
+                raise
+            del cache[self, SharedEnd]
+            return None
 
     def _searched(
         self,

@@ -14,9 +14,11 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.fallback import caught_predicate_error
 from rayft.graph.cypher.operators.base import Execution, Operator, pick
 from rayft.graph.cypher.operators.expand import differs
 from rayft.graph.cypher.operators.paths.blocks import TrailBlock, TrailsOperator
+from rayft.graph.cypher.operators.remainders import RemainderCheck
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.values.references import NodeRef, boxed
@@ -42,6 +44,7 @@ class RepeatPlan:
     maximum: int | None
     distinct_from: tuple[str, ...]
     reach: bool
+    remainder: RemainderCheck | None
 
 
 class RepeatOperator(TrailsOperator):
@@ -103,6 +106,7 @@ class RepeatOperator(TrailsOperator):
         argument = pick(chunk, block.rows, added)
         for found in plan.inner.stream(execution.inner(argument, plan.row)):
             execution.budget.check()
+            self._check_failures(execution, chunk)
             positions = found.columns[plan.row].data
             steps = [found.columns[name].data for name in plan.steps]
             fresh = np.ones(len(positions), dtype=np.bool_)
@@ -122,6 +126,12 @@ class RepeatOperator(TrailsOperator):
                 )
                 trail = block.trail.longer(positions[some], walked[:, some])
                 yield TrailBlock(rows[some], ends[1][some], trail, lists)
+        self._check_failures(execution, chunk)
+
+    def _check_failures(self, execution: Execution, chunk: Chunk) -> None:
+        """The inner plan drops a repetition whose condition fails. No match may depend on it."""
+        if self.plan.remainder and (error := caught_predicate_error(execution.context)):
+            self.plan.remainder.check_steps(execution, chunk, error)
 
 
 class StepNodesOperator(Operator):

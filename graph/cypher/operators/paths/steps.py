@@ -7,17 +7,20 @@ one at the right end of the relationship, whichever way the step is taken.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import Execution, true_rows
 from rayft.graph.cypher.operators.expand import DIRECTIONS, differs
+from rayft.graph.cypher.operators.remainders import RemainderCheck
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, WALKED, WEIGHT
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.syntax import Direction
-from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.traversal.frontiers import Stepper
 from rayft.graph.traversal.layouts import Way
 from rayft.graph.traversal.stored import StepRules, StoredNetwork
@@ -25,7 +28,7 @@ from rayft.graph.traversal.subgraph import FloatArray
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["FLIPPED", "StepValue", "Steps", "checked_weights", "step_columns"]
+__all__ = ["FLIPPED", "StepRecovery", "StepValue", "Steps", "checked_weights", "step_columns"]
 
 FLIPPED = {"out": "in", "in": "out", "both": "both"}
 # Longer strings and lists are not kept as keys of the cache.
@@ -61,6 +64,14 @@ class StepValue:
 
 
 @dataclass(frozen=True, slots=True)
+class StepRecovery:
+    """Lets a search go on after its test has failed for a step that lies on no match."""
+
+    remainder: RemainderCheck
+    rejecting: Callable[[], StepValue | None]  # compiles the test that rejects such steps
+
+
+@dataclass(frozen=True, slots=True)
 class Steps:
     """Which relationships may be walked, and how many."""
 
@@ -74,6 +85,7 @@ class Steps:
     longest: tuple[Compiled, bool] | None = None  # see ``plan.VariableExpand``
     pair_test: StepValue | None = None  # likewise
     heaviest: Compiled | None = None  # a constant that a filter above bounds the total weight by
+    recovery: StepRecovery | None = None
 
     def network(
         self, execution: Execution, chunk: Chunk, row: int, reverse: bool = False
@@ -87,6 +99,10 @@ class Steps:
 
         def allowed(left: IntArray, ids: IntArray, right: IntArray) -> BoolArray | None:
             return steps.allowed(execution, chunk, np.full(len(ids), row), ids, (left, right))
+
+        def allowed_ahead(left: IntArray, ids: IntArray, right: IntArray) -> BoolArray | None:
+            rows = np.full(len(ids), row)
+            return steps.allowed(execution, chunk, rows, ids, (left, right), recovers=False)
 
         def weights(left: IntArray, ids: IntArray, right: IntArray) -> FloatArray:
             assert steps.weight is not None
@@ -104,6 +120,7 @@ class Steps:
                 all(value.is_cheap and not value.expression.volatile for value in values),
                 None if None in keys or steps.distinct_from else tuple(keys),
                 reads_nodes=any(value.uses & {FROM, STEP} for value in values),
+                allowed_ahead=None if steps.recovery is None else allowed_ahead,
             )
         root, ways = execution.context.root, (Way(DIRECTIONS[self.direction], self.types),)
         return StoredNetwork(root, execution.budget, ways, rules, backwards=reverse)
@@ -147,6 +164,8 @@ class Steps:
         relationships: IntArray,
         ends: tuple[IntArray, IntArray],
         more: dict[str, Vector] | None = None,
+        *,
+        recovers: bool = True,
     ) -> BoolArray | None:
         """Where a step passes the test and the rest of the pattern; ``None``: everywhere.
 
@@ -156,7 +175,14 @@ class Steps:
         if self.test is not None and len(rows):
             step = step_columns(relationships, ends)
             step.update(more or {})
-            passed = true_rows(self.test.vector(execution, chunk, rows, step))
+            try:
+                passed = true_rows(self.test.vector(execution, chunk, rows, step))
+            except GraphError as error:
+                if self.recovery is None or not recovers or not is_value_error(error):
+                    raise
+                self.recovery.remainder.check_steps(execution, chunk, error)
+                test = self.recovery.rejecting() or self.test
+                passed = true_rows(test.vector(execution, chunk, rows, step))
             mask = passed if mask is None else mask & passed
         return mask
 

@@ -11,10 +11,15 @@ from dataclasses import replace
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.failures import predicate_can_fail
 from rayft.graph.cypher.binder.unrolling import repetition
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, Transition
 from rayft.graph.cypher.planner.context import Scope
 from rayft.graph.cypher.planner.matching.pattern_graph import own_tests, step_test
+from rayft.graph.cypher.planner.matching.remainders import (
+    STEP_TYPES,
+    on_error,
+)
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,
@@ -84,7 +89,7 @@ class _Builder:
         renamed = {name: to for name, to in names.items() if name and name not in self.scope}
         parts = [rename_variables(part, renamed) for test in tests for part in conjuncts(test)]
         return all_of(
-            part
+            on_error(part, passes=True) if predicate_can_fail(part, STEP_TYPES) else part
             for part in parts
             if set() < free_variables(part) - self.scope.keys() <= {EDGE, FROM, STEP}
             and not (has_pattern(part) or is_random(part))

@@ -19,7 +19,6 @@ from rayft.graph.cypher.planner.access_paths.indexes import list_length, measure
 from rayft.graph.cypher.planner.context import Statistics, Way
 from rayft.graph.cypher.planner.labels import label_share, labels_in
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, flipped
-from rayft.graph.cypher.planner.matching.step_errors import step_can_fail
 from rayft.graph.cypher.planner.probes import (
     sample_probe,
 )
@@ -106,7 +105,7 @@ class Estimates:
         if edge.test is None:
             return 1.0
         if edge.test not in self._step_shares:
-            tests = [] if step_can_fail(edge.test, {}) else conjuncts(edge.test)
+            tests = conjuncts(edge.test)
             # Without labels of their own, the nodes along a path are taken to be like its ends.
             around = self.labels.get(edge.right) or self.labels.get(edge.left, ())
             labels = {name: [*labels_in(tests, name)] or around for name in (FROM, STEP)}

@@ -12,7 +12,6 @@ from collections.abc import Sequence, Set
 from rayft.graph.cypher.algebra.effects import asserts, is_random
 from rayft.graph.cypher.algebra.failures import predicate_can_fail
 from rayft.graph.cypher.algebra.types import NODE, pattern_types
-from rayft.graph.cypher.planner.matching.step_errors import has_fallible_step
 from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Match, PathPattern, Unary
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
@@ -81,7 +80,7 @@ def continues_pattern(before: Sequence[Match], clause: Match) -> bool:
     if not all(map(may_join, matches)) or has_pattern(tuple(before)):
         return False
     is_recursive = any(_searches(path) for match in matches for path in match.patterns)
-    if is_recursive and (asserts(matches) or is_random(matches) or has_fallible_step(matches)):
+    if is_recursive and (asserts(matches) or is_random(matches)):
         return False
     names = free_variables(tuple(match.patterns for match in before))
     again = free_variables(clause.patterns) & names

@@ -13,11 +13,16 @@ from dataclasses import replace
 from math import inf
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.failures import predicate_can_fail
+from rayft.graph.cypher.algebra.types import NODE, Types
 from rayft.graph.cypher.binder.unrolling import repetition
 from rayft.graph.cypher.plan import Argument, Plan, SelectPaths
 from rayft.graph.cypher.planner.context import Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.matching.automaton import automaton_of
-from rayft.graph.cypher.planner.matching.pattern_graph import judged_by_steps
+from rayft.graph.cypher.planner.matching.pattern_graph import judged_by_steps, own_tests
+from rayft.graph.cypher.planner.matching.remainders import (
+    is_repeatable,
+)
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import all_of, free_variables, has_pattern
 
@@ -89,6 +94,12 @@ def plan_selected(
     inside = {*free_variables(path), path.variable}.difference(scope, ends)
     alone = [c for c in conjuncts(where) if not free_variables(c) & inside]
     rest = [c for c in conjuncts(where) if free_variables(c) & inside]
+    types = {**context.types_of(scope), **dict.fromkeys(ends, NODE)}
+    (first, own), (last, more) = (_without_fallible(end, types, inside) for end in (first, last))
+    alone = [*own, *more, *alone]
+    # Only a pair of ends that has a path may raise an error, so these are tested again above.
+    again = [test for test in alone if _is_postponed(test, types)]
+    alone, rest = [s.Unary("TRY", test) if test in again else test for test in alone], again + rest
     finding = tuple(s.PathPattern(None, (end,), ()) for end in (first, last))
     if ends[0] != ends[1] and _has_open_end(path, where, scope):
         finding = (s.PathPattern(None, (first, last), (any_steps(path),), shortest="one"),)
@@ -110,6 +121,21 @@ def plan_selected(
     plan = SelectPaths(plan, inner, row, name, count, groups, tuple(new), parts, quick, ends)
     plan = replace(plan, automaton=automaton_of(path, scope), rows=plan.input.rows)
     return context.filtered(plan, rest, scope | new), scope | new
+
+
+def _is_postponed(test: s.Expression, types: Types) -> bool:
+    return predicate_can_fail(test, types) and is_repeatable(test)
+
+
+def _without_fallible(
+    end: s.NodePattern, types: Types, inside: set[str | None]
+) -> tuple[s.NodePattern, list[s.Expression]]:
+    """Split the conditions off a path's end if one can fail. ``inside``: the path's variables."""
+    own = own_tests(replace(end, labels=()), str(end.variable))
+    tests = [each for test in own for each in conjuncts(test)]
+    if free_variables(end) & inside or not any(_is_postponed(test, types) for test in tests):
+        return end, []
+    return s.NodePattern(end.variable, end.labels, None), tests
 
 
 def _repeated_parts(pattern: s.PathPattern) -> tuple[tuple[int, int], ...]:

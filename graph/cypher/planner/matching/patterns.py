@@ -61,6 +61,9 @@ from rayft.graph.cypher.planner.matching.pattern_graph import (
     step_test,
 )
 from rayft.graph.cypher.planner.matching.rechecks import Rechecks
+from rayft.graph.cypher.planner.matching.remainders import (
+    Unmatched,
+)
 from rayft.graph.cypher.planner.matching.semi_joins import through_pattern
 from rayft.graph.cypher.planner.matching.shortest import plan_shortest
 from rayft.graph.cypher.planner.matching.step_predicates import (
@@ -113,8 +116,9 @@ _BOUND, _BETWEEN, _PATHS_BETWEEN = -3.0, -2.0, -1.0
 class PatternSolver:
     """Plans one MATCH (or the pattern of an inner query) on top of a plan."""
 
-    def __init__(self, context: PlannerContext, plan: p.Plan, scope: Scope) -> None:
+    def __init__(self, context: PlannerContext, plan: p.Plan, scope: Scope, depth: int = 0) -> None:
         self.context = context
+        self.depth = depth  # see ``Unmatched``
         self.plan = plan
         self.outer = scope
         self.scope: Scope = dict(scope)
@@ -310,6 +314,14 @@ class PatternSolver:
         else:
             self.plan = self.rechecks.filter(self.plan, test, self.scope, rows)
 
+    def _unmatched(self, *edges: Edge) -> Unmatched:
+        """The state before the next step, with some ``edges`` that have already left the graph."""
+        old = self.graph
+        graph = PatternGraph(
+            old.nodes, old.labels, [*edges, *old.edges], old.paths, old.lists, old.predicates
+        )
+        return Unmatched(graph, tuple(self.solved), frozenset(self.bound), self.names, self.depth)
+
     def _build_paths(self) -> None:
         if not self.graph.paths and not self.graph.lists:
             return
@@ -460,6 +472,7 @@ class PatternSolver:
             bound,
             test=edge.test,
             distinct_from=others,
+            remainder=self.rechecks.search(edge, self._unmatched()),
         )
         if search := edge.search:
             step = replace(step, every="all" in search.kind, weight=edge.weight, total=search.total)
@@ -476,11 +489,15 @@ class PatternSolver:
         begin, *_, end = (str(node.variable) for node in edge.group.nodes[:: 1 if bound[0] else -1])
         scope = self.outer | {name: self.scope[name] for name in edge.needs & self.bound}
         scope |= {row: None, begin: Kind.NODE}
-        inner, _ = plan_pattern(context, p.Argument(), (edge.group,), None, scope)
+        group, remainder = edge.group, self.rechecks.search(edge, self._unmatched())
+        if remainder and remainder.steps:
+            group = remainder.steps.applied(failure_passes=False).group or group
+        inner, _ = plan_pattern(context, p.Argument(), (group,), None, scope)
         steps = tuple(str(single.variable) for single in edge.group.singles)
         columns = near, edge.other(near), begin, end, steps, edge.lists, edge.variable
         step = p.Repeat(self.plan, inner, row, *columns, edge.minimum, edge.maximum, all(bound))
         step = replace(step, reverse=not bound[0], distinct_from=others, mode=edge.mode)
+        step = replace(step, remainder=remainder)
         self._put(step, self.plan.rows * self.estimates.fan_out(edge, near))
 
     def _expand(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
@@ -500,7 +517,8 @@ class PatternSolver:
             step = p.VariableExpand(
                 self.plan, *parts, edge.types, direction, edge.minimum, edge.maximum, into, is_back
             )
-            step = replace(step, test=edge.test, distinct_from=others)
+            remainder = self.rechecks.search(edge, self._unmatched())
+            step = replace(step, test=edge.test, distinct_from=others, remainder=remainder)
             longest = length_bound(self.graph, edge)
             self._put(
                 replace(step, mode=edge.mode, longest=longest, pair_test=edge.pair_test), rows
@@ -508,6 +526,11 @@ class PatternSolver:
         else:
             names = None if into else named_types(edge, self.graph.about(edge.variable), self.bound)
             single = p.Expand(self.plan, *parts, edge.types, direction, into, others, names)
+            if names is not None:
+                guard = self.rechecks.dynamic_guard(
+                    edge.variable, names.names, self._unmatched(edge)
+                )
+                single = replace(single, remainder=guard)
             self._put(single, rows, Kind.RELATIONSHIP)
 
     # ----------------------------------------------------------------- starts
@@ -620,7 +643,7 @@ class PatternSolver:
             self._join(apart)
         else:
             label = self.estimates.label(start.variable) if start.entity == NODE else None
-            self.plan = self.rechecks.lookup(start, label).on(self.plan)
+            self.plan = self.rechecks.lookup(start, label, self._unmatched()).on(self.plan)
             self.start = start
             self.graph.discard(start.consumed)
             self._bind(start.variable, Kind.NODE if start.entity == NODE else Kind.RELATIONSHIP)
@@ -721,12 +744,12 @@ class PatternSolver:
 
     def _join(self, names: set[str]) -> None:
         """Plan nodes and edges with the predicates on these alone, and join them to the rows."""
-        part = PatternSolver(self.context, p.Argument(), {})
+        part, state = PatternSolver(self.context, p.Argument(), {}, self.depth), self._unmatched()
         part.graph, part.names = self.graph.split_off(names), self.names
         part.estimates, part.rechecks = self.estimates, self.rechecks
         right, found = part.solve()
         if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
-            self._unwind_membership(names)
+            self._unwind_membership(names, state)
         links = self.graph.join_keys(self.bound, names)
         self.graph.discard(links)
         if links:
@@ -734,8 +757,8 @@ class PatternSolver:
             share = self.estimates.join_share(links, right.rows)
             rows = self.plan.rows * max(right.rows * share, 1.0)
             left_keys, right_keys = zip(*keys, strict=True)
-            timing = self.rechecks.join_timing(links)
-            self.plan = p.HashJoin(self.plan, right, left_keys, right_keys, timing, rows=rows)
+            join = p.HashJoin(self.plan, right, left_keys, right_keys, rows=rows)
+            self.plan = self.rechecks.join(join, links, state)
         else:
             self.plan = p.Cartesian(self.plan, right, rows=self.plan.rows * right.rows)
         for edge in part.solved:
@@ -745,15 +768,19 @@ class PatternSolver:
         for name in names:
             self._bind(name, found[name] or Kind.OBJECT)
 
-    def _unwind_membership(self, names: set[str]) -> None:
+    def _unwind_membership(self, names: set[str], state: Unmatched) -> None:
         """Make a key of ``n.id IN row.ids``: each member of the list gets a row of its own."""
         for predicate in self.graph.predicates:
             test = predicate.expression
             if not isinstance(test, s.Binary) or test.operator != "IN":
                 continue
-            if join_key(replace(test, operator="="), self.bound, names) == (test.right, test.left):
+            sides = join_key(replace(test, operator="="), self.bound, names)
+            if sides == (test.right, test.left) and self.rechecks.may_raise(test):
+                guard = self.rechecks.guard([test.right], state.without([test]))
                 member, rows = self.context.fresh("x"), self.plan.rows * IN_ROWS
-                self.plan = p.Unwind(self.plan, members_of(test.right), member, rows=rows)
+                self.plan = p.Unwind(
+                    self.plan, members_of(test.right), member, rows=rows, remainder=guard
+                )
                 self.bound.add(member)
                 predicate.expression = s.Binary("=", s.Variable(member), test.left)
                 return

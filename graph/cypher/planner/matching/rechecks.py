@@ -8,30 +8,49 @@ fails, and a lookup or join gives such a row all candidates. When the pattern is
 
 A recheck evaluates nothing until an early step has failed (``operators/deferred_errors.py``).
 
+Such a step also gets the remainder of its pattern (``remainders.py``). A lookup or join uses it to
+give no candidates to a row that cannot match. A step that cannot keep a failed row has only the
+remainder: a search, a scan by dynamic labels, and a lookup by ``row.key``.
+
 Assertions and random predicates are evaluated once, and raise their errors where they stand.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from copy import copy
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
-from rayft.graph.cypher.algebra.failures import predicate_can_fail
+from rayft.graph.cypher.algebra.effects import asserts, is_random
+from rayft.graph.cypher.algebra.failures import can_fail, predicate_can_fail
 from rayft.graph.cypher.algebra.types import (
     ENTITIES,
     is_constant,
     pattern_types,
 )
+from rayft.graph.cypher.plan.walk import stacked, steps_of
 from rayft.graph.cypher.planner.access_paths.conditions import readings
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.planner.context import Patterns, PlannerContext, Scope
-from rayft.graph.cypher.syntax.variables import has_pattern
+from rayft.graph.cypher.planner.labels import named_by
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, Predicate
+from rayft.graph.cypher.planner.matching.remainders import (
+    PatternRemainder,
+    StepConditions,
+    Unmatched,
+    is_repeatable,
+    on_error,
+    step_conditions,
+)
+from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
 __all__ = ["Rechecks"]
+
+# The plan of a remainder may fail in turn. Remainders nest to this depth, which ends the recursion.
+_DEPTH_MAX = 3
 
 
 class Rechecks:
@@ -74,32 +93,83 @@ class Rechecks:
         """Whether a predicate may raise its own error, if nothing else of the pattern is left."""
         return self._pending.keys() <= {id(test)} and not self._is_copy(test)
 
-    def lookup(self, path: AccessPath, label: str | None) -> AccessPath:
+    def lookup(self, path: AccessPath, label: str | None, state: Unmatched) -> AccessPath:
         """The same access path, as an early one if it can fail. Its nodes must have ``label``."""
-        leaf, used = path.leaf, self._computed((*path.consumed, *path.implied))
-        # An invalid name of a label is an error of the pattern itself.
-        if isinstance(leaf, p.DynamicLabelScan) or not self._is_deferred(used):
+        leaf, answered = path.leaf, (*path.consumed, *path.implied)
+        if isinstance(leaf, (p.DynamicLabelScan, p.DynamicTypeScan)):
+            values = dict(leaf.values if isinstance(leaf, p.DynamicLabelScan) else ()).values()
+            guard = self.dynamic_guard(path.variable, leaf.names, state, *values)
+            return replace(path, leaf=replace(leaf, remainder=guard))
+        if not (fallible := [test for test in answered if predicate_can_fail(test, self._types)]):
             return path
+        # If nothing else could exclude a failed row, its first candidate raises the error.
+        is_last = len(state.graph.predicates) <= len(answered) and not self._pending
+        is_last = is_last and not state.graph.edges and len({*state.graph.nodes} - state.bound) < 2
+        if not self._is_deferred(self._computed(fallible)):
+            first, *others = steps_of(leaf)
+            if is_last or not isinstance(first, p.FallibleStep):
+                return path
+            first = replace(first, remainder=self._field_guard(fallible, state))
+            return replace(path, leaf=stacked(others, first))
+        remainder = None if is_last else self._remainder(state.without(fallible))
         if isinstance(leaf, p.LOOKUPS) and isinstance(leaf.input, p.Argument):
             tests = [test for test in path.consumed if not isinstance(test, s.HasLabels)]
             is_alone = len(tests) == 1 and not path.implied
             for test in tests:
                 self._add_recheck(test, self._failing_part(test) if is_alone else test)
-            return replace(path, leaf=replace(leaf, timing=p.Timing.EARLY))
+            return replace(path, leaf=replace(leaf, timing=p.Timing.EARLY, remainder=remainder))
         union = leaf if isinstance(leaf, p.AccessUnion) else union_of([path]).leaf
         assert isinstance(union, p.AccessUnion)
         for test in path.consumed:
             if not isinstance(test, s.HasLabels) or test.labels != (label,):
                 self._add_recheck(test, test)
-        return replace(path, leaf=replace(union, timing=p.Timing.EARLY, fallback_label=label))
+        union = replace(union, timing=p.Timing.EARLY, fallback_label=label, remainder=remainder)
+        return replace(path, leaf=union)
 
-    def join_timing(self, equalities: list[s.Expression]) -> p.Timing:
-        """The timing of a hash join by some equalities."""
-        if not self._is_deferred(self._computed(equalities)):
-            return p.Timing.WRITTEN
+    def join(
+        self, join: p.HashJoin, equalities: list[s.Expression], state: Unmatched
+    ) -> p.HashJoin:
+        """The same hash join, as an early one if one of its equalities can fail."""
+        fallible = [test for test in equalities if predicate_can_fail(test, self._types)]
+        if not self._is_deferred(self._computed(fallible)):
+            return replace(join, remainder=self._field_guard(fallible, state))
+        remainder = self._remainder(state.without(fallible))
         for test in equalities:
             self._add_recheck(test, test)
-        return p.Timing.EARLY
+        return replace(join, timing=p.Timing.EARLY, remainder=remainder)
+
+    def search(self, edge: Edge, state: Unmatched) -> PatternRemainder | None:
+        """The remainder for a path of variable length, if a condition on its steps can fail."""
+        steps = step_conditions(edge, self._types)
+        return steps and self._remainder(state, steps=steps)
+
+    def guard(
+        self, keys: Iterable[s.Expression], state: Unmatched, labels: s.Expression | None = None
+    ) -> PatternRemainder | None:
+        """The remainder for a step without a recheck, if its ``keys`` or ``labels`` can fail."""
+        fallible = tuple(key for key in keys if can_fail(key, self._types))
+        if not (fallible or labels) or is_random(fallible) or asserts((fallible, labels)):
+            return None
+        return self._remainder(state, keys=fallible, labels=labels)
+
+    def dynamic_guard(
+        self, variable: str, names: s.Expression, state: Unmatched, *values: s.Expression
+    ) -> PatternRemainder | None:
+        """The ``guard`` of a step by dynamic labels or types, which also looks up ``values``."""
+        fallible = [value for value in values if can_fail(value, self._types)]
+        state = state.without(
+            test
+            for test in state.graph.about(variable)
+            if named_by(test, s.Variable(variable)) or self._compared_value(test) in fallible
+        )
+        if isinstance(names, s.FunctionCall) and names.name == "@names":  # it takes any values
+            return self.guard((*names.arguments, *values), state)
+        # An invalid constant name is an error of the pattern itself.
+        return self.guard(values, state, names if free_variables(names) else None)
+
+    def may_raise(self, test: s.Expression) -> bool:
+        """Whether a step without a recheck may answer a predicate. A copy must never fail."""
+        return not self._is_copy(test) or not predicate_can_fail(test, self._types)
 
     def completed(self, plan: p.Plan) -> p.Plan:
         """The plan of the whole pattern, with the rechecks on top."""
@@ -111,22 +181,48 @@ class Rechecks:
                 plan = replace(step, input=plan, timing=p.Timing.RECHECK, rows=plan.rows)
         return plan
 
+    def _field_guard(self, tests: list[s.Expression], state: Unmatched) -> PatternRemainder | None:
+        fields = [self._compared_value(test) for test in tests if self._reads_field(test)]
+        return self.guard(filter(None, fields), state.without(tests)) if fields else None
+
+    def _remainder(
+        self,
+        state: Unmatched,
+        *,
+        steps: StepConditions | None = None,
+        keys: tuple[s.Expression, ...] = (),
+        labels: s.Expression | None = None,
+    ) -> PatternRemainder | None:
+        if state.depth >= _DEPTH_MAX:
+            return None
+        # An early step may have kept rows that its recheck will reject.
+        pending = [test for test in self._written if id(test) in self._pending]
+        tests = [Predicate(test, free_variables(test) & state.names) for test in pending]
+        for each in state.graph.predicates:
+            test = each.expression
+            if (each.tested or self._is_copy(test)) and predicate_can_fail(test, self._types):
+                test = on_error(test, passes=True)  # another place reports its errors
+            tests.append(Predicate(test, each.variables))
+        graph = replace(state.graph, edges=[*map(copy, state.graph.edges)], predicates=tests)
+        unmatched = state._replace(graph=graph)
+        return PatternRemainder(self._context, unmatched, steps=steps, keys=keys, labels=labels)
+
     def _add_recheck(self, test: s.Expression, evaluated: s.Expression) -> None:
         self._pending[id(test)] = p.Filter(p.Argument(), evaluated)
 
     def _is_copy(self, test: s.Expression) -> bool:
-        return any(test is copy for copy in self._copies)
+        return any(test is each for each in self._copies)
 
     def _is_deferred(self, tests: list[s.Expression]) -> bool:
         """Whether a step that evaluates these predicates can fail, and may be repeated."""
         if not any(predicate_can_fail(test, self._types) for test in tests):
             return False
-        return not asserts(tuple(tests)) and not is_random_condition(tuple(tests))
+        return is_repeatable(tuple(tests))
 
     def _computed(self, tests: Iterable[s.Expression]) -> list[s.Expression]:
         """The predicates of a lookup or join, without those of the form ``n.id = row.id``.
 
-        Such a key fails only if the incoming ``row`` is no map, whatever the pattern matches.
+        Such a key fails only if the incoming ``row`` is no map. That is too rare for a recheck.
         """
         return [test for test in tests if self._is_copy(test) or not self._reads_field(test)]
 

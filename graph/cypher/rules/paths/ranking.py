@@ -106,6 +106,7 @@ def _shortest(step: p.VariableExpand) -> p.ShortestPath:
         step.minimum,
         step.maximum,
         test=step.test,
+        remainder=step.remainder,
         distinct_from=step.distinct_from,
         count=s.Literal(1),
         rows=step.input.rows,

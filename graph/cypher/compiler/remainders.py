@@ -1,0 +1,72 @@
+"""Compiles the remainder of a pattern (``planner/matching/remainders.py``) on first use."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler.base import Columns, Compiler
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.operators.deferred_errors import KeyGuardOperator
+from rayft.graph.cypher.operators.remainders import RemainderCheck, RemainderQuery
+from rayft.graph.cypher.planner.matching.remainder_plans import RemainderPlanner
+from rayft.graph.cypher.planner.matching.remainders import PatternRemainder
+from rayft.graph.cypher.planner.statistics import statistics_of
+from rayft.graph.cypher.rules import rewrite_plan
+from rayft.graph.cypher.syntax import Expression
+from rayft.graph.cypher.syntax.variables import free_variables
+from rayft.graph.values.vector import Chunk, Kind
+
+__all__ = ["guarded_input", "rejecting_test", "remainder_check"]
+
+_PLANS = {
+    RemainderQuery.MATCHING_ROWS: RemainderPlanner.matching_rows,
+    RemainderQuery.FAILING_WALKS: RemainderPlanner.failing_walks,
+    RemainderQuery.CHECKED_PATHS: RemainderPlanner.checked_paths,
+}
+_ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
+# Inputs share a plan if their numbers of rows differ by less than about 2 ** _SIZE_BITS.
+_SIZE_BITS = 5
+
+
+def remainder_check(compiler: Compiler, step: p.FallibleStep) -> RemainderCheck | None:
+    """The check for a step's errors; None if the step has no remainder."""
+    if not isinstance(remainder := step.remainder, PatternRemainder):
+        return None
+    operators: dict[Hashable, Operator] = {}  # threads at worst compile a plan twice
+
+    def prepare(query: RemainderQuery, execution: Execution, rows: Chunk) -> tuple[Operator, Chunk]:
+        names = remainder.unmatched.names | free_variables(rejecting_test(step))
+        given = {n: v for n, v in rows.columns.items() if n in names or n == p.REMAINDER_RESULT}
+        columns = {name: v.kind if v.kind in _ENTITIES else None for name, v in given.items()}
+        key = query, rows.length.bit_length() // _SIZE_BITS, *columns.items()
+        if key not in operators:
+            statistics = statistics_of(execution.context.root)
+            plan = _PLANS[query](RemainderPlanner(remainder, statistics, columns, rows.length))
+            plan = rewrite_plan(plan, (p.REMAINDER_RESULT,), statistics, one_row=False)
+            own = Compiler(plan, compiler.procedures, compiler.functions, compiler.methods)
+            operators[key] = own.compile(plan, columns)[0]
+        return operators[key], Chunk(given, rows.length)
+
+    return RemainderCheck(prepare)
+
+
+def rejecting_test(step: p.FallibleStep) -> Expression | None:
+    """The test of a search's steps, in a form that rejects a step for which it fails."""
+    if not isinstance(remainder := step.remainder, PatternRemainder) or remainder.steps is None:
+        return None
+    return remainder.steps.applied(failure_passes=False).test
+
+
+def guarded_input(
+    compiler: Compiler, step: p.FallibleStep, outer: Columns
+) -> tuple[Operator, Columns]:
+    """Compile a step's input, without the rows whose keys fail and that cannot match anyway."""
+    source, columns = compiler.compile(step.input, outer)
+    remainder = step.remainder
+    if not isinstance(remainder, PatternRemainder) or not (remainder.keys or remainder.labels):
+        return source, columns
+    keys = [key for key in remainder.keys if free_variables(key) <= columns.keys()]
+    compiled = tuple(compiler.expression(key, columns) for key in keys)
+    labels = compiler.optional(remainder.labels, columns)
+    return KeyGuardOperator(source, compiled, labels, remainder_check(compiler, step)), columns

@@ -1,0 +1,140 @@
+"""Decides whether the error of a step concerns a match (``planner/matching/remainders.py``).
+
+Nothing here runs before an expression has failed. The search for a match has a limit of work. If it
+reaches that limit, it assumes a match, so that an error is reported and no row is lost silently.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from enum import Enum, auto
+
+import numpy as np
+
+from rayft.graph.cypher.expressions.logic import is_value_error
+from rayft.graph.cypher.operators.base import Execution, Operator, arange
+from rayft.graph.cypher.operators.profile import Profile
+from rayft.graph.cypher.plan import REMAINDER_RESULT
+from rayft.graph.errors import GraphError
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+
+__all__ = ["RemainderCheck", "RemainderQuery", "matching_rows"]
+
+# Work is counted in rows of operators and in steps of checked paths. The first limit takes a few
+# milliseconds, and the second a few seconds.
+_TRIAL_WORK_MAX, _WORK_MAX = 1 << 16, 1 << 24
+
+
+class RemainderQuery(Enum):
+    """The plans of ``RemainderPlanner``."""
+
+    MATCHING_ROWS = auto()
+    FAILING_WALKS = auto()
+    CHECKED_PATHS = auto()
+
+
+class _WorkExceededError(Exception):
+    pass
+
+
+class _WorkLimit(Profile):
+    """Stops a plan when its operators have given too many rows."""
+
+    __slots__ = ("_left",)
+
+    def __init__(self, work_max: int) -> None:
+        super().__init__(None)
+        self._left = work_max
+
+    def spend(self, work: int) -> None:
+        self._left -= work
+        if self._left < 0:
+            raise _WorkExceededError
+
+    def watch(self, number: int, chunks: Iterator[Chunk]) -> Iterator[Chunk]:
+        for chunk in chunks:
+            yield chunk
+            self.spend(chunk.length)
+
+
+class RemainderCheck:
+    """Runs the plans of one step's remainder, which ``prepare`` makes for some input rows."""
+
+    __slots__ = ("_prepare",)
+
+    def __init__(
+        self, prepare: Callable[[RemainderQuery, Execution, Chunk], tuple[Operator, Chunk]]
+    ) -> None:
+        self._prepare = prepare
+
+    def matching(self, execution: Execution, chunk: Chunk) -> BoolArray:
+        """The mask of the rows for which the remainder may have a match."""
+        numbered = chunk.with_columns({REMAINDER_RESULT: Vector(Kind.INT, arange(chunk.length))})
+        found = self._attempt(RemainderQuery.MATCHING_ROWS, execution, numbered)
+        mask = np.full(chunk.length, found is None)
+        for rows in found or ():
+            mask[rows] = True
+        return mask
+
+    def check_steps(self, execution: Execution, chunk: Chunk, error: GraphError) -> None:
+        """Raise an error if a match for a search's input rows has a step whose condition fails.
+
+        ``error`` is the one that the search has met. If this returns, it may skip all such steps.
+        """
+        cache, paths = execution.context.cache, RemainderQuery.CHECKED_PATHS
+        if cache.get(self) is chunk:
+            return
+        is_harmless = (
+            self._run(paths, execution, chunk, _TRIAL_WORK_MAX) is not None
+            or self._attempt(RemainderQuery.FAILING_WALKS, execution, chunk) == []
+            or self._run(paths, execution, chunk, _WORK_MAX) is not None
+        )
+        if not is_harmless:
+            raise error
+        cache[self] = chunk
+
+    def _attempt(
+        self, query: RemainderQuery, execution: Execution, chunk: Chunk
+    ) -> list[IntArray] | None:
+        """Like ``_run``, with None also if another expression of the pattern fails."""
+        try:
+            return self._run(query, execution, chunk, _WORK_MAX)
+        except GraphError as error:
+            if not is_value_error(error):
+                raise
+            return None
+
+    def _run(
+        self, query: RemainderQuery, execution: Execution, chunk: Chunk, work_max: int
+    ) -> list[IntArray] | None:
+        """The result column of a plan; None if the plan exceeds the limit of work."""
+        budget, limit, found = execution.budget, _WorkLimit(work_max), []
+        budget.before_long_step()  # generated code passes only some columns, and ends here
+        operator, rows = self._prepare(query, execution, chunk)
+        own = Execution(execution.context.without_cache(), budget, rows, execution.chunk_rows)
+        used_bytes = budget.used_bytes
+        try:
+            for result in operator.stream(replace(own, writer=execution.writer, profile=limit)):
+                numbers = result.columns[REMAINDER_RESULT].data
+                if query is RemainderQuery.CHECKED_PATHS:
+                    limit.spend(int(numbers.sum()))
+                    continue
+                found.append(numbers)
+                if query is RemainderQuery.FAILING_WALKS:
+                    break
+        except _WorkExceededError:
+            return None
+        finally:  # operators that were stopped early have not released their memory
+            budget.release(max(budget.used_bytes - used_bytes, 0))
+        return found
+
+
+def matching_rows(
+    remainder: RemainderCheck | None, execution: Execution, chunk: Chunk, failed: list[int]
+) -> IntArray:
+    """Those of a chunk's ``failed`` rows that the rest of the pattern does not exclude."""
+    rows = np.array(failed, dtype=np.int64)
+    if remainder is None or not failed:
+        return rows
+    return rows[remainder.matching(execution, chunk.take(rows, len(rows)))]

@@ -1,0 +1,184 @@
+"""Plans the remainder of a pattern (``remainders.py``) for the input rows of a failed step.
+
+Rules may have moved the step, so that its rows lack some columns. A missing node may then be any
+node, and a predicate on a missing value is left out. That can only add matches: no error is lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call
+from rayft.graph.cypher.binder.substitution import replaced
+from rayft.graph.cypher.planner.context import Scope, Statistics
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph
+from rayft.graph.cypher.planner.matching.patterns import PatternSolver
+from rayft.graph.cypher.planner.matching.remainders import (
+    PatternRemainder,
+    StepConditions,
+    is_repeatable,
+    on_error,
+)
+from rayft.graph.cypher.syntax.variables import (
+    all_of,
+    free_variables,
+    has_pattern,
+    joined_by,
+    rename_variables,
+)
+
+__all__ = ["RemainderPlanner"]
+
+
+class RemainderPlanner:
+    """Each public method makes one plan, whose only column is ``plan.REMAINDER_RESULT``."""
+
+    def __init__(
+        self, remainder: PatternRemainder, statistics: Statistics, scope: Scope, rows: float
+    ) -> None:
+        self._context = remainder.context(statistics)
+        self._unmatched, self._steps = remainder.unmatched, remainder.steps
+        self._scope, self._input = scope, p.Argument(rows=rows)
+
+    def matching_rows(self) -> p.Plan:
+        """Keeps the input rows for which the remainder has a match.
+
+        A part that depends on no row is searched once, and not as a product with the rows.
+        """
+        graph, fresh = self._graph(), self._context.fresh
+        apart = graph.split_off(_unconnected(graph, self._scope))
+        graph.nodes = [name for name in graph.nodes if name not in apart.nodes]
+        inner = self._solved(graph, p.Argument(), self._scope)
+        plan: p.Plan = p.SemiApply(self._input, inner, fresh("row"), rows=self._input.rows)
+        if apart.nodes:
+            once = p.SemiApply(p.Argument(), self._solved(apart, p.Argument(), {}), fresh("row"))
+            plan = p.Cartesian(plan, p.Project(once, ((fresh("v"), s.Literal(0)),)), rows=plan.rows)
+        return _result(plan, s.Variable(p.REMAINDER_RESULT))
+
+    def failing_walks(self) -> p.Plan:
+        """Gives a row if some walk through a failed step completes a match.
+
+        The plan ignores the length of the walk and all predicates on it, so it lists no paths.
+        """
+        assert self._steps is not None
+        local = [t for t in self._steps.others if not free_variables(t) & {p.WALKED, p.WEIGHT}]
+        steps = self._steps._replace(others=local)
+        passing = steps.applied(failure_passes=True)
+        failing = steps.applied(s.Unary("NOT", _is_accepted(steps)), failure_passes=True)
+        hops_max = None if passing.maximum is None else max(passing.maximum - 1, 0)
+        before, after = self._context.fresh("n"), self._context.fresh("n")
+        parts = [
+            self._part(passing, (passing.left, before), 0, hops_max),
+            self._part(failing, (before, after), 1, 1),
+            self._part(passing, (after, passing.right), 0, hops_max),
+        ]
+        # As in separate clauses, the parts may use the same relationships.
+        graph = self._graph(replace(part, clause=-at) for at, part in enumerate(parts, 1))
+        plan = self._solved(graph, self._input, self._scope)
+        return p.Distinct(_result(plan, s.Literal(0)), (p.REMAINDER_RESULT,))
+
+    def checked_paths(self) -> p.Plan:
+        """Gives the path length of each match, and raises the error if one has a failed step."""
+        assert self._steps is not None
+        steps, fresh = self._steps, self._context.fresh
+        edge, at = steps.applied(failure_passes=True), s.Variable(fresh("i"))
+        path = s.Variable(edge.path or fresh("p"))
+        edge.path = path.name if edge.searched else None
+        graph = self._graph([edge])
+        if edge.group is not None:
+            length = call("size", s.Variable(edge.lists[0]))
+            columns = {name: s.Index(s.Variable(name), at) for name in edge.lists}
+        else:
+            if not edge.searched:
+                graph.paths.append(
+                    p.BuildPath(p.Argument(), path.name, edge.ends, (edge.variable,))
+                )
+            length = call("length", path)
+            columns = {
+                p.EDGE: s.Index(call("relationships", path), at),
+                p.FROM: s.Index(call("nodes", path), at),
+                p.STEP: s.Index(call("nodes", path), s.Binary("+", at, s.Literal(1))),
+            }
+        test = s.Binary("OR", _is_accepted(steps), joined_by("AND", steps.fallible))
+        test = replaced(test, {s.Variable(name): value for name, value in columns.items()})
+        places = call("range", s.Literal(0), s.Binary("-", length, s.Literal(1)))
+        each = s.Quantifier("all", at.name, places, test)
+        plan = self._solved(graph, self._input, self._scope)
+        # A projection stays above all filters, whereas a rule might move another filter.
+        return _result(plan, s.Case(None, ((each, length),), s.Literal(0)))
+
+    def _part(self, edge: Edge, ends: tuple[str, str], least: int, most: int | None) -> Edge:
+        """A plain repetition of an edge's step, with variables of its own."""
+        fresh = self._context.fresh
+        names = {name: fresh("v") for name in edge.lists}
+        part = Edge(fresh("r"), *ends, edge.types, edge.direction, True, least, most, edge.test)
+        part.group = edge.group and rename_variables(edge.group, names)
+        part.lists = tuple(names.values())
+        return part
+
+    def _graph(self, added: Iterable[Edge] = ()) -> PatternGraph:
+        """The remainder with some more edges, without the parts that need a missing column."""
+        old, _, bound, names, _ = self._unmatched
+        edges = [*added, *map(replace, old.edges)]
+        nodes = [name for name in old.nodes if name not in bound]
+        nodes = [*dict.fromkeys([*nodes, *[end for edge in edges for end in edge.ends]])]
+        labels = {name: {*(() if name in bound else old.labels.get(name, ()))} for name in nodes}
+        graph, known = PatternGraph(nodes, labels), {*self._scope, *nodes}
+        for edge in sorted(edges, key=lambda edge: not edge.needs & names <= known):
+            if edge.needs & names <= known and is_repeatable(tuple(filter(None, [edge.test]))):
+                graph.edges.append(edge)
+                known |= _variables_of(edge)
+        graph.paths = [step for step in old.paths if read_for(step, bound_by(step)) <= known]
+        known = known.union(*map(bound_by, graph.paths))
+        graph.lists = [step for step in old.lists if step.path in known]
+        known = known.union(*map(bound_by, graph.lists))
+        testable = [each for each in old.predicates if each.variables <= known]
+        graph.predicates = [each for each in testable if is_repeatable(each.expression)]
+        return graph
+
+    def _solved(self, graph: PatternGraph, plan: p.Plan, scope: Scope) -> p.Plan:
+        solver = PatternSolver(self._context, plan, scope, self._unmatched.depth + 1)
+        solver.graph.labels.update(graph.labels)
+        solver.graph = replace(graph, labels=solver.graph.labels, predicates=[])
+        solver.solved = [edge for edge in self._unmatched.solved if edge.variable in scope]
+        made = map(bound_by, (*graph.paths, *graph.lists))
+        solver.names = solver.names.union(*made, *map(_variables_of, graph.edges))
+        for name in graph.nodes:
+            solver.rechecks.add_variable(name, NODE)
+        for edge in graph.edges:
+            solver.estimates.types[edge.variable] = edge.types
+            if not edge.many and not edge.searched:
+                solver.rechecks.add_variable(edge.variable, RELATIONSHIP)
+        where = all_of(each.expression for each in graph.predicates)
+        return solver.solve(s.Match((), where, False))[0]
+
+
+def _result(plan: p.Plan, value: s.Expression) -> p.Plan:
+    return p.Project(plan, ((p.REMAINDER_RESULT, value),), rows=plan.rows)
+
+
+def _is_accepted(steps: StepConditions) -> s.Expression:
+    """The predicate that a step passes all fallible conditions without an error."""
+    return joined_by("AND", [on_error(test, passes=False) for test in steps.fallible])
+
+
+def _variables_of(edge: Edge) -> set[str]:
+    total = edge.search.total if edge.search else None
+    return {*filter(None, (edge.variable, edge.path, total, *edge.lists))}
+
+
+def _unconnected(graph: PatternGraph, scope: Scope) -> set[str]:
+    """The nodes and edges that no edge or predicate connects with the variables of the rows."""
+    links = [{*edge.parts, *edge.needs, *_variables_of(edge)} for edge in graph.edges]
+    links += [{*each.variables} for each in graph.predicates]
+    # ``split_off`` moves neither paths nor predicates with patterns, so their variables stay.
+    connected = {*scope, *[name for step in graph.paths for name in step.nodes]}
+    connected.update(*map(bound_by, (*graph.paths, *graph.lists)))
+    connected.update(*[t.variables for t in graph.predicates if has_pattern(t.expression)])
+    while added := [link for link in links if link & connected and link - connected]:
+        connected.update(*added)
+    return {*graph.nodes}.union(*map(_variables_of, graph.edges)) - connected

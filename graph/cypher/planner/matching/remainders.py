@@ -1,0 +1,137 @@
+"""Records the part of a pattern that is still unmatched at a step that can fail.
+
+A recheck above the pattern (``rechecks.py``) needs the failed row. But a search keeps no paths, and
+a lookup without a key has no row to give. Such a step carries the *remainder* of its pattern. After
+an error, the step tests whether the remainder has a match. If not, no result depends on the failed
+value, and the step drops it.
+
+The remainder is planned only after an error (``remainder_plans.py``), and no rule looks into it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from copy import copy
+from dataclasses import replace
+from typing import NamedTuple
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
+from rayft.graph.cypher.algebra.failures import predicate_can_fail
+from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, Types, pattern_types
+from rayft.graph.cypher.planner.context import PlannerContext, Statistics
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, own_tests
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import Names, all_of, free_variables, has_pattern
+
+__all__ = [
+    "STEP_TYPES",
+    "PatternRemainder",
+    "StepConditions",
+    "Unmatched",
+    "is_repeatable",
+    "on_error",
+    "step_conditions",
+]
+
+STEP_TYPES = {p.EDGE: RELATIONSHIP, p.FROM: NODE, p.STEP: NODE}
+
+
+def on_error(test: s.Expression, *, passes: bool) -> s.Expression:
+    """A predicate that cannot fail: it gives ``passes`` for the rows for which ``test`` fails."""
+    return s.Fallback(test, s.Literal(passes), is_predicate=True)
+
+
+def is_repeatable(test: s.Expression | tuple[s.Expression, ...]) -> bool:
+    """Whether a predicate may be evaluated twice, and its error be postponed."""
+    return not asserts(test) and not is_random_condition(test)
+
+
+class StepConditions(NamedTuple):
+    """The conditions on each step of a path. ``edge`` is the path without any of them."""
+
+    edge: Edge
+    fallible: list[s.Expression]
+    others: list[s.Expression]
+
+    def applied(self, *more: s.Expression, failure_passes: bool) -> Edge:
+        """The edge with all conditions, in a form that accepts or rejects a failed step."""
+        caught = [on_error(test, passes=failure_passes) for test in self.fallible]
+        test = all_of([*caught, *self.others, *more])
+        if self.edge.group is None:
+            return replace(self.edge, test=test)
+        return replace(self.edge, group=replace(self.edge.group, where=test))
+
+
+def step_conditions(edge: Edge, types: Types) -> StepConditions | None:
+    """The conditions on an edge's steps; None unless one has an error that can be postponed."""
+    if (group := edge.group) is not None:
+        parts: list[s.NodePattern | s.RelationshipPattern] = [*group.nodes, *group.singles]
+        own = [test for part in parts for test in own_tests(part, str(part.variable))]
+        tests = [each for test in (*own, group.where) for each in conjuncts(test)]
+        types = {**types, **pattern_types((group,))}
+    elif edge.test is not None:
+        tests, types = [*conjuncts(edge.test)], {**types, **STEP_TYPES}
+    else:
+        return None
+    # In a group, a comparison with a constant stays as it is, so that an index can answer it.
+    fallible = [t for t in tests if predicate_can_fail(t, types, by_row=group is not None)]
+    fallible = [test for test in fallible if not has_pattern(test)]
+    reads_path = free_variables(tuple(fallible)) & {p.WALKED, p.WEIGHT}
+    if not fallible or reads_path or not is_repeatable(tuple(tests)):
+        return None
+    bare = replace(edge, test=None, group=group and _without_conditions(group))
+    return StepConditions(bare, fallible, [test for test in tests if test not in fallible])
+
+
+def _without_conditions(group: s.PathPattern) -> s.PathPattern:
+    nodes = tuple(s.NodePattern(node.variable, (), None) for node in group.nodes)
+    steps = tuple(replace(step, properties=None, test=None, where=None) for step in group.singles)
+    return replace(group, nodes=nodes, relationships=steps, where=None)
+
+
+class Unmatched(NamedTuple):
+    """A copy of a solver's state before one step.
+
+    ``names`` are all variables of the pattern and of its input. ``depth`` counts the remainders
+    within which the solver runs.
+    """
+
+    graph: PatternGraph
+    solved: tuple[Edge, ...]
+    bound: Names
+    names: Names
+    depth: int
+
+    def without(self, tests: Iterable[s.Expression]) -> Unmatched:
+        graph = copy(self.graph)
+        graph.discard(tests)
+        return self._replace(graph=graph)
+
+
+class PatternRemainder(p.Remainder):
+    """The unmatched part of a pattern, with the expressions of the step that can fail.
+
+    A search has ``steps``. A step without a recheck has the ``keys`` that it computes for each
+    input row, and the ``labels`` expression that must give valid names.
+    """
+
+    __slots__ = ("_context", "keys", "labels", "steps", "unmatched")
+
+    def __init__(
+        self,
+        context: PlannerContext,
+        unmatched: Unmatched,
+        *,
+        steps: StepConditions | None = None,
+        keys: tuple[s.Expression, ...] = (),
+        labels: s.Expression | None = None,
+    ) -> None:
+        self.unmatched, self.steps, self.keys, self.labels = unmatched, steps, keys, labels
+        self._context = copy(context)
+        del self._context.statistics  # they refer to a root, which a cached plan must not keep
+
+    def context(self, statistics: Statistics) -> PlannerContext:
+        """A context that continues the planning with current statistics."""
+        return replace(self._context, statistics=statistics, labels={}, reached={})
