@@ -153,9 +153,9 @@ def test_a_search_fails_exactly_if_a_listed_match_has_a_failed_step(seed, monkey
         match = f"MATCH (a:N){step}(b){more} WHERE a.id % 4 = {seed % 4} AND {where} RETURN"
         result = rng.choice(["count(*)", "count(DISTINCT b)", "max(size(r))"])
         lenient = match.replace("@", "r.ok <> false")
-        text = f"{match.replace('@', 'r.ok')} {result}"
+        written = match.replace("@", "r.ok")
         if any(graph.column(f"{lenient} any(x IN r WHERE x.ok = 1)")):
             with pytest.raises(CypherTypeError):
-                graph.run(text)
+                graph.run(f"{written} count(*)")  # a search for ends may stop before the step
         else:
-            assert graph.value(text) == graph.value(f"{lenient} {result}"), text
+            assert graph.value(f"{written} {result}") == graph.value(f"{lenient} {result}"), written
