@@ -75,18 +75,18 @@ _COUNT_FOLLOWS: Final = re.compile(r"(?i)\s*+([<>]=?|=|<>)\s*+(count\s*+\{|size\
 _OVER_PLACES: Final = re.compile(r"\((?i:(?<!each\()(?<!each \()\s*\w++\s+in\s+range)")
 _TYPE_BEFORE: Final = re.compile(r"\((?i:(?<=\btype\()\w++\)\s*+(=\s*+|in\s*+\[[^\]]*+))$")
 _NAMES_AFTER: Final = re.compile(r"(?i)\s*+(=\s*+type|in\s++labels)\(")
-# After one of these in WITH, what is in its WHERE may have to equal an item.
+# After one of these in WITH, an expression in WHERE may have to equal a projected item.
 _NARROWS: Final = frozenset(name.upper() for name in AGGREGATES) | {"DISTINCT"}
 _TYPES: Final[dict[type, str]] = {float: "f", int: "i", str: "s"}
-# After these a word is a name or part of an operator, whatever it is.
+# After these tokens, any word is a name or a part of an operator.
 _NAME_FOLLOWS: Final = frozenset({".", ":", "|", "&", "!", "AS", "IS", "STARTS", "ENDS"})
-# After these stands an operand, so such a word is the name of a variable there.
+# An operand follows these tokens, so a clause keyword there names a variable.
 _OPERAND_FOLLOWS: Final = frozenset(
     {",", "(", "[", "=", "+", "-", "*", "/", "%", "^", "<", ">", "<=", ">=", "<>", "!=", "=~", "+="}
     | {"||", "AND", "BY", "CONTAINS", "DELETE", "IN", "LIMIT", "OFFSET", "OR", "RETURN", "SET"}
     | {"SKIP", "UNWIND", "WHERE", "WITH", "XOR"}
 )
-# After these it stands mostly. To lift too little is harmless, and to lift too much is not.
+# An operand usually follows these. In doubt a literal is not lifted, which is always safe.
 _OPERAND_MAY_FOLLOW: Final = frozenset({"CASE", "DISTINCT", "ELSE", "NOT", "THEN", "WHEN"})
 _STAR_FOLLOWS: Final = frozenset({"DISTINCT", "RETURN", "WITH", "YIELD"})
 _OF_PROJECTION: Final = frozenset({"LIMIT", "OFFSET", "ORDER", "SKIP"})
@@ -186,7 +186,7 @@ def _row_count(written: str, before: str) -> int | None:
 
 
 def _word(word: str, before: str) -> str:
-    """The word as the one after it sees it: a clause's keyword may be the name of a variable."""
+    """Classify a word as context for the next token. A clause keyword may name a variable."""
     if word in _LIFTS_AFTER and (
         before in _OPERAND_FOLLOWS or (before in _OPERAND_MAY_FOLLOW and _LIFTS_AFTER[word])
     ):
@@ -195,14 +195,14 @@ def _word(word: str, before: str) -> str:
 
 
 def _symbol(symbol: str, before: str) -> str:
-    """The symbol as what follows sees it: ``*`` may be all variables, a comma part of ``{1,3}``."""
+    """Classify a symbol as context for the next token, such as ``*`` or the comma of ``{1,3}``."""
     if symbol == "*" and before in _STAR_FOLLOWS:
         return "all variables"
     return "{," if symbol == "," and before in _BOUNDS else symbol
 
 
 def _begins_part(before: str, word: str, text: str, end: int) -> bool:
-    """Whether the word that ends at ``end`` begins a part of a query, and is no name."""
+    """Whether the word that ends at ``end`` begins a part of a query rather than being a name."""
     if word not in _LIFTS_AFTER or before in _NAME_FOLLOWS:
         return False
     return word not in _NAMES or _PARENTHESIS.match(text, end) is not None
@@ -231,9 +231,10 @@ def _string(written: str) -> str | None:
 
 
 def _number(written: str, before: str) -> int | float | None:
-    """The value of a number, or ``None`` if it must stay: a bound of a range, or no good number.
+    """The value of a number to lift; ``None`` for a bound of a range, or an invalid number.
 
-    So must a Float of 0 after a minus sign: ``-0.0`` is a number, but ``-x`` is 0.0 for 0.0.
+    A Float 0 after a minus sign is not lifted either: ``-0.0`` is negative zero, but ``-x`` is 0.0
+    for 0.0.
     """
     if before in _HOPS_FOLLOW:
         return None

@@ -99,33 +99,34 @@ from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["Parser", "parse"]
 
-# A part behind NEXT that begins so has its own database. Others, such as FILTER, keep the last.
+# After NEXT, a part that begins with one of these has its own database. Others, such as FILTER,
+# keep the previous one.
 _OWN_DATABASE: Final = frozenset(
     {"CALL", "CREATE", "MATCH", "MERGE", "OPTIONAL", "RETURN", "UNWIND", "USE", "WHEN", "WITH"}
 )
 _READING: Final = (Match, Unwind, CallProcedure, CallSubquery)
-# What reading a clause inside a clause takes from the stack, in levels of nesting.
+# The stack use of a nested clause, in levels of nesting.
 _CLAUSE_LEVELS: Final = 4
 _UNSUPPORTED: Final = {
     "START": "START is not supported: use MATCH",
 }
 _EVERYTHING: Final = Projection((), True, False, (), None, None)  # WITH *
-# What may stand behind a projection, in this order, or alone between clauses.
+# Keywords that may follow a projection, or stand alone between clauses.
 _ORDERING: Final = frozenset({"LIMIT", "OFFSET", "ORDER", "SKIP"})
 
 
 class Parser(ExpressionParser):
     """Reads clauses and statements."""
 
-    # What must run before the clause that was read last: GROUP BY what is not projected, SEARCH.
+    # A generated clause that must precede the last one read, for GROUP BY or SEARCH.
     _before: Clause | None = None
     # The columns of the query before NEXT, while the one behind it is read.
     _given: Sequence[str] = ()
     # The databases of USE clauses by their places in the text, if the caller collects them.
     uses: dict[tuple[int, int], str] | None = None
     _is_parallel = False  # the statement has ``CYPHER runtime=parallel``
-    after_use = False  # such a clause was read, and the query that it belongs to has not begun
-    partial = False  # a part of the statement has no such clause
+    after_use = False  # a USE clause was read, and the query that it belongs to has not begun
+    partial = False  # a part of the statement has no USE clause
 
     def prefix(self) -> Mode:
         """Read what may stand before any statement: CYPHER, EXPLAIN or PROFILE, and USE."""
@@ -455,7 +456,7 @@ class Parser(ExpressionParser):
         position = self.starts[begin]
         if self.accept("AS"):
             return ProjectionItem(expression, self.any_name("an alias"), True, position=position)
-        while self.kinds[begin] == "(":  # they make no difference to the name of a variable
+        while self.kinds[begin] == "(":  # parentheses do not change a variable's name
             begin += 1
         if isinstance(expression, Variable) and expression.name == self.values[begin]:
             return ProjectionItem(expression, expression.name, False, position=position)
@@ -681,7 +682,8 @@ class Parser(ExpressionParser):
     def _enter(self) -> int:
         """Begin reading clauses inside a clause, and return what ``_leave`` needs.
 
-        Their expressions are measured one by one, unless all of it stands in an expression.
+        The height of each expression is checked separately, unless the clauses are themselves
+        inside an expression.
         """
         floor = self.floor
         apart = self.depth == floor
@@ -744,8 +746,8 @@ class Parser(ExpressionParser):
         words = ("CONTINUE", "BREAK", "FAIL")
         retried = self.accept_word("RETRY")
         if retried:
-            # Only locks and lost leaders are worth another try. No batch waits for a lock, and a
-            # lost leader ends the whole statement: what counts is what follows THEN.
+            # The retry duration is ignored. No batch waits for a lock, and a lost leader ends the
+            # whole statement, so only the action after THEN matters.
             if self.accept("FOR") or self.kinds[self.at] in ("INTEGER", "FLOAT", "PARAMETER"):
                 self.expression()
                 if not any(map(self.accept_word, ("SECONDS", "SECOND", "SEC"))):

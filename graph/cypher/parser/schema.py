@@ -58,7 +58,7 @@ if TYPE_CHECKING:
 
 __all__ = ["read_options", "read_rule", "read_schema_command", "read_uniqueness"]
 
-# Kinds of index -> the providers that OPTIONS may name.
+# The providers that OPTIONS may name for each kind of index.
 _PROVIDERS: Final = {
     "lookup": ("token-lookup-1.0",),
     "point": ("point-1.0",),
@@ -337,7 +337,7 @@ def _named_index_of_memgraph(
             )
         options = _vector_config(parser)
     elif not properties:
-        properties = ("*",)  # all that have texts
+        properties = ("*",)  # all string properties
     return SchemaCommand(
         "create",
         "index",

@@ -94,7 +94,7 @@ _SHOWN: Final = {
     "VECTOR INDEX INFO": "vector index info",
     "VERSION": "version",
 }
-# What can be a clause of a query, besides ``server_tables.py``.
+# The SHOW commands that can be clauses of a query, besides those of ``server_tables.py``.
 _CLAUSES: Final = frozenset(
     [
         "constraints",
@@ -115,7 +115,7 @@ _TYPES_25: Final = {
 }
 _INDEX_TYPES: Final = ("FULLTEXT", "LOOKUP", "POINT", "RANGE", "TEXT", "VECTOR")
 _ENTITIES: Final = {"NODE": "NODE", "REL": "RELATIONSHIP", "RELATIONSHIP": "RELATIONSHIP"}
-# What follows the entity -> type of a constraint on nodes, on relationships.
+# Maps the words after NODE or RELATIONSHIP to the constraint types for nodes and relationships.
 _RULES: Final = {
     **dict.fromkeys(
         ("UNIQUE", "UNIQUENESS", "PROPERTY UNIQUE", "PROPERTY UNIQUENESS"),
@@ -212,7 +212,7 @@ def shown_rows(
 
 
 def _names(parser: Parser, what: str) -> tuple[Expression, ...]:
-    """Read what names the rows to show, if something does: strings, or lists of them."""
+    """Read the optional names of the rows to show: strings, or lists of strings."""
     at, kind = parser.at, parser.kinds[parser.at]
     if what not in ("settings", *CHOSEN_BY) or kind in (*_ENDS, *_FOLLOWING, "EOF", ";"):
         return ()

@@ -92,7 +92,7 @@ class SchemaCommand:
     if_exists: bool = False  # IF NOT EXISTS, IF EXISTS
     mode: Mode = Mode.RUN
     type: ValueType | None = None  # of a type constraint
-    # Memgraph's CREATE: it is no error if that is there, and an index makes room for a constraint.
+    # Memgraph's CREATE: an existing definition is no error, and a constraint replaces an index.
     lenient: bool = False
     # Of vector and full-text indexes: labels or types besides ``label``, and the map after OPTIONS.
     more_labels: tuple[str, ...] = ()
@@ -113,14 +113,14 @@ class ShowCommand:
     what: str
     mode: Mode = Mode.RUN
     yields: tuple[tuple[str, str], ...] | None = None
-    # YIELD *: columns as well that are not shown unless asked for.
+    # YIELD *, which includes the columns that are hidden by default.
     all_columns: bool = False
     # ORDER BY, SKIP and LIMIT after YIELD.
     order: Projection | None = None
     where: Expression | None = None
     returns: Projection | None = None
     types: tuple[str, ...] = ()
-    # Strings or lists of them: the first column of the rows to show, or nothing for all.
+    # Strings or lists of strings that select rows by their first column. Empty means all rows.
     names: tuple[Expression, ...] = ()
     # Where YIELD stands in the text.
     position: int = field(default=-1, compare=False, repr=False, kw_only=True)

@@ -38,7 +38,7 @@ __all__ = [
     "walk",
 ]
 
-# What GQL calls functions that have another name in Cypher.
+# GQL's names for functions that have another name in Cypher.
 GQL_NAMES = {
     "ceiling": "ceil",
     "collect_list": "collect",
@@ -100,7 +100,7 @@ REDUCED_PAIR = " pair"
 
 UPDATING = (Create, Merge, syntax.Set, syntax.Remove, syntax.Delete, syntax.Foreach)
 
-# Expressions that a plan of their own computes.
+# The expressions that are computed by an inner plan.
 PATTERNS = (
     syntax.PatternPredicate,
     syntax.PatternCount,
@@ -263,7 +263,7 @@ def bound_variables(expression: Expression) -> tuple[str, ...]:
 
 
 def _outside(expression: Expression) -> tuple[Expression, ...]:
-    """Children of a binding node that its variables do not reach."""
+    """The children of a binding node that lie outside the scope of its variables."""
     if isinstance(expression, (syntax.ListComprehension, syntax.Quantifier)):
         return (expression.source,)
     if isinstance(expression, syntax.Reduce):
@@ -275,8 +275,8 @@ def variables_in(expression: Expression) -> frozenset[str]:
     """The free variables of an expression.
 
     Variables named in patterns (pattern predicates, EXISTS, COUNT, pattern comprehensions) are
-    included whether the pattern uses an outer one or introduces its own: who plans the pattern
-    knows which are bound.
+    included whether the pattern uses an outer one or introduces its own: the planner knows which
+    are bound.
     """
     if isinstance(expression, syntax.Variable):
         return frozenset((expression.name,))

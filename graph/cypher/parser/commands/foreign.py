@@ -23,7 +23,7 @@ def _accepted(keywords: str, *columns: str, rows: tuple[tuple[str, ...], ...] = 
 
 
 def _refused(advice: str, *keywords: str, code: str = _ARGUMENT_ERROR) -> list[Form]:
-    """Make secret forms that are refused with ``advice``; they may hold credentials."""
+    """Make forms that are refused with ``advice``. They are secret, as they may hold passwords."""
 
     def refuse(reader: CommandReader) -> NoReturn:
         raise UnquotedError(f"{advice} Nothing was changed.", code=code)
