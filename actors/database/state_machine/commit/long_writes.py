@@ -272,9 +272,7 @@ class LongWrites:
                 part.encoded = encode(part.write_set, matrices=matrices)
                 attempt.work = inf if part.write_set.has_schema else _work(part.write_set)
                 # The head is not compacted meanwhile, and the next long write may begin at once.
-                if (packer := write.context.database.packer) is not None:
-                    with suppress(CorruptionError):  # the store has reported it
-                        packer.pack(root)
+                self._pack(write, attempt, root, runtime.clock() - started)
                 if write.context.database.gains_by_compacting(root):
                     compact(root)
                 attempt.fork = WriteFork(root, part.write_set)
@@ -286,6 +284,21 @@ class LongWrites:
             attempt.error = error
         context.run_seconds += runtime.clock() - started
         self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu))
+
+    def _pack(self, write: LongWrite, attempt: WriteAttempt, root: Root, seconds: float) -> None:
+        """Merge the thin chunks of a write's fork, for about the time that the write has taken.
+
+        Later writes and the server's sweeps continue the work.
+        """
+        packer, clock = write.context.database.packer, self._executor.runtime.clock
+        deadline = clock() + seconds
+
+        def goes_on() -> bool:
+            return clock() < deadline and not _is_to_stop(write, attempt)
+
+        if packer is not None:
+            with suppress(CorruptionError):  # the store has reported it
+                packer.pack(root, goes_on=goes_on)
 
     def _execute(self, write: LongWrite, attempt: WriteAttempt) -> None:
         context, transaction, start = write.context, write.transaction, attempt.start

@@ -16,6 +16,7 @@ from rayft.actors.database.state_machine import replica
 from rayft.bolt import status as codes
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.writes import repacking
 from tests.checkers.integrity import check_integrity
 from tests.make_request import Autocommit
 
@@ -410,3 +411,18 @@ def test_of_two_projections_with_one_name_one_is_made() -> None:
     both = [bench.write(PROJECT), bench.write(PROJECT)]
     bench.finish()
     assert [bench.status(each) for each in both] == [Status.DONE, Status.FAILED]
+
+
+def test_a_long_write_packs_no_longer_than_it_has_run(monkeypatch) -> None:
+    """The bench's clock stands still, so the write has time for one step only."""
+    monkeypatch.setattr(repacking, "_STEP_CHUNKS_MAX", 1)
+    bench = Bench()
+    database = bench.leader.database
+    for _ in range(12):
+        database.ids.nodes(5_000)
+        bench.write("CREATE (:Survivor)")
+    assert database.needs_packing()
+    request = bench.write("MATCH (s:Survivor) SET s.seen = true" + LONG)
+    bench.finish()
+    assert bench.status(request) is Status.DONE
+    assert database.head.has_packs and database.needs_packing()
