@@ -71,6 +71,7 @@ from rayft.actors.raft.config import CoreConfig, Randomness
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import Entry
 from rayft.actors.raft.ready import Restored, Role, SnapshotMark
 from rayft.graph.engine import Engine
 from rayft.graph.values.temporal.values import date_time_of
@@ -169,7 +170,7 @@ class Assembly(Keeper):
         self._unheard_due = False  # set once per sweep, because finding silent members takes time
         self._reporting = threading.Lock()  # two threads may report damage at once
         self._repairer: Repairer | None = None  # until the directory has been opened
-        self._build(inform, self._open())
+        self._build(inform, *self._open())
         self._repairer = self.upkeep.repairer
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
         self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
@@ -188,8 +189,8 @@ class Assembly(Keeper):
 
     # ----------------------------------------------------------------- building
 
-    def _open(self) -> RaftLog | None:
-        """Read the directory, and return the log before the snapshot that an archive lacks."""
+    def _open(self) -> tuple[list[Entry], SnapshotMark]:
+        """Read the directory, and return the stored entries and the snapshot to start from."""
         disk = self.directory.disk
         self.wal = WriteAheadLog(disk)
         stored = self.wal.read()
@@ -232,7 +233,7 @@ class Assembly(Keeper):
             committed=self.core.commit_index,
             torn_bytes=recovered.torn_bytes,
         )
-        return unarchived_log(recovered.entries, self.replica.archived.index, mark)
+        return recovered.entries, mark
 
     def _judge_damage(self, stored: StoredLog, recovered: Recovered) -> str:
         """Raise if the log's damage is irreparable; else return a warning, or "" if undamaged."""
@@ -370,7 +371,10 @@ class Assembly(Keeper):
             fields["campaign"] = False
         return CoreConfig(settings.server_id, settings.voters, **fields)
 
-    def _build(self, inform: Callable[[Request], Reply], unarchived: RaftLog | None) -> None:
+    def _build(
+        self, inform: Callable[[Request], Reply], stored: list[Entry], mark: SnapshotMark
+    ) -> None:
+        unarchived = unarchived_log(stored, self.replica.archived.index, mark)
         settings, around, mailbox = self.settings, self._around, self.mailbox
         self.parts, self.relay = self._build_parts()
         self.executor = Executor(
@@ -409,6 +413,9 @@ class Assembly(Keeper):
             thread_time=around.thread_time,
             pause=around.pause,
             server_id=settings.server_id,
+            covered=[
+                (entry.index, len(entry.data)) for entry in stored if entry.index <= mark.index
+            ],
         )
         assert isinstance(self.machine_thread.upkeep, Upkeep)
         self.upkeep: Upkeep = self.machine_thread.upkeep

@@ -245,6 +245,7 @@ class MachineThread:
         thread_time: Callable[[], float] = time.thread_time,
         pause: Callable[[float], None] = lambda _: None,
         server_id: int = 0,
+        covered: Sequence[tuple[int, int]] = (),
     ) -> None:
         self.machine = machine
         self._snapshots = snapshots
@@ -254,7 +255,9 @@ class MachineThread:
         newest = snapshots.newest()
         size = snapshots.size(newest) if newest is not None else 0
         copies = isinstance(machine, WitnessMachine)
-        self._compaction = Compaction(threshold, snapshot_index, server_id, size, copies=copies)
+        self._compaction = Compaction(
+            threshold, snapshot_index, server_id, size, copies=copies, covered=covered
+        )
         self._last = threading.Event()  # set once the shutdown snapshot is done or not needed
         self._ending = False
         self._saving = False

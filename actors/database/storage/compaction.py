@@ -74,6 +74,7 @@ class Compaction:
         server_id: tells servers apart.
         snapshot_bytes: size of the newest snapshot.
         copies: whether snapshots come from another server.
+        covered: the index and size of each entry up to the snapshot that is still on disk.
     """
 
     def __init__(
@@ -84,6 +85,7 @@ class Compaction:
         snapshot_bytes: int = 0,
         *,
         copies: bool = False,
+        covered: Sequence[tuple[int, int]] = (),
     ) -> None:
         self._copies = copies
         self._threshold = threshold
@@ -96,7 +98,7 @@ class Compaction:
         self._loaded_bytes = 0  # those of them in large entries
         self._snapshot_bytes = snapshot_bytes
         # Entries that may still be in the log, in runs: last index, bytes.
-        self._runs: deque[tuple[int, int]] = deque()
+        self._runs: deque[tuple[int, int]] = deque(covered)
         # The memory limits for the log since the last snapshot, and for the older entries kept.
         self.bytes_max = self.kept_bytes_max = limits.LOG_BYTES_MAX
         self.incremental = False  # whether snapshots are this server's own checkpoints

@@ -110,6 +110,15 @@ def test_entries_from_before_a_restart_are_kept_only_for_the_archive() -> None:
     assert compaction.keep_from(110, None) == 101
 
 
+def test_the_limit_for_an_archive_includes_entries_from_before_a_restart(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "LOG_UNARCHIVED_BYTES_MAX", 3_000)
+    compaction = Compaction(50_000, 100, covered=[(index, 100) for index in range(1, 101)])
+    apply(compaction, 101, 110, 100)
+    assert compaction.keep_from(110, None, archived=80) == 81
+    apply(compaction, 111, 111, 100)
+    assert compaction.keep_from(111, None, archived=80) == 101 and compaction.unarchived == 80
+
+
 def test_what_a_follower_will_need_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "LOG_KEPT_BYTES_MAX", 500)
     monkeypatch.setattr(limits, "LOG_BYTES_MAX", 5_000)
