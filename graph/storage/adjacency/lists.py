@@ -71,6 +71,8 @@ _FEW_NODES = 16
 # The maximum number of flat copies per adjacency. Each write visits them all.
 _COPIES_MAX = 16
 _DEBTS_MAX = 1_024
+# An adjacency within both limits takes a few MiB, so reading all of it is cheap.
+_SMALL_GROUPS_MAX, _SMALL_ENTRIES_MAX = 128, 1 << 18
 _NOT_INCIDENT: Incident = ((), ())
 
 
@@ -448,7 +450,9 @@ class Adjacency:
         debts[types] = 0
         groups = self.groups.copy()
         unread = {n for n, group in groups.items() if group.runs and not group.runs[0].is_read}
-        if 2 * len(unread) <= len(groups):  # else only a part of a large graph is in use
+        # A copy leaves out the unread groups only if a small part of a large graph is in use.
+        is_small = len(groups) <= _SMALL_GROUPS_MAX and table.count <= _SMALL_ENTRIES_MAX
+        if is_small or 2 * len(unread) <= len(groups):
             unread.clear()
         if (copy := flat_copy(groups, self.packing, unread, types, count, table)) is not None:
             others = [item for item in self._copies.copy().items() if item[0] != types]

@@ -8,6 +8,7 @@ import pytest
 
 from rayft.graph.branches.diff import diff
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.adjacency import lists
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
@@ -101,6 +102,16 @@ def test_flat_copies_of_packs_give_the_same_answers_before_and_after_writes(
         write(each, "create_relationships", [2**42], "R", OLD[:1], OLD[4_500:4_501], {})
         write(each, "delete_relationships", OLD[9::900])
     assert answers(root) == answers(thin) != expected
+
+
+@pytest.mark.parametrize("is_small", [False, True])
+def test_a_flat_copy_has_unread_groups_only_in_a_small_graph(packed, is_small, monkeypatch):
+    if not is_small:
+        monkeypatch.setattr(lists, "_SMALL_GROUPS_MAX", 2)
+    root = BlockStore().reopened(packed)
+    for _ in range(20):
+        root.expand(OLD[:1_000], "out")
+    assert (root.flat_adjacency("out") is not None) == is_small
 
 
 def test_packing_goes_on_in_bounded_steps_between_writes(thin, monkeypatch):
