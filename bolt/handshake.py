@@ -40,7 +40,7 @@ MAGIC = b"\x60\x60\xb0\x17"
 HANDSHAKE_BYTES = len(MAGIC) + 4 * 4
 NO_VERSION = b"\x00\x00\x00\x00"
 
-MANIFEST = (0xFF, 1)  # as if it were a version
+MANIFEST = (0xFF, 1)  # the manifest is offered like a version
 _MANIFEST = b"\x00\x00\x01\xff"
 _VERSION_BYTES = 4
 _VARINT_BYTES_MAX = 10  # enough for 64 bits

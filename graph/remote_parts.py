@@ -32,7 +32,7 @@ _PLANS_MAX = 16
 def run_task(
     task: bytes, root: Root, limits: QueryLimits, thread_seconds: Callable[[], float]
 ) -> bytes:
-    """The outcome of a task, for ``Part.finish``. ``root`` is the sender's state of the graph.
+    """A task's outcome, for ``WorkerPart.finish``. ``root`` is the sender's state of the graph.
 
     Raises:
         GraphError: the part has failed, or has rows that cannot be sent.

@@ -17,5 +17,5 @@ __all__ = ["server_clock"]
 server_clock: Callable[[], float]
 if sys.platform == "linux":
     server_clock = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
-else:  # on macOS this one counts sleep, and time.monotonic reads another
+else:  # on macOS this clock counts sleep, unlike the one that time.monotonic reads
     server_clock = partial(time.clock_gettime, time.CLOCK_MONOTONIC)

@@ -137,7 +137,8 @@ READS_IN_PARTS = 6
 # From this format on, gateways ask readers, and a transaction may move from a reader to the leader.
 READER_TRANSACTIONS = 6
 
-# From this format on, one of Memgraph's rules may be for a set of labels (``Privilege.label_set``).
+# From this format on, one of Memgraph's rules may be for a set of labels
+# (``RolePrivilege.label_set``).
 LABEL_SETS = 7
 # From this format on, a cluster may have further groups (``groups/DESIGN.md``).
 GROUPS = 7
@@ -149,7 +150,7 @@ STORED_SEARCHES = 7
 LOST_GROUPS = 8
 # From this format on, a write set in the log may have embeddings as matrices of 32-bit floats.
 MATRIX_COLUMNS = 8
-# From this format on, a privilege may depend on a property's value (``Privilege.condition``).
+# From this format on, a privilege may depend on a property's value (``RolePrivilege.condition``).
 PROPERTY_RULES = 8
 # From this format on, stored graphs may have packs (``graph/storage/cells/packing.py``).
 PACKED_CHUNKS = 8
@@ -209,7 +210,7 @@ def _set_fields(self: Any, state: Sequence[Any]) -> None:
 @cache
 def installed_version() -> str:
     """The version of rayft at this process's first call; a later install is ignored."""
-    from importlib import metadata  # costs more than most of what imports this module
+    from importlib import metadata  # imported late, because it is slow to load
 
     try:
         return metadata.version("rayft")

@@ -123,7 +123,8 @@ class Repetitions:
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._lock = threading.Lock()
-        self._said: dict[str, tuple[float, int]] = {}  # when, and how often since
+        # When each message was logged, and its repeats since.
+        self._said: dict[str, tuple[float, int]] = {}
 
     def __call__(self, _logger: Any, method: str, event: EventDict) -> EventDict:
         if not self.admits(method, event):

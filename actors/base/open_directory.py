@@ -118,7 +118,8 @@ class OpenDirectory:
         for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
             for name, _ in _regular_files(folder, names):
                 with (
-                    suppress(FileNotFoundError, PermissionError),  # no file of the database
+                    # Such a file does not belong to the database.
+                    suppress(FileNotFoundError, PermissionError),
                     open(os.open(name, os.O_RDONLY, dir_fd=folder), "rb") as file,
                 ):
                     os.fsync(file.fileno())

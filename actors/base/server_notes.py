@@ -15,7 +15,7 @@ class NoteKind(StrEnum):
     PROBLEM = "problem"  # any other
     DAMAGE = "damage"  # some databases have damaged blocks; the server serves the others
     MEMORY = "memory"
-    STANDBY = "standby"  # this cluster does not follow its source well
+    STANDBY = "standby"  # this standby lags behind its source, or cannot follow it
     STUCK = "stuck"  # background work in a database or a gateway is stalled, whichever server leads
     AUTHENTICATION = "authentication"  # the server asks for no password
 

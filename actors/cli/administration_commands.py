@@ -67,7 +67,7 @@ __all__ = [
 ]
 
 POLL_SECONDS = 0.5
-LOOKS_FOR_LEADER = 4  # there may be an election
+LOOKS_FOR_LEADER = 4  # retries, in case an election is in progress
 MEETING_SECONDS = 20.0
 _DATABASES = (
     "SHOW DATABASES YIELD name, type, access, requestedStatus WHERE type <> 'system' "

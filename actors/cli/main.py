@@ -186,7 +186,7 @@ class End(Enum):
     """Why a command has stopped its servers."""
 
     STOPPED = auto()  # a stop was requested, or the servers were removed from their cluster
-    LOST = auto()  # its server must not take part any more as it is
+    LOST = auto()  # the server was refused, and must not rejoin in its current state
     RENEWAL = auto()  # an operator has requested a restart
     RAY_NODE_DIED = auto()  # the Ray node beneath has ended, and with it all that was on it
     CUT_OFF = auto()  # something has died, and cannot be started without Ray's head
@@ -199,7 +199,8 @@ _ANEW = (End.RENEWAL, End.RAY_NODE_DIED, End.CUT_OFF)
 class Shutdown:
     """The flags by which signal handlers ask this command to stop."""
 
-    stopped: threading.Event = field(default_factory=threading.Event)  # or to be stopped
+    # Also set when a stop is requested.
+    stopped: threading.Event = field(default_factory=threading.Event)
     settled: threading.Event = field(default_factory=threading.Event)  # the start is over
     ended_early: bool = False  # told to stop before that
 
@@ -373,9 +374,8 @@ def _supervise(
         if not stopped.is_set() and not ground():
             return End.RAY_NODE_DIED
     finally:
-        if (
-            ground() and supervisor.serves
-        ):  # else all servers ended, because they must not take part any more
+        # Else all servers ended, because they must not take part any more.
+        if ground() and supervisor.serves:
             report("stopping ...")
             supervisor.stop()
     if supervisor.cut_off:

@@ -124,7 +124,7 @@ class Discovery:
                 for n in ray.util.list_named_actors(all_namespaces=True)
                 if n["namespace"] == "rayft"
             }
-        except Exception as error:  # Ray's head is away: what is known stays known
+        except Exception as error:  # Ray's head is down, so keep the servers that are already known
             log.info("cannot look for other servers", error=repr(error))
             return
         mine = {introduction.server_id for introduction in self._ours()}

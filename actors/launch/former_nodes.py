@@ -34,7 +34,7 @@ def sign_off_former_nodes(head: str, host: str, port: int) -> None:
     from ray._private.grpc_utils import init_grpc_channel
     from ray.core.generated import gcs_service_pb2, gcs_service_pb2_grpc
 
-    messages: Any = gcs_service_pb2  # made when they are imported
+    messages: Any = gcs_service_pb2  # protobuf generates its classes at import time
     services: Any = gcs_service_pb2_grpc
     with closing(init_grpc_channel(head)) as channel:
         table = services.NodeInfoGcsServiceStub(channel)

@@ -109,7 +109,7 @@ class LaunchOptions:
     server_id: int | None = None  # the one server to start; None: all of them
     coordination_config_file: Path | None = None
     raft_config_file: Path | None = None
-    port: int  # Bolt's port; of several servers on one machine the first one's
+    port: int  # the Bolt port; with several servers on one machine, the first server's
     durability_directory: Path  # absolute; holds one directory for each server
     bolt_address: str  # where Bolt listens
     insecure_bolt_without_authentication: bool  # whether bolt_address may be a public one
@@ -167,14 +167,14 @@ class LaunchPlan:
     servers: tuple[ServerPlan, ...]  # the servers that this command starts, by id
     bolt_address: str  # where Bolt listens on each host
     warnings: tuple[str, ...]  # to be shown to whoever started the command
-    port: int = 7687  # as in Options
+    port: int = 7687  # as in LaunchOptions
     durability_directory: Path = Path("rayft_data")
     removed: tuple[int, ...] = ()  # servers that are not started, since they were removed
     queries: QuerySettings = DEFAULT_QUERIES
     bolt: BoltSettings = DEFAULT_BOLT
-    preferred_leaders: tuple[int, ...] = ()  # as in Options
+    preferred_leaders: tuple[int, ...] = ()  # as in LaunchOptions
     grows: bool = False  # the command adds those of its servers that are no members yet
-    transport: str = "sockets"  # as in Options
+    transport: str = "sockets"  # as in LaunchOptions
 
     def added(self, server_id: int, host: str, rpc_port: int) -> ServerPlan:
         """A server that joins while this command runs, on this machine if that has all others."""

@@ -34,7 +34,7 @@ def check_host(plan: LaunchPlan) -> None:
         RayftError: says what is in use, and what to do.
     """
     if plan.mode != "one" and not plan.coordination.all_loopback:
-        return  # their hosts are others
+        return  # the servers run on other hosts
     deadline = time.monotonic() + LETTING_GO_SECONDS
     while problem := _problem(plan):
         if time.monotonic() > deadline:

@@ -139,7 +139,7 @@ def _init_embedded(servers: int) -> None:
     import ray
 
     ray.init(
-        address="local",  # not the one that ``ray start`` left a note of
+        address="local",  # ignore any cluster that ``ray start`` has recorded
         num_cpus=max(2, servers),
         object_store_memory=OBJECT_STORE_BYTES,
         include_dashboard=False,

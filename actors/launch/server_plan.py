@@ -19,7 +19,7 @@ class ServerPlan:
     bolt_port: int
     # The server is not a founding member. It waits until the log makes it a member.
     joins: bool = False
-    address: str = ""  # host:rpc_port that it tells the others; "" leaves what they know
+    address: str = ""  # the advertised host:rpc_port; empty keeps the address that peers know
     process: int = 0  # the number of a gateway process
     channel_port: int = 0  # where it listens for other hosts; 0: there are none
     # For a server in a further group: the group's number, first voters and preferred leaders.

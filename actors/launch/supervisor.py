@@ -152,7 +152,8 @@ class Supervisor:
         self._served: set[int] = set()  # servers whose Bolt port is this command's
         self.verdicts: dict[int, dict[str, str]] = {}  # why servers of ours were retired
         self.renewal = False  # whether the whole command is to be restarted
-        self.cut_off = False  # likewise, because a child has died while Ray's head is down
+        # A restart is needed, because a child has died while Ray's head is down.
+        self.cut_off = False
         self._lock = threading.Lock()
         # Further gateway processes start one at a time, or a server would wait behind them in Ray.
         self._sibling_start = threading.Lock()
@@ -629,7 +630,7 @@ class Supervisor:
         try:
             ray.get(asked, timeout=1)
         except RayError:
-            return  # its watch will say so, too
+            return  # the child's watch call reports the failure
         server_id = child.introduction.server_id
         self._report(f"server {server_id} restarts: an operator asks for it")
         if self._search:

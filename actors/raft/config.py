@@ -39,7 +39,7 @@ class CoreConfig:
     election_timeout_max_ms: int = 1000
     # A leader sends heartbeats at least this often.
     heartbeat_interval_ms: int = 100
-    # How long a commit index waits for entries to travel with, if a proposal says that more follow.
+    # How long a new commit index waits to piggyback on entries, if a proposal announces more.
     commit_delay_ms: int = 10
     # Entries in one Append: bytes (a single larger entry still travels alone) and number.
     append_bytes_max: int = 256 * _KIB

@@ -89,7 +89,7 @@ class RaftCore:
         """
         config.validate()
         self._state = State(config, restored, random, now_ms)
-        self.steps = 0  # messages taken: without a new one there is nothing new to do
+        self.steps = 0  # the number of messages handled; if it is unchanged, there is no new output
         self._done_steps = -1  # the step count up to which all output has been handed out
 
     def __repr__(self) -> str:
@@ -145,12 +145,12 @@ class RaftCore:
     # Output
 
     def ready(self) -> Ready | None:
-        """Take what there is to do now, or None. Call until None: each Ready is bounded."""
+        """Return the pending effects, or None. Call until None, since each Ready is bounded."""
         if self._done_steps == self.steps:
             return None
         state = self._state
         log, config, leadership = state.log, state.config, state.leadership
-        # These continue by themselves, a step for each Ready.
+        # Membership changes and handovers advance by one step for each Ready.
         goes_on = leadership is not None and (leadership.errands or leadership.handover is not None)
         if leadership is not None:
             leader.prepare(state, leadership)
@@ -333,7 +333,7 @@ def _has_outgoing(state: State) -> bool:
 
 
 def _answer_old_term(state: State, message: PeerMessage) -> None:
-    """A message of an earlier term: tell requesters about this one, ignore answers."""
+    """Handle a message of an earlier term: reply to requests, and ignore responses."""
     match message:
         case Append() | Heartbeat() | SnapshotChunk():
             follower.answer_old_leader(state, message.sender)
@@ -346,13 +346,13 @@ def _answer_old_term(state: State, message: PeerMessage) -> None:
 
 
 def _enter_term(state: State, message: PeerMessage) -> bool:
-    """A message of a later term (paper, 5.1); False if it is to be ignored.
+    """Handle a message of a later term (paper, 5.1). Return False to ignore it.
 
     A request for votes that the leader itself wanted is not ignored by those who hear a leader.
     """
     match message:
         case PreVoteRequest():
-            # Asks about a term that nobody has entered yet.
+            # A pre-vote is about a term that no server has entered yet.
             return not election.in_lease(state)
         case PreVoteReply(granted=True):
             return True

@@ -58,7 +58,7 @@ def _may_campaign(state: State) -> bool:
     )
 
 
-# Committed entries that a server may still have to apply and be as good a leader as others.
+# The most committed but unapplied entries with which a server is still a good candidate.
 UNAPPLIED_MAX = 1000
 
 

@@ -6,4 +6,4 @@ __all__ = ["CodecError"]
 
 
 class CodecError(ValueError):
-    """The bytes are no message or membership of a known version; the text says what is wrong."""
+    """The bytes are not a valid message or membership of a known version."""

@@ -36,7 +36,7 @@ __all__ = [
 
 
 def answer_old_leader(state: State, sender: int) -> None:
-    """Tell a leader of an earlier term about this one; index 0 refuses nothing else.
+    """Tell a stale leader the current term, by a refusal at index 0 without other effect.
 
     Without this answer a server whose term ran ahead could never be reached again.
     """
@@ -76,7 +76,7 @@ def handle_heartbeat(state: State, message: Heartbeat) -> None:
 
 
 def handle_append(state: State, message: Append) -> None:
-    """Take entries that follow what this log holds; refuse others with a hint."""
+    """Append entries that match this log, and refuse others with a hint."""
     if not heard_leader(state, message.sender):
         return
     if state.installing is not None:
@@ -108,7 +108,7 @@ def handle_append(state: State, message: Append) -> None:
 
 
 def _store(state: State, entries: tuple[Entry, ...]) -> bool:
-    """Add what is new; truncate only at a real conflict. False: that would undo a commit."""
+    """Append new entries, truncating only at a conflict. False if that would undo a commit."""
     log = state.log
     fresh = _first_missing(log, entries)
     if fresh == len(entries):
@@ -180,7 +180,7 @@ def handle_snapshot_chunk(state: State, message: SnapshotChunk) -> None:
         _reply_snapshot(state, mark, installing.offset if installing.mark == mark else 0)
         return
     if mark.index <= log.commit_index or log.term_at(mark.index) == mark.term:
-        # Nothing in it is news; at most that all of it is committed.
+        # The log already has the snapshot's entries, so only the commit index advances.
         log.commit_to(mark.index)
         state.receiving = None
         _reply_success(state, log.commit_index)

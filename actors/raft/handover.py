@@ -27,7 +27,7 @@ __all__ = ["expire", "handle_transfer", "leave", "proceed", "relinquish", "repea
 
 
 def handle_transfer(state: State, message: TransferLeadership) -> None:
-    """Begin to hand over, or say at once why not."""
+    """Start a leadership transfer, or refuse it at once."""
     leadership = state.leadership
     if leadership is None:
         _refuse(state, message.token, RefusalReason.NOT_LEADER)
@@ -64,7 +64,7 @@ def _refuse(state: State, token: int, reason: RefusalReason) -> None:
 
 
 def _best_successor(state: State, leadership: Leadership) -> int:
-    """The voter that has most of the log, of those heard lately that could serve; 0 if none."""
+    """The most up-to-date voter that was heard recently and could lead; 0 if there is none."""
     candidates = [
         leadership.progress[voter]
         for voter in state.other_voters

@@ -18,7 +18,7 @@ __all__ = ["check"]
 
 
 def check(core: RaftCore, *, whole_log: bool = True) -> None:
-    """Verify one core; ``whole_log`` false leaves out what takes a look at every entry.
+    """Verify a core's invariants. Without ``whole_log``, skip the checks of every entry.
 
     Raises:
         AssertionError: the message names the invariant and the values that break it.

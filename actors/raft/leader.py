@@ -107,7 +107,7 @@ def tick(state: State, leadership: Leadership) -> None:
         leadership.stream_start = max(leadership.stream_start, state.log.commit_index)
     if now_ms < leadership.heartbeat_deadline_ms:
         return
-    # Only here: rounds of reads, which are heartbeats too, must not put off what is done below.
+    # Reset only here: read rounds are heartbeats too, but must not postpone the work below.
     leadership.heartbeat_deadline_ms = now_ms + config.heartbeat_interval_ms
     handover.repeat(leadership)
     handover.relinquish(state, leadership)
@@ -138,7 +138,7 @@ def _send_heartbeat(
 
 
 def handle_propose(state: State, message: Propose) -> None:
-    """Append, or say at once why not."""
+    """Append the proposed entries, or refuse them at once."""
     assert message.payloads, "Propose without payloads: give at least one entry"
     log = state.log
     if state.leadership is None:
@@ -213,7 +213,8 @@ def handle_append_reply(state: State, message: AppendReply) -> None:
         if progress.match_index >= log.base_index:
             progress.become_replicate()
         elif progress.match_index >= progress.transfer.mark.index:
-            # Installed, but what follows has been compacted meanwhile: one more snapshot.
+            # The snapshot is installed, but the next entries were compacted meanwhile: send a newer
+            # one.
             progress.become_snapshot(log.snapshot)
     if news:
         advance_commit(state)

@@ -66,7 +66,7 @@ def granted(leadership: Leadership, progress: Progress, message: HeartbeatReply)
 
 
 def holds(leadership: Leadership, now_ms: int, commit_index: int) -> bool:
-    """Whether a read that was asked for before ``now_ms`` needs no round.
+    """Whether the lease lets a read from before ``now_ms`` skip the heartbeat round.
 
     For any thread: then ``commit_index`` must have been read after the clock.
     """

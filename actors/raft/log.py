@@ -180,7 +180,7 @@ class RaftLog:
         return SnapshotMark(index, self.term_at(index))
 
     def is_up_to_date(self, last_index: int, last_term: int) -> bool:
-        """Whether a log that ends so is at least as new as this one (paper, 5.4.1)."""
+        """Whether a log with this last entry is at least as up to date as ours (paper, 5.4.1)."""
         return (last_term, last_index) >= (self.last_term, self.last_index)
 
     # The membership
@@ -314,7 +314,7 @@ class RaftLog:
         self.base_index, self.base_term, self._base_offset = index, term, offset
 
     def reset(self, mark: SnapshotMark, membership: Membership | None = None) -> None:
-        """Empty the log: it continues after a snapshot, and its membership, just installed.
+        """Empty the log, so that it continues after a newly installed snapshot.
 
         A snapshot that brings none cannot take back one that was committed before its end.
         """

@@ -54,7 +54,7 @@ class MemberRole(IntEnum):
 
     # Counts in every majority: votes, commits, reads.
     VOTER = 1
-    # Gets everything and counts nowhere.
+    # Receives the log, but counts in no majority.
     LEARNER = 2
     # A learner that the leader makes a voter by itself as soon as it has caught up.
     JOINING = 3
@@ -82,7 +82,7 @@ class Membership:
 
     members: tuple[MemberEntry, ...]
     last_used_id: int
-    # Ids of those who vote, and of all others. Kept, because every acknowledgement asks.
+    # The ids of voters and of non-voters, cached because every acknowledgement needs them.
     voters: tuple[int, ...] = field(init=False, repr=False, compare=False)
     learners: tuple[int, ...] = field(init=False, repr=False, compare=False)
     # The voters and learners that have no state machine.
@@ -128,7 +128,7 @@ class Membership:
         if list(ids) != sorted(set(ids)):
             raise ValueError(f"member ids {ids} are not ascending and distinct")
         if not 1 <= len(self.voters) <= VOTERS_MAX + 1:
-            # One more than may stay: while a voter is replaced, both vote.
+            # One extra voter is allowed, because both servers vote during a replacement.
             raise ValueError(
                 f"the membership has {len(self.voters)} voters, but must have 1 to {VOTERS_MAX}"
             )

@@ -50,7 +50,7 @@ __all__ = ["drive", "forget_removed", "handle_change", "is_live", "sync_members"
 
 
 def handle_change(state: State, message: ChangeMembership) -> None:
-    """Append the changed membership, or say at once why not."""
+    """Append the changed membership, or refuse the change at once."""
     leadership = state.leadership
     if leadership is None:
         state.refused.append(ProposalRefused(message.token, RefusalReason.NOT_LEADER))
@@ -64,7 +64,7 @@ def handle_change(state: State, message: ChangeMembership) -> None:
 
 
 def _gate(state: State, leadership: Leadership) -> RefusalReason | None:
-    """Why no change at all may begin now."""
+    """The reason why no membership change may begin now, if there is one."""
     log = state.log
     if leadership.handover is not None:
         return RefusalReason.TRANSFERRING

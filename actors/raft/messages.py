@@ -268,7 +268,7 @@ class Propose:
 
 @dataclass(frozen=True, slots=True)
 class AddMember:
-    """Take in a server as LEARNER or as JOINING.
+    """Add a server as LEARNER or as JOINING.
 
     ``replaces``, ``witness``: JOINING only; see MemberEntry.
 
@@ -287,14 +287,14 @@ class AddMember:
 
 @dataclass(frozen=True, slots=True)
 class RemoveMember:
-    """Let a server go, for ever: its id is not used again."""
+    """Remove a server permanently. Its id is never reused."""
 
     server_id: int
 
 
 @dataclass(frozen=True, slots=True)
 class SetRole:
-    """Give a member another role. VOTER asks for one that has caught up; JOINING waits for that."""
+    """Change a member's role. VOTER requires it to have caught up; JOINING waits for that."""
 
     server_id: int
     role: MemberRole
@@ -302,7 +302,7 @@ class SetRole:
 
 @dataclass(frozen=True, slots=True)
 class SetAddress:
-    """Note that a member is found elsewhere."""
+    """Change a member's address."""
 
     server_id: int
     address: str
@@ -324,7 +324,7 @@ class ChangeMembership:
 
 @dataclass(frozen=True, slots=True)
 class TransferLeadership:
-    """Hand leadership to ``target``, or, if that is 0, to the voter that has come farthest.
+    """Transfer leadership to ``target``, or with 0 to the most up-to-date voter.
 
     That it worked shows in ``Ready.soft_state``: another server leads. ``Ready.refused`` tells
     that it cannot be tried, or that it was given up (NOT_CAUGHT_UP) and this server leads on.

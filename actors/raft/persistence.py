@@ -51,7 +51,7 @@ class Persistence:
         return self.sequence
 
     def complete(self, sequence: int) -> int:
-        """Writes up to ``sequence`` are durable; returns the index that the disk holds by them.
+        """Mark writes up to ``sequence`` as durable, and return the last durable log index.
 
         Late or repeated completions give 0.
         """
@@ -64,7 +64,7 @@ class Persistence:
         return last_index
 
     def truncated(self, index: int) -> None:
-        """Lower what the pending writes stand for, after the log was cut from ``index`` on."""
+        """Lower the last index of pending writes, after the log was truncated at ``index``."""
         for write in self._writes:
             write.last_index = min(write.last_index, index - 1)
 

@@ -77,7 +77,7 @@ class Progress:
         self.inflight_bytes = 0
         # Commit index that the follower will have from what was sent.
         self.commit_sent = 0
-        # Reads wait there: up to this index it is told at once what is committed.
+        # Reads wait on the follower, so commits up to this index are announced to it at once.
         self.commit_wanted = 0
         # Newest read context that the follower answered.
         self.context_acked = 0
@@ -121,7 +121,7 @@ class Progress:
         self._forget_flight()
 
     def become_snapshot(self, mark: SnapshotMark) -> None:
-        """Send a snapshot; entries rest until it is installed."""
+        """Start sending a snapshot. No entries are sent until it is installed."""
         self.state = ProgressState.SNAPSHOT
         self._forget_flight()
         self.transfer = Transfer(mark)
@@ -142,7 +142,7 @@ class Progress:
         self.next_index = last_index + 1
 
     def acknowledge(self, index: int) -> bool:
-        """The follower has everything up to ``index``; tells whether that is news."""
+        """Record that the follower matches up to ``index``, and return whether that is new."""
         while self._inflight and self._inflight[0][0] <= index:
             self.inflight_bytes -= self._inflight.popleft()[1]
         if index <= self.match_index:

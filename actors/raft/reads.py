@@ -51,7 +51,7 @@ class ReadQueue:
         self._fresh = []
 
     def confirm(self, context: int) -> list[ReadReady]:
-        """A majority has answered ``context``: the reads that may be served."""
+        """Return the reads that may be served, now that a majority has answered ``context``."""
         served: list[ReadReady] = []
         while self._batches and self._batches[0][0] <= context:
             _, index, tokens = self._batches.popleft()

@@ -57,7 +57,7 @@ class Role(IntEnum):
 class ProgressState(IntEnum):
     """How a leader sends to one follower."""
 
-    # Where the logs part is unknown: one empty Append at a time.
+    # The last matching index is unknown, so one empty Append is sent at a time.
     PROBE = 0
     # Logs match: entries are pipelined.
     REPLICATE = 1
@@ -66,13 +66,13 @@ class ProgressState(IntEnum):
 
 
 class RefusalReason(IntEnum):
-    """Why something proposed was not appended, or not done. In each case it certainly was not."""
+    """The reason why a proposal was refused. A refused proposal has no effect."""
 
     NOT_LEADER = 0
     OVERLOADED = 1
     # Leadership is being handed over: ask the new leader in a moment.
     TRANSFERRING = 2
-    # Changes of membership alone. The one before is not committed yet.
+    # The previous membership change is not committed yet.
     CHANGE_IN_PROGRESS = 3
     # The new leader's own first entry is not committed yet: try again in a moment.
     NOT_READY = 4
@@ -82,7 +82,7 @@ class RefusalReason(IntEnum):
     # Nobody would be left to vote.
     LAST_VOTER = 7
     TOO_MANY = 8
-    # A voter to be, or a leader to be, lacks too much of the log.
+    # The prospective voter or leader is too far behind.
     NOT_CAUGHT_UP = 9
     # Too few of those who would vote afterwards are alive: nothing could be committed any more.
     NO_MAJORITY = 10
@@ -198,7 +198,7 @@ class Restored:
         membership: Membership | None = None,
         committed: int = 0,
     ) -> Restored:
-        """Put a snapshot and a stored log together that need not fit.
+        """Combine a snapshot and a stored log, which may disagree.
 
         ``entries`` are consecutive and may begin before the snapshot's end, or, after a crash
         between installing a snapshot and resetting the log, end before it or contradict it. The
@@ -249,7 +249,7 @@ class Ready:
     membership: Membership | None = None
 
     def __str__(self) -> str:
-        """The fields that say something, each entry as index/term."""
+        """Show the non-empty fields, with each entry as index/term."""
         parts = []
         for field in fields(self):
             value = getattr(self, field.name)

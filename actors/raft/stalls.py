@@ -33,7 +33,7 @@ def handle_peer_busy(state: State, message: PeerBusy) -> None:
 
 
 def handle_stalled(state: State, message: Stalled) -> None:
-    """Put off the time-outs that wait for others by the time in which none could be heard."""
+    """Extend the timeouts for peers by the time for which this server was stalled."""
     lost_ms, now_ms = message.lost_ms, state.now_ms
     state.persistence.postpone(lost_ms, now_ms)
     if state.leadership is None:

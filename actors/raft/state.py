@@ -65,13 +65,13 @@ class Leadership:
     )
 
     def __init__(self, term_start: int, deadline_ms: int) -> None:
-        # All members but this one, and those in ``removed``; ``changes.sync_members`` sees to it.
+        # All other members, and the servers in ``removed``. ``sync_members`` maintains it.
         self.progress: dict[int, Progress] = {}
         # Servers that are no members any more, and when to stop sending to them; 0: not before
         # their removal is committed.
         self.removed: dict[int, int] = {}
-        # The membership asks this leader for something, or this leader has no vote in it:
-        # ``changes.drive``.
+        # A membership step is pending, or this leader has lost its vote
+        # (``membership_changes.drive``).
         self.errands = False
         # The membership has changed, so majorities must be recomputed.
         self.recount = False
@@ -79,14 +79,14 @@ class Leadership:
         # Index of this term's NOOP: once it is committed, so is everything before it.
         self.term_start = term_start
         self.heartbeat_deadline_ms = deadline_ms
-        # The last entries of which the proposals said that more follow: after start, up to end.
+        # The latest range of entries whose proposals announced more: after start, up to end.
         self.stream_start = self.stream_end = 0
         # When followers are told the commit index if no Append has done it; 0: none lacks it.
         self.commit_deadline_ms = 0
         self.reads = ReadQueue()
         # Newest read context of this leadership; 0 before the first read.
         self.context = 0
-        # When it was new.
+        # When that context was created.
         self.context_ms = 0
         # Reads need no round until then, if the log is committed so far: see ``lease.py``.
         self.lease_until_ms = 0
@@ -153,7 +153,7 @@ class State:
         self.config = config
         self.random = random
         self.now_ms = now_ms
-        # A promise of the life before may still hold.
+        # A lease promise from before the restart may still hold.
         self.promised_until_ms = now_ms + config.read_lease_ms
         self.id = config.server_id
         self.log = RaftLog(restored, Membership.of_voters(config.voters))
@@ -173,7 +173,7 @@ class State:
         self.leader_heard_ms = now_ms
         # Whether another server was given the first chance, since the last leader was lost.
         self.has_stood_back = False
-        # Time-outs still to be drawn short, because the leader is known to be dead.
+        # How many more election timeouts are short, because the leader is known to be dead.
         self.hurried_campaigns = 0
         # Time-outs are short until then, too, unless a leader or a new term shows up first.
         hurries = config.hurries_at_start and config.pre_vote and not self.is_witness
@@ -201,7 +201,7 @@ class State:
             self.promised_until_ms = self.election_deadline_ms = now_ms
 
     def move_outgoing(self, ready: Ready) -> None:
-        """Put what has piled up into a Ready. Most lists are empty most of the time."""
+        """Move the accumulated output into a Ready. Most lists are usually empty."""
         if self.outbox:
             ready.messages, self.outbox = tuple(self.outbox), []
         if self.after_persist:

@@ -124,7 +124,7 @@ def handle_chunk_read(state: State, message: SnapshotChunkRead) -> None:
 
 
 def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
-    """Go on where the follower says. One that is busy still counts as alive."""
+    """Continue at the offset that the follower reports. A busy one still counts as alive."""
     if state.leadership is not None:
         state.leadership.progress[message.sender].heard_ms = state.now_ms
     found = _transfer(state, message.sender)

@@ -164,8 +164,8 @@ def topological_order(
                 order.append(neighbour)
     if len(order) < graph.count and not options.get("skip_cycles"):
         raise CypherArgumentError(
-            f"There is no topological order: {graph.count - len(order)} of {graph.count} nodes are"
-            " on a cycle, or behind one. `algo.scc` shows the cycles."
+            f"There is no topological order: {graph.count - len(order)} of {graph.count} nodes "
+            "are on a cycle, or reachable from one. `algo.scc` shows the cycles."
         )
     places = np.array(order, dtype=np.int64)
     return {"node": graph.ids[places], "depth": np.array(depths, dtype=np.int64)[places]}

@@ -89,7 +89,9 @@ def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str])
         CypherArgumentError, CypherTypeError: there is no property, or one cannot be compared.
     """
     if not options["properties"]:
-        raise CypherArgumentError("kNN needs the option `nodeProperties`: what it is to compare.")
+        raise CypherArgumentError(
+            "kNN needs the option `nodeProperties`, which names the properties to compare."
+        )
     count = graph.count
     properties = options["properties"] if count else ()
     metrics = [metric_of(name, metric, values, budget) for name, metric, values in properties]

@@ -120,7 +120,7 @@ def _transitions(
     size, room = 0, budget.spare_bytes() // 2
     for page in graph.pages():
         if refuses_negative and page.weights is not None and (page.weights < 0).any():
-            raise CypherArgumentError("PageRank takes no negative weights.")
+            raise CypherArgumentError("PageRank does not support negative weights.")
         np.add.at(out, page.sources, 1.0 if page.weights is None else page.weights.clip(0))
         size += page.size_bytes - page.ids.nbytes
         kept.append(page) if size <= room else kept.clear()

@@ -312,7 +312,9 @@ def _label_propagation(run: Invocation) -> AlgorithmResult:
 def _modularity(run: Invocation) -> AlgorithmResult:
     intermediate = run.configuration["includeIntermediateCommunities"]
     if intermediate and run.configuration["consecutiveIds"]:
-        raise refusal("`consecutiveIds` and `includeIntermediateCommunities` exclude each other.")
+        raise refusal(
+            "`consecutiveIds` and `includeIntermediateCommunities` are mutually exclusive."
+        )
     found = run.compute("community levels" if intermediate else "community", seeds=run.seeds())
     summary = found["summary"]
     return _groups(
@@ -405,7 +407,9 @@ def _node_similarity(run: Invocation) -> AlgorithmResult:
     # Clients send both options with their defaults, so only a changed value selects one.
     bottom = given["bottomK"] if given["bottomK"] != _K else None
     if (bottom and given["topK"] != _K) or (given["topN"] and given["bottomN"]):
-        raise refusal("`topK` and `bottomK` exclude each other, and so do `topN` and `bottomN`.")
+        raise refusal(
+            "`topK` and `bottomK` are mutually exclusive, and so are `topN` and `bottomN`."
+        )
     found = run.compute(" ".join(_PAIRS), bottom=bottom, weighted=given[WEIGHT] is not None)
     if total := given["topN"] or given["bottomN"]:
         order = np.argsort(found["similarity"] * (-1 if given["topN"] else 1), kind="stable")

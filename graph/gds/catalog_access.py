@@ -81,7 +81,7 @@ class UserCatalog:
         if found is None:
             raise refusal(
                 f"Graph with name `{name}` does not exist on database `{self.caller.database}`. "
-                "gds.graph.list() shows those that do, and gds.graph.project makes one."
+                "gds.graph.list() shows the existing graphs, and gds.graph.project makes one."
             )
         return found
 
@@ -166,5 +166,7 @@ def drop(execution: Execution, stored: StoredProjection) -> None:
 
 def _apply(execution: Execution, change: CatalogChange) -> None:
     if execution.writer is None:
-        raise refusal("A graph cannot be projected in SHOW, or beside CALL IN TRANSACTIONS.")
+        raise refusal(
+            "A graph cannot be projected in SHOW, or in a query with CALL IN TRANSACTIONS."
+        )
     execution.writer.apply(WriteSet(projections=(change,)))

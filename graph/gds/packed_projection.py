@@ -91,7 +91,7 @@ class Relationships:
 def nodes_part(ids: Array, header: Mapping[str, Any], budget: Budget) -> dict[str, bytes]:
     """Encode the part that holds the node ids and the projection's metadata."""
     if len(ids) > POSITIONS_MAX:
-        raise LimitError(f"A projection has at most {POSITIONS_MAX:,} nodes.")
+        raise LimitError(f"A projection can have at most {POSITIONS_MAX:,} nodes.")
     return {_GRAPH: pack(header, {"steps": np.diff(ids, prepend=0)}, budget)}
 
 
@@ -130,7 +130,9 @@ def type_part(
         for chunk in slices(Chunk(columns, len(page.sources)), PAGE_ROWS):
             sorter.add(chunk)
         if sorter.count > POSITIONS_MAX // 2:
-            raise LimitError(f"A projected type has at most {POSITIONS_MAX // 2:,} relationships.")
+            raise LimitError(
+                f"A projected type can have at most {POSITIONS_MAX // 2:,} relationships."
+            )
     degrees, arrays = np.zeros(node_count, np.int32), {"targets": GrowingArray("<i4", budget)}
     arrays |= {PROPERTY + k: GrowingArray(v.dtype.str, budget) for k, v in page.properties.items()}
     for chunk in sorter.drain(repeat(PAGE_ROWS)):

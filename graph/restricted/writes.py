@@ -312,8 +312,8 @@ class CheckedWrites:
             return error
         if error.code == _CREATION_FAILED:
             return ConstraintError(
-                "Unable to create the constraint: the data of the graph breaks it. A user who sees"
-                " all data is told where.",
+                "Unable to create the constraint: existing data violates it. For details, run it "
+                "as a user who can read all data.",
                 code=error.code,
             )
         if isinstance(error, GraphTypeError):

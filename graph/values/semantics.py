@@ -149,7 +149,7 @@ def rank_of(value: Any) -> int:
     for cls in (bool, int, float, str, Date, Duration, list, dict, bytes):
         if isinstance(value, cls):
             return _RANKS[cls]
-    raise CypherTypeError(f"A value of type {type(value).__name__} is no Cypher value.")
+    raise CypherTypeError(f"A value of type {type(value).__name__} is not a Cypher value.")
 
 
 def crs_name(point: Point) -> str:

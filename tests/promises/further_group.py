@@ -22,7 +22,10 @@ GROUP = 1
 
 
 class FurtherGroup:
-    """Runs the group until ``cleanup`` closes. It is also the ``Links`` of the group's server."""
+    """Runs the group until ``cleanup`` closes.
+
+    It is also the ``ServerLinks`` of the group's server.
+    """
 
     def __init__(self, opened: InProcessDatabase, path: Path, cleanup: ExitStack) -> None:
         self._gateway, self._ended = opened.gateway, Event()

@@ -96,7 +96,7 @@ def test_what_cannot_be_read_is_named(data: str, text: str) -> None:
     [
         (Membership((M(2, V), M(1, V)), 2), "ascending"),
         (Membership((M(1, V), M(1, V)), 1), "distinct"),
-        (Membership((M(0, V),), 1), "positive"),
+        (Membership((M(0, V),), 1), "must be from 1"),
         (Membership((M(3, V),), 2), "must be from 1 to last_used_id"),
         (Membership((M(3, V),), 1 << 32), "last_used_id"),
         (Membership.of_voters(range(1, 12)), "has 11 voters"),

@@ -84,7 +84,7 @@ class _Mailbox(Mailbox):
 
 
 class _Links:
-    """``assembly.Links``: to the lives of others that this process has met."""
+    """``assembly.ServerLinks``: to the lives of others that this process has met."""
 
     def __init__(self, process: Process) -> None:
         self._process = process
@@ -344,9 +344,8 @@ class Process:
     def _run_step(self, lane: Lane, finish: Finish) -> bool:
         random = self.random
         is_log = lane is self.mailbox.log
-        self.assembly.executor.scheduler.phase_seconds = random.choice(
-            (0, 1)
-        )  # one statement, or all
+        # One statement, or all.
+        self.assembly.executor.scheduler.phase_seconds = random.choice((0, 1))
         step = partial(
             self._write if is_log else Lane.run, lane, finish, random.choice((1, 4, 256))
         )

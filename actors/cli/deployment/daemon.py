@@ -288,7 +288,7 @@ def keep(arguments: Sequence[str]) -> int:
     files = DaemonFiles.of(plan.durability_directory, plan.servers[0].member.server_id)
     lock = files.lock()
     if lock is None:
-        return 0  # another one was faster
+        return 0  # another process has started the server first
     signal.pthread_sigmask(signal.SIG_BLOCK, _HEARD)
     set_name(NAME)
     daemon = _Daemon(list(arguments), files)

@@ -171,7 +171,7 @@ class Shell:
                     if report is not None:
                         report(lines[-1])
         except BrokenPipeError:
-            pass  # its status says more
+            pass  # the exit status explains the failure
         finally:
             status = process.wait()
             timer.cancel()

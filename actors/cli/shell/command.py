@@ -81,15 +81,15 @@ def shell(arguments: Sequence[str]) -> int:
     type=click.Choice(["read", "write"]),
     default="write",
     show_default=True,
-    help="read: refuse statements that change anything. Any server may answer then.",
+    help="read: refuse statements that write. Any server can then answer.",
 )
 @click.option(
     "--fail-at-end",
     is_flag=True,
-    help="In a script, go on after an error, and exit with 1 at the end.",
+    help="In a script, continue after an error, and exit with 1 at the end.",
 )
 @click.option("--fail-fast", is_flag=True, help="Stop at the first error. This is the default.")
-@click.option("--non-interactive", is_flag=True, help="Never ask anything, also on a terminal.")
+@click.option("--non-interactive", is_flag=True, help="Never prompt, even on a terminal.")
 def _shell(uri: str | None, address: str, **options: Any) -> None:
     """Type Cypher and see the answers, or run scripts.
 
@@ -103,7 +103,7 @@ def _shell(uri: str | None, address: str, **options: Any) -> None:
     rayft shell < script.cypher
     """
     if options["fail_fast"] and options["fail_at_end"]:
-        raise click.UsageError("--fail-fast and --fail-at-end exclude each other.")
+        raise click.UsageError("--fail-fast and --fail-at-end are mutually exclusive.")
     asks = sys.stdin.isatty() and not options["non_interactive"]
     interactive = asks and not options["commands"] and not options["files"]
     form = options["form"]
@@ -169,11 +169,11 @@ def _run_script(session: ShellSession, name: str, lines: Iterable[str], fail_at_
                     break
             begun = begun if session.in_transaction and begun else statement.line
     except UnicodeDecodeError as error:
-        click.echo(f"{name or '-c'}: this is no UTF-8 text ({error}). Save it as UTF-8.", err=True)
+        click.echo(f"{name or '-c'}: this is not UTF-8 text ({error}). Save it as UTF-8.", err=True)
         status = NOT_DONE_STATUS
     if session.close() and not status:
         where = f"{name}:{begun}: " if name else ""
-        click.echo(f"{where}the transaction has no :commit, so it was undone", err=True)
+        click.echo(f"{where}the transaction has no :commit, so it was rolled back", err=True)
         status = NOT_DONE_STATUS
     return status
 

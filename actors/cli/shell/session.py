@@ -36,7 +36,7 @@ __all__ = ["COMMANDS", "EndOfShell", "ShellSession", "script_pieces"]
 RETRY_SECONDS_MAX: Final = 30.0
 RETRY_PAUSE_SECONDS: Final = 0.5
 FETCH_ROWS: Final = 1_000
-SOURCES_DEPTH_MAX: Final = 20  # scripts that run scripts
+SOURCES_DEPTH_MAX: Final = 20  # the nesting limit for scripts that run scripts
 _PIECE_CHARS: Final = 1 << 16
 _USE_DATABASE: Final = re.compile(r"\s*USE\s+DATABASE\s+([^\s;]+)[\s;]*", re.IGNORECASE)
 _USE_ALONE: Final = re.compile(r"\s*USE\s+([^\s;]+)[\s;]*", re.IGNORECASE)
@@ -122,7 +122,7 @@ class ShellSession:
             if self._session is not None:
                 self._session.close()
         except (Neo4jError, DriverError):
-            pass  # it ends with its connection
+            pass  # closing the connection rolls the transaction back
         self._session = None
         return was_open
 

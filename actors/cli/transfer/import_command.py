@@ -72,7 +72,7 @@ __all__ = ["import_files"]
 
 def import_files(arguments: Sequence[str]) -> int:
     """Run ``rayft import``, and return its exit status."""
-    stopped = "Stopped. What was imported stays; the same command goes on from there."
+    stopped = "Stopped. The rows imported so far are kept; run the same command to resume."
     arguments = directory_as_address(arguments)
     return run_subcommand(_import, "rayft import", arguments, aborted=stopped)
 
@@ -105,13 +105,18 @@ class _ImportCommand(click.Command):
     help="Tables of relationships, with their type.",
 )
 @_repeated_option(
-    "--id", "COLUMN", "The column that identifies nodes; several with commas; TABLE.none for none."
+    "--id",
+    "COLUMN",
+    (
+        "The key column of nodes. Separate several with commas. TABLE.none imports a table "
+        "without a key."
+    ),
 )
 @_repeated_option(
-    "--from", "COLUMN[=LABEL]", "The column with the id of a relationship's first node.", "start"
+    "--from", "COLUMN[=LABEL]", "The column with the id of a relationship's start node.", "start"
 )
 @_repeated_option(
-    "--to", "COLUMN[=LABEL]", "The column with the id of a relationship's last node.", "end"
+    "--to", "COLUMN[=LABEL]", "The column with the id of a relationship's end node.", "end"
 )
 @_repeated_option(
     "--reference",
@@ -121,7 +126,10 @@ class _ImportCommand(click.Command):
 @_repeated_option(
     "--extract",
     "COLUMN[=LABEL]",
-    "An id that repeats in a wide table. It becomes nodes, with the columns that depend on it.",
+    (
+        "A repeating id column of a denormalized table. Its values become nodes, with the columns "
+        "that depend on it as properties."
+    ),
 )
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
 @_repeated_option("--table", "NAME", "A sheet or table to take from a file or database.")
@@ -156,7 +164,10 @@ class _ImportCommand(click.Command):
 @_text_option("--delimiter", "", "CHARACTER", "Separator of cells. Detected by default.")
 @_text_option("--array-delimiter", ";", "CHARACTER", "Separator within lists.  [default: ;]")
 @_text_option(
-    "--encoding", "", "NAME", "Encoding of text files. By default UTF-8, or what the file says."
+    "--encoding",
+    "",
+    "NAME",
+    ("Encoding of text files. By default UTF-8, or the encoding that the file declares."),
 )
 @click.option(
     "--dialect",
@@ -164,13 +175,19 @@ class _ImportCommand(click.Command):
     help="Whether cells have quotes (csv), backslashes as escapes (text), both (mysql) or neither "
     "(plain). Detected by default. Use legacy for files of Neo4j 3.",
 )
-@click.option("--ignore-extra-columns", is_flag=True, help="Drop cells beyond the header's last.")
+@click.option(
+    "--ignore-extra-columns",
+    is_flag=True,
+    help="Ignore cells beyond the last column of the header.",
+)
 @click.option(
     "--id-type",
     type=click.Choice(ID_TYPES, case_sensitive=False),
     help="Type of the :ID columns in files for neo4j-admin.  [default: string]",
 )
-@click.option("--trim-strings", is_flag=True, help="Drop blanks around cells in such files, too.")
+@click.option(
+    "--trim-strings", is_flag=True, help="Trim spaces around cells in files for neo4j-admin, too."
+)
 @click.option("--decimal", type=click.Choice([",", "."]), help="Decimal separator: 1,5 or 1.5.")
 @click.option(
     "--dates",
@@ -182,12 +199,15 @@ class _ImportCommand(click.Command):
     type=click.IntRange(min=0),
     default=SKIPPED_MAX,
     show_default=True,
-    help="How many rows may be left out before the import stops.",
+    help="Maximum number of bad rows to skip before the import stops.",
 )
 @click.option(
     "--refresh",
     is_flag=True,
-    help="Make the tables' labels and types equal to them: also delete what they no longer have.",
+    help=(
+        "Synchronize the graph with the tables: also delete the nodes and relationships of their "
+        "labels and types that are missing from the input."
+    ),
 )
 @click.option(
     "--max-removed",
@@ -195,7 +215,7 @@ class _ImportCommand(click.Command):
     metavar="FRACTION",
     default=REMOVED_FRACTION_MAX,
     show_default=True,
-    help="How much of a label or type a refresh may delete.",
+    help="Maximum fraction of a label or type that a refresh may delete.",
 )
 @click.option(
     "--skip-missing-nodes",
@@ -219,13 +239,13 @@ class _ImportCommand(click.Command):
 @source_options
 @database_option
 def _import(files: tuple[Any, ...], address: str, database: str | None, **flags: Any) -> None:
-    """Import FILES into the graph of a running cluster, while clients go on working.
+    """Import FILES into the graph of a running cluster, while clients continue working.
 
     FILES are tables (CSV, JSON, JSON Lines, Parquet, Excel, SQLite), GraphML or Cypher scripts, or
     folders of them. For tables, the command proposes labels, keys and relationships, and asks where
     it is unsure. The files and flags of neo4j-admin database import work as they are, and so does
-    the folder that EXPORT DATABASE of Kuzu or Ladybug writes. An import that was cut off
-    goes on where it stopped when you run the same command again.
+    the folder that EXPORT DATABASE of Kuzu or Ladybug writes. An import that was interrupted
+    resumes where it stopped when you run the same command again.
 
     FILES may also be tables of Delta Lake or Iceberg, or addresses: postgresql://, mysql://, s3://,
     https:// and iceberg://. This command reads them, so the servers need no access to them.
@@ -318,7 +338,9 @@ def _source_address(
     if addresses and (
         len(files) > 1 or options != MappingOptions() or any(map(flags.get, of_files))
     ):
-        raise click.UsageError("A database is copied by itself, without files and their flags.")
+        raise click.UsageError(
+            "Copying a database cannot be combined with files, or with flags for files."
+        )
     may_log_in = any(isinstance(given, SourceAddress) for given in files) or any(
         map(flags.get, of_files)
     )
@@ -337,7 +359,7 @@ def _cluster(
     except Failed:
         if not optional:
             raise
-    click.echo(f"note: {address} cannot be asked, so the graph is taken to be empty", err=True)
+    click.echo(f"note: {address} cannot be reached, so the graph is assumed to be empty", err=True)
     return None
 
 
@@ -366,9 +388,13 @@ def _check_refresh(flags: dict[str, Any], *, copies: bool) -> None:
                 "--keep-nodes, --max-removed and --skip-missing-nodes need --refresh."
             )
     elif copies:
-        raise click.UsageError("--refresh takes tables, and no running database of graphs.")
+        raise click.UsageError(
+            "--refresh works only with tables, not with a running graph database as the source."
+        )
     elif flags["append"] or flags["save_mapping"] or flags["bad_tolerance"] not in (0, SKIPPED_MAX):
-        raise click.UsageError("--refresh takes no --append, --save-mapping or --bad-tolerance.")
+        raise click.UsageError(
+            "--refresh cannot be combined with --append, --save-mapping or --bad-tolerance."
+        )
 
 
 def _refresh(cluster: Cluster, plan: ImportPlan, flags: dict[str, Any]) -> None:
@@ -406,7 +432,7 @@ def _copy(
     elif not schema.problems or flags["yes"] or _copies_rest():
         _write_copy(cluster, graph, schema, str(source), flags["bad_tolerance"])
     else:
-        raise Failed("nothing was imported. --yes copies all the rest")
+        raise Failed("nothing was imported. --yes copies everything that is supported")
     if schema.problems:
         raise click.exceptions.Exit(NOT_DONE_STATUS)
 
@@ -423,14 +449,14 @@ def _check_target(cluster: Cluster, source: ClusterAddress, flags: dict[str, Any
         if ".Security." in (error.code or ""):
             raise
         raise Failed(
-            "nothing was imported: --address must name a server of Rayft, which takes the copy"
+            "nothing was imported: --address must name the Rayft server that receives the copy"
         ) from None
     cut_off = unfinished(cluster)
     goes_on(cluster, [name for name, files in cut_off.items() if files == str(source)])
     if not (cut_off or flags["append"]) and cluster.run("MATCH (n) RETURN 1 LIMIT 1", {}):
         raise Failed(
-            "nothing was imported: the graph is not empty, and a copy does not look for nodes that "
-            "it has already. --append adds the copy to them"
+            "nothing was imported: the graph is not empty, and a copy does not merge with "
+            "existing nodes. --append adds the copy anyway"
         )
     return read_schema(cluster.records)
 
@@ -441,8 +467,8 @@ def _write_copy(
     name = graph.digest.hexdigest()[:24]
     if unfinished(cluster).keys() - {name}:
         raise Failed(
-            f"{source} has changed since its copy was cut off, so that cannot go on. Add --undo to "
-            "delete what was imported and begin again"
+            f"{source} has changed since its copy was interrupted, so the copy cannot resume. Add "
+            "--undo to delete what was imported and begin again"
         )
     # Constraints must hold for the rows, while an index is faster to build from all of them.
     refused = _create_all(cluster, schema.constraints)
@@ -491,7 +517,7 @@ def _finish(report: ImportReport) -> None:
 
 def _clean(cluster: Cluster, undo: bool) -> None:
     """Undo or forget the imports that were cut off."""
-    names = "; ".join(unfinished(cluster).values()) or "no import was cut off"
+    names = "; ".join(unfinished(cluster).values()) or "no import was interrupted"
     if not undo:
         forget_all(cluster)
         click.echo(f"{names}: forgotten")
@@ -500,12 +526,12 @@ def _clean(cluster: Cluster, undo: bool) -> None:
     if undone.nodes or not undone.scripts:
         click.echo(f"{names}: deleted {undone.nodes:,} nodes, and the imported relationships")
     if undone.updated:
-        click.echo(f"{undone.updated:,} rows had updated what was there; those changes stay")
+        click.echo(f"{undone.updated:,} rows had updated existing data; those changes stay")
     if undone.scripts:
         done = "; ".join(
             f"{count:,} statements of {name}" for name, count in undone.scripts.items()
         )
         raise Failed(
             f"a script cannot be undone: {done} are committed, and stay. Run its command again to "
-            "go on, or rayft import --forget to give it up"
+            "continue, or rayft import --forget to abandon it"
         )

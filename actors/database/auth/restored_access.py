@@ -62,11 +62,11 @@ class AccessRequest(Struct, frozen=True):
 class AccessReport(Struct):
     """The result of RESTORE DATABASE ACCESS: names of roles and users."""
 
-    denied: list[str] = []  # who has got denials
-    absent: list[str] = []  # who had denials, and does not exist here
+    denied: list[str] = []  # the names that have received denials
+    absent: list[str] = []  # the names that had denials, but do not exist here
     readers: list[str] | None = None  # if denials may be lost, and the client may know
     kept: list[str] = []  # users who exist here, and keep their passwords
-    withheld: dict[str, list[str]] = {}  # what those had in the backup, and do not get
+    withheld: dict[str, list[str]] = {}  # the roles from the backup that those users do not get
     refused: list[str] = []  # users whose names belong to others by now
     waiting: list[str] = []  # users who are yet to be created, each by a request of its own
 

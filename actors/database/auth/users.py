@@ -70,7 +70,7 @@ class User:
 
     name: str
     password: str
-    login: int = 0  # index of the entry that set the password; 0: the entry that this is in
+    login: int = 0  # the log index at which the password was set; 0 for the current entry
     roles: tuple[str, ...] = ()  # in alphabetical order, without PUBLIC
     suspended: bool = False
     change_required: bool = False  # nothing may be done before the password is changed
@@ -127,7 +127,7 @@ _IF_SET = ("home", "id", "home_dropped", "succeeds")
 class UserChange:
     """One log entry's changes to users and roles. Drops are applied first."""
 
-    users: tuple[User, ...] = ()  # as they are from now on
+    users: tuple[User, ...] = ()  # the new state of the changed users
     dropped: tuple[str, ...] = ()
     roles: tuple[RoleChange, ...] = ()
     dropped_roles: tuple[str, ...] = ()

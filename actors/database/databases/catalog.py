@@ -26,7 +26,8 @@ class GroupRecord(Struct, frozen=True, omit_defaults=True):
     started: bool = False  # its log has its members, and a copy of the shared state
     draining: bool = False  # the group gets no new databases
     needed: int = 0  # the version of the last change that is not acknowledged without this group
-    joining: tuple[int, ...] = ()  # those of ``servers`` that are yet to be added with a low id
+    # The members of ``servers`` that are yet to be added with a low id.
+    joining: tuple[int, ...] = ()
 
 
 class Move(Struct, frozen=True, omit_defaults=True):

@@ -98,7 +98,8 @@ class CreateDatabase(_DatabaseChange, frozen=True):
     memory_bytes_max: int = 0
     capture: str = "OFF"
     guarded: bool = (
-        False  # it was not sent to ``system``, so ``DatabaseDirectory.inherited`` refuses it
+        # The statement was not sent to ``system``, so ``DatabaseDirectory.inherited`` refuses it.
+        False
     )
     past_seconds: int = 0
     past_bytes_max: int = 0
@@ -117,7 +118,8 @@ class AlterDatabase(_DatabaseChange, frozen=True):
     read_only: bool | None = None
     language: int | None = None
     memory_bytes_max: int | None = None
-    fallback: bool | None = None  # of the default database: see ``DatabaseDirectory.inherited``
+    # Only for the default database: see ``DatabaseDirectory.inherited``.
+    fallback: bool | None = None
     past_seconds: int | None = None
     past_bytes_max: int | None = None
     nested_properties: bool | UnsetType | None = UNSET  # here, None removes the option

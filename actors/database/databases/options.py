@@ -76,7 +76,7 @@ def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
                     )
                 options = replace(options, group=value)
             case "storeformat":
-                pass  # there is one format
+                pass  # ignored, because there is only one store format
             case name if name.startswith(("seed", "existing")):
                 raise _wrong(
                     f"There is no option {key[:100]}. Create the database, and then fill it with "

@@ -4,8 +4,8 @@
 rows of bytes; one after another they are a backup file (``storage/backup_file.py``). It holds the
 database of its session. On ``system``, or if the session names no database, it holds all of them.
 
-With the parameter ``$contents`` (``backup_manifest.Wanted``), the file has a manifest with the
-denials on its databases, and on request all users and roles, or the branches.
+With the parameter ``$contents`` (``backup_manifest.BackupRequest``), the file has a manifest with
+the denials on its databases, and on request all users and roles, or the branches.
 
 With the parameter ``$known``, the joined names of the blocks that the client has, the file lists
 the graphs' blocks, and only the others are sent. While the log has an older format, and on a server
@@ -92,7 +92,7 @@ class _BackupSelection:
 
     cluster_id: str
     directory: DatabaseDirectory
-    branches: tuple[DatabaseRecord, ...]  # of those databases
+    branches: tuple[DatabaseRecord, ...]  # the branches of the selected databases
     parent: DatabaseRecord | None  # if a branch was chosen
     users: Users
 

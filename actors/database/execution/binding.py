@@ -41,7 +41,7 @@ class Bound(Struct, frozen=True):
     version: int  # the version of the privilege guard that allowed the statement
     record: DatabaseRecord
     rights: frozenset[Demand]  # the rights that the statement needs
-    writes: bool  # to the graph, the schema or the projections
+    writes: bool  # whether the statement writes to the graph, the schema or the projections
     query: str  # with its literals masked, for the query log
 
 

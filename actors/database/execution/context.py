@@ -76,9 +76,10 @@ class OpenTransaction(Struct, eq=False):
     context: StatementContext | None = None  # ``Executor.context_of`` makes it
     view: View | None = None  # the state that it reads
     position: PastPosition | None = None  # if it reads the past
-    present: Root | None = None  # then, the graph as it was when the transaction began
+    # For a read of the past: the current graph when the transaction began.
+    present: Root | None = None
     work: Transaction | None = None  # runs its statements, and holds their writes
-    recording: Recording | None = None  # if it may write
+    recording: Recording | None = None  # set if the transaction may write
     statements: int = 0  # how many were answered
     # The transaction has read a file, or called a user's function.
     has_outside_effects: bool = False
@@ -148,8 +149,9 @@ class Unanswered(Struct):
 
     entities: ConflictKeys
     unique: ConflictKeys
-    must_move: bool = False  # to the newest state, whatever the keys say
-    is_locked: bool = False  # or it will be when it is resumed
+    # The transaction must move to the newest state, even without a key conflict.
+    must_move: bool = False
+    is_locked: bool = False  # the request holds its locks, or will when it is resumed
     has_waited: bool = False  # for writes that were not committed yet
 
 

@@ -149,11 +149,10 @@ class ServerDatabase:
     view_version = 0
     swept_version = 0  # the view's version when old conflict keys were last forgotten
     leader_view: View | None = None  # the newest view, once this leader has used the database
-    ids: IdAllocator | None = None  # likewise; a parent and its branches have the same one
+    ids: IdAllocator | None = None  # only on a leader; shared by a parent and its branches
     parent: ServerDatabase | None = None  # set only for a branch
-    base: ServerDatabase | None = (
-        None  # likewise; its number is the branch's with all bits inverted
-    )
+    # Likewise; its number is the branch's with all bits inverted.
+    base: ServerDatabase | None = None
     # The first node id and relationship id that no branch of this database has ever committed.
     branch_ids = (0, 0)
     dropped = False
@@ -534,10 +533,9 @@ class Databases:
         # Superseded views, if they are kept, with their successors' indexes (``kept_views.py``).
         self.replaced_views: deque[tuple[ServerDatabase, View, int]] | None = None
         self.open: dict[ServerDatabase, None] = {}  # an ordered set
-        self.branched: dict[ServerDatabase, None] = {}  # likewise, those that have had branches
-        self.backlogged: dict[
-            ServerDatabase, None
-        ] = {}  # likewise, where triggers may have a backlog
+        self.branched: dict[ServerDatabase, None] = {}  # the databases that have had branches
+        # The databases in which triggers may have a backlog.
+        self.backlogged: dict[ServerDatabase, None] = {}
         # Ordered sets of the databases that were written, each emptied by one periodic job.
         self.uncompacted: dict[ServerDatabase, None] = {}
         self.uncompared: dict[ServerDatabase, None] = {}
@@ -693,7 +691,7 @@ class Databases:
             if is_idle and not is_kept and database.close():
                 closed += 1
             else:
-                self.open[database] = self.open.pop(database)  # to the end
+                self.open[database] = self.open.pop(database)  # marks it as the most recently used
         return closed
 
     def close_branches(
@@ -795,7 +793,9 @@ class Databases:
                 root = (origin or branch.parent.view()).fork()
                 root.changes = ChangeLog()  # the captured changes belong to the parent
                 root.triggers = branch.parent.view().triggers.definitions_only()
-                ttl.stop(root)  # or a branch from the past would lose what it was made to get back
+                # Otherwise a branch from the past would expire the data that it is meant to
+                # recover.
+                ttl.stop(root)
                 database.reset(database.record, root)
                 database.view()
             # A leader also counts a batch that has changed nothing, which followers do not see.

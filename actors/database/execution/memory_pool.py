@@ -200,7 +200,7 @@ class MemoryPool:
         self._given_limit = limit_bytes
         self.limit_bytes = limit_bytes or default_limit(process, 1)
         self.measured = MemoryMeasurement(0, self.limit_bytes, 0)
-        self.stopped = 0  # transactions, for lack of memory
+        self.stopped = 0  # the number of transactions stopped for lack of memory
         self.readers_bytes = 0  # memory that reader processes hold for this server's queries
         self._shrink_readers = shrink_readers  # takes the target size in bytes
         self.log_bytes = 0  # log bytes that the state machine has applied
@@ -211,9 +211,8 @@ class MemoryPool:
         self._trim = _Chore(self._return_pages, clock)
         self._collect = _Chore(process.collect, clock)
         self._measured_at = self._stopped_at = -inf
-        self._ending: WeakSet[PoolLoan] = (
-            WeakSet()
-        )  # those of aborted transactions, at the last sweep
+        # The loans of aborted transactions, at the last sweep.
+        self._ending: WeakSet[PoolLoan] = WeakSet()
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
         self._collected = -inf, 0, 0  # time, ``log_bytes`` and ``stopped``, when memory was short
         self._swept_log_bytes = 0

@@ -1,4 +1,7 @@
-"""The rights that each request, statement and call requires. ``rights.Guard`` checks them."""
+"""The rights that each request, statement and call requires.
+
+``rights.PrivilegeGuard`` checks them.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.Cancel: OpenTo.GATEWAY,
     requests.Vouch: OpenTo.GATEWAY,
     requests.WatchReaders: OpenTo.GATEWAY,
-    requests.Unknown: OpenTo.GATEWAY,  # nothing comes of it
+    requests.Unknown: OpenTo.GATEWAY,  # the request is always refused
     requests.Identify: OpenTo.GATEWAY,
     requests.ShowLanguage: OpenTo.USER,
     requests.FindDatabase: OpenTo.USER,

@@ -52,7 +52,7 @@ IDLE_SECONDS_MAX = 3.0
 
 @dataclass(slots=True, eq=False)
 class _PriorityLevel:
-    used_max: float  # seconds of processor time after which a task sinks
+    used_max: float  # the processor seconds after which a task drops to a lower priority
     turn: float  # seconds of processor time in one turn
     patience: float  # seconds after which the holder loses its turn, if others wait
     holder: _QueryThread | None = None
@@ -260,9 +260,9 @@ class QueryThreads:
         with self._lock:
             if self._long >= self._long_max:
                 raise LimitError(
-                    f"This server is running {self._long_max} long statements, which is as many as "
-                    "it takes, and this one is not short. Nothing of the transaction was done. Try "
-                    "again later, or end others (SHOW TRANSACTIONS, TERMINATE TRANSACTIONS).",
+                    f"This server is running {self._long_max} long statements, which is the "
+                    "limit, and this is another long one. Nothing of the transaction was done. "
+                    "Try again later, or end others (SHOW TRANSACTIONS, TERMINATE TRANSACTIONS).",
                     code=codes.NO_THREADS_AVAILABLE,
                 )
             self._long += 1

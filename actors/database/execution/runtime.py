@@ -37,7 +37,7 @@ class Runtime:
     query_load: Callable[[], Load] = Load
     workers: PartWorkers | None = None  # run the parts of long reads
     spill_files: SpillFiles | None = None  # take the rows that do not fit in memory
-    clock: Callable[[], float] = server_clock  # seconds that only grow
+    clock: Callable[[], float] = server_clock  # monotonic seconds
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
     # The wall clock, in seconds since 1970, for the log.

@@ -137,7 +137,7 @@ class Scheduler:
             self._reply_all([(context, reply)])
 
 
-class Overran(Exception):  # no error: the write runs again as a long one
+class Overran(Exception):  # a signal to restart the write as a long one
     """A write was stopped in its trial."""
 
 

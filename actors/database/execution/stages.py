@@ -25,11 +25,11 @@ class Stage(IntEnum):
     BLOCKED = auto()  # its request waits for a majority, a log index, a lock, or its turn
     RUNNING = auto()
     IDLE = auto()  # its last request is answered
-    UNWRITTEN = auto()  # likewise, and its gateway would answer COMMIT by itself
+    UNWRITTEN = auto()  # idle without writes, so the gateway can answer COMMIT by itself
     ABORTED = auto()  # the transaction is kept, so that its next request gets the reason
-    CLOSED = auto()  # and nothing of it was done
+    CLOSED = auto()  # closed without any effect
     EXECUTED = auto()  # its writes are being replicated, or have been
-    FINISHED = auto()  # closed after that
+    FINISHED = auto()  # closed after its writes were executed
 
 
 class Event(IntEnum):
@@ -38,7 +38,7 @@ class Event(IntEnum):
     RUN = auto()  # work on a request begins, or continues after a wait
     WAIT = auto()
     ANSWER = auto()  # a request has succeeded, and further ones will follow
-    ANSWER_UNWRITTEN = auto()  # likewise, and there is nothing to commit so far
+    ANSWER_UNWRITTEN = auto()  # an answer, while the transaction has nothing to commit
     EXECUTE = auto()  # its writes have become a part of a log entry
     ABORT = auto()
     CLOSE = auto()

@@ -29,7 +29,7 @@ __all__ = ["StatementContext"]
 class StatementContext(Struct, frozen=True, eq=False):
     """The context of statements. It holds until users, databases or functions change."""
 
-    version: int  # the ``Guard.version`` in which it was made
+    version: int  # the ``PrivilegeGuard.version`` in which it was made
     user: Request  # has only the fields that say who asks
     database: DatabaseRecord
     engine: Engine  # for that database's dialect and language

@@ -43,7 +43,9 @@ from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.server_channel import ReaderSocket, ServerChannel
 from rayft.actors.database.gateway.cluster.termination import stop_retries
 from rayft.actors.database.gateway.cluster.vouching import vouch_for
-from rayft.actors.database.gateway.connections import pages  # noqa: F401  # before an upgrade replaces it
+
+# Imported now, before an upgrade replaces its file.
+from rayft.actors.database.gateway.connections import pages  # noqa: F401
 from rayft.actors.database.gateway.connections.admission import Admission, descriptors_for
 from rayft.actors.database.gateway.connections.dealing import Sibling, meeting_place
 from rayft.actors.database.gateway.connections.listener import Listener

@@ -40,7 +40,7 @@ _GROUPS_PER_HOST_MAX: Final = 32
 class CreateGroup(Struct, frozen=True, tag=True):
     uuid: str
     hosts: dict[int, str]  # the addresses of the running hosts that may hold graphs, by server id
-    servers: tuple[int, ...] = ()  # none for the emptiest hosts
+    servers: tuple[int, ...] = ()  # empty selects the least loaded hosts
 
 
 class DropGroup(Struct, frozen=True, tag=True):
@@ -62,11 +62,10 @@ class GiveUpGroup(Struct, frozen=True, tag=True):
     """Drop a lost group, and give its databases to other groups, empty and stopped."""
 
     number: int
-    uuid: str  # from which those of the empty databases are derived
+    uuid: str  # the seed for the UUIDs of the empty databases
     heirs: tuple[int, ...]  # the groups that serve, and have room
-    moved: dict[
-        int, bool
-    ] = {}  # by the id of each of its running moves: whether that counts as done
+    # By the id of each of its running moves: whether that counts as done.
+    moved: dict[int, bool] = {}
 
 
 GroupChange: TypeAlias = CreateGroup | DropGroup | ChangeHosts

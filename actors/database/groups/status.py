@@ -18,7 +18,7 @@ class GroupStatus(Struct, frozen=True):
 
     catalog: Catalog
     members: GroupMembers
-    databases: dict[int, int] = {}  # how many each group has, if that was asked
+    databases: dict[int, int] = {}  # the number of databases by group, if requested
     # Servers before ``formats.LOST_GROUPS`` leave the remaining fields out.
     format: int = 0  # the format of the group's log
     free_bytes: int | None = None  # the least free disk space of a voter, without its reserve

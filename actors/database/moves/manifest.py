@@ -14,7 +14,7 @@ class MoveManifest(Struct, frozen=True):
 
     index: int
     records: tuple[DatabaseRecord, ...]  # its own, and then those of its branches
-    branch_ids: tuple[int, int]  # see ``Database.branch_ids``
+    branch_ids: tuple[int, int]  # see ``ServerDatabase.branch_ids``
     backlogged: tuple[int, ...]  # the numbers of the databases with trigger backlogs
     keys: dict[bytes, bool]  # whether each idempotency key was committed, the oldest first
     has_all_keys: bool

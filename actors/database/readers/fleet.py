@@ -252,7 +252,8 @@ class Fleet:
     def _has_files(self) -> bool:
         """Whether the graphs are in mapped files, or will be from the first snapshot on."""
         if not self._has_mapped_files and self._machine.replica.format >= formats.CHECKPOINTS:
-            with suppress(OSError, DirectoryRefused):  # it may have been replaced just now
+            # The checkpoint may have been replaced just now.
+            with suppress(OSError, DirectoryRefused):
                 name = self._snapshots.newest()
                 self._has_mapped_files = name is None or self._snapshots.meta(name).is_checkpoint
         return self._has_mapped_files

@@ -34,7 +34,7 @@ class Waiting(Struct, eq=False, gc=False):
     # The staleness bound: writes acknowledged at least this many seconds before the request must be
     # visible. None requires only the commits that the server knows of, even if it has no leader.
     staleness_seconds: float | None = None
-    index: int = 0  # such as that of a bookmark
+    index: int = 0  # the minimum log index, such as a bookmark's
 
 
 class Following:

@@ -94,7 +94,8 @@ class Report(_Message):
     memory_bytes: int  # private memory
     transactions: int  # the number of open transactions
     running: int  # statements in query threads
-    is_borrowing: bool  # it has run such a statement lately, and so may use its whole allowance
+    # The reader has recently run a large statement, and may use its whole allowance.
+    is_borrowing: bool
     held: list[tuple[int, int]]  # the database and log index of each older explicit transaction
     backups: int  # the total number begun
     read_seconds: float  # see ``QueryLog.read_seconds``

@@ -72,7 +72,7 @@ def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: 
     """Begin the transaction that a ``Begin`` describes, and run its statement, in any thread."""
     request = context.request_as(Begin)
     moved, request.moved = msgpack.decode(request.moved, type=_Moved), b""
-    if request.read_only:  # it has waited for its state in the state machine's thread
+    if request.read_only:  # the request has waited for its state in the state machine's thread
         kept.find(moved.database, moved.index, partial(_adopt_read, executor, moved, context))
         return
     if not newest.term or newest.term != request.term:

@@ -142,7 +142,7 @@ class Reader(Keeper):
         self._running = 0  # likewise
         self._held: list[tuple[int, int]] = []  # likewise
         self._held_due = inf  # when to look for transactions whose states the leader must keep
-        self._executor_index = -1  # as of which the executor has the users and functions
+        self._executor_index = -1  # the log index of the executor's users and functions
         self._functions: Mapping[str, bytes] | None = None
         self._directory: DatabaseDirectory | None = None
         # The ids of the databases of earlier checkpoints that were in use at the last collection.

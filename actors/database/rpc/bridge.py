@@ -54,10 +54,10 @@ METHODS = frozenset(
         "watch",
         "refused",
         "status",
-        "submit",  # of a server
+        "submit",  # a server's method
         "announce",
         "announce_readers",
-        "announce_unheard",  # of a gateway
+        "announce_unheard",  # a gateway's method
         "clients",
         "recent_events",
         "close_connections",
@@ -309,5 +309,5 @@ def _load(message: bytes) -> Any:
     """Unpickle a bridged call or answer. Raises ``ValueError`` if it cannot be read."""
     try:
         return _PlainUnpickler(io.BytesIO(message)).load()
-    except Exception as error:  # pickle has no common one
+    except Exception as error:  # pickle's errors have no common base class
         raise ValueError(f"a call between Ray clusters cannot be read: {error}") from error

@@ -193,7 +193,7 @@ class Channels:
     def connect(self, peer: int, endpoints: Sequence[str], secret: bytes) -> None:
         """Keep a channel open to the incarnation of a server that has this secret."""
         if not endpoints:
-            return  # of a version without channels
+            return  # the peer runs a version without channels
         with self._lock:
             if self._wanted.get(peer) == secret:
                 return
@@ -227,7 +227,7 @@ class Channels:
                 else:
                     connection.close()
             while connection.receive():
-                pass  # nothing is said on this way
+                pass  # the peer sends nothing in this direction
             with self._lock:
                 if self._peers.get(peer) is connection:
                     del self._peers[peer]
@@ -241,7 +241,7 @@ class Channels:
     def listen(self, host: str, port: int, switchboard: Bridge | None = None) -> None:
         """Listen for processes of this host, and, if there is a port, of others."""
         self._switchboard = switchboard
-        if not hasattr(select, "poll"):  # Windows: Ray calls have to do
+        if not hasattr(select, "poll"):  # on Windows, Ray calls are used instead
             return
         if HAS_UNIX_SOCKETS:
             name = f"rayft-{self._server_id}-{secrets.token_hex(8)}"

@@ -182,7 +182,7 @@ class Encryption:
             except ssl.SSLWantReadError:
                 done = False
             except ssl.SSLError:
-                opened.sendall(self._out.read())  # why, for the other end
+                opened.sendall(self._out.read())  # sends the TLS alert to the peer
                 raise
             if data := self._out.read():
                 opened.sendall(data)

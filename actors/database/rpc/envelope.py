@@ -87,7 +87,7 @@ class EnvelopeSealer:
         self._formats: dict[int, int] = {}  # the newest that each peer has announced
         # Headers rarely change, so accepted ones and our own are cached. Both caches are reset
         # whenever their inputs change.
-        self._taken_heads: dict[bytes, int] = {}  # with their senders
+        self._taken_heads: dict[bytes, int] = {}  # the sender of each accepted header
         self._own_head = self._new_head()
 
     @property

@@ -86,7 +86,7 @@ class Greeting:
 
     caller: CallerKind
     sender: int  # a server's id, a gateway's key
-    stream: int  # a gateway's; see ``message_order.Sender``
+    stream: int  # a gateway's; see ``message_order.OrderedSender``
     nonce: bytes
 
     @staticmethod
@@ -155,7 +155,8 @@ class FrameReader:
 
     def feed(self, data: bytes) -> Iterable[ChannelFrame]:
         """Take received bytes, and return the complete frames. Raises ``ValueError`` on garbage."""
-        if not self._data and len(data) >= _HEAD.size:  # nearly always it is just one
+        # The data is nearly always exactly one frame.
+        if not self._data and len(data) >= _HEAD.size:
             length, kind, number, acknowledged = _HEAD.unpack_from(data)
             if len(data) == 4 + length:
                 return (ChannelFrame(kind, number, acknowledged, data[_HEAD.size :]),)

@@ -66,7 +66,7 @@ def entries_at(address: str) -> list[Entry]:
     from ray._private.grpc_utils import init_grpc_channel
     from ray.core.generated import gcs_service_pb2, gcs_service_pb2_grpc
 
-    messages: Any = gcs_service_pb2  # made when they are imported
+    messages: Any = gcs_service_pb2  # protobuf generates its classes at import time
     services: Any = gcs_service_pb2_grpc
     token = "" if authentication_utils.is_token_auth_enabled() else ray_token()  # else Ray sends it
     options: dict[str, Any] = {

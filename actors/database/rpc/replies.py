@@ -53,7 +53,7 @@ class Reply(Struct, array_like=True, gc=False):
     body: bytes = b""  # RECORD messages, or the PackStream value that was asked for
     tail: bytes = b""  # the SUCCESS that ends the result
     attempt: int = 0  # the request's
-    reserved: bool = False  # keeps the places of the fields behind it
+    reserved: bool = False  # a placeholder that keeps the positions of later fields
     committed: bool = False  # MORE, PARTIAL: the rows are those of a write that is committed
     stale: bool = False  # NOT_LEADER: the server's state is older than the read allows
     unwritten: bool = False  # the open transaction has nothing to commit so far

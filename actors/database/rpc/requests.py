@@ -481,7 +481,7 @@ class ChangeGroups(Request, kw_only=True, tag=61):
 
 
 class ReadCopy(StateRequest, kw_only=True, tag=62):
-    """Ask the first group for the ``Copy`` that group ``target`` needs after version ``since``."""
+    """Ask the first group for the delta that group ``target`` needs after version ``since``."""
 
     target: int
     since: int

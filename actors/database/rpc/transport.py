@@ -121,9 +121,10 @@ class Transport:
         self._unseen: set[int] = set()  # the keys of the gateways that are unreachable
         self._kept = _Kept()
         self._watches: dict[Future[Any], Introduction] = {}
-        self._looks: dict[Future[Any], Introduction] = {}  # calls to those that are not in sight
+        self._looks: dict[Future[Any], Introduction] = {}  # pending probes of unreachable peers
         self._ended_calls: queue.SimpleQueue[Future[Any]] = queue.SimpleQueue()  # of both
-        self._out_of_sight: list[tuple[float, Introduction]] = []  # when to look for whom
+        # When to probe each unreachable peer.
+        self._out_of_sight: list[tuple[float, Introduction]] = []
         self._lock = threading.Lock()
         self._thread = threading.Thread(target=self._watch, name="watch", daemon=True)
 
@@ -321,7 +322,7 @@ class Transport:
         log.info("process ended", kind=gone.kind, id=gone.server_id, life=gone.incarnation)
         if gone.kind == "gateway":
             self._on_gateway_down(gone.key)
-        elif known:  # else its next life is here already
+        elif known:  # otherwise its next incarnation is already known
             if self._channels is not None:
                 self._channels.forget(gone.server_id)
             self._on_down(gone.server_id)

@@ -49,7 +49,7 @@ class _LaunchedReader:
 
     def stop(self) -> None:
         self.stopped.set()
-        if pid := self.pid:  # it may be stalled, and not notice the end of its connection
+        if pid := self.pid:  # the reader may be stalled, and not notice the end of its connection
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         if self.connection is not None:

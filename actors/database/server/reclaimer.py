@@ -106,13 +106,12 @@ class Reclaimer:
         self._busy_at, self._busy_bytes = clock(), 0  # time and log size at the last burst
         self._least = -1, 0  # the count of snapshots, and the least data since the last one
         self._saved_count = 0  # the number of snapshots at the last sweep
-        self._last_due = inf  # when large work will have ended for long enough
+        self._last_due = inf  # when enough time will have passed since the last large work
         self._last_index = 0  # the log index that the last checkpoint waits for; 0 if none
         self._last_deadline = inf
         self._current: set[ServerDatabase] = set()  # open ones that need no conversion any more
-        self._seen_open: set[ServerDatabase] = (
-            set()
-        )  # the databases that were already checked for packing
+        # The databases that were already checked for packing.
+        self._seen_open: set[ServerDatabase] = set()
         # The databases whose survey has run out of time.
         self._packing: dict[ServerDatabase, None] = {}
         self._compacting = False

@@ -69,7 +69,9 @@ from rayft.actors.platform.oom_score import take_oom_score_of_parent
 from rayft.actors.platform.process_memory import RealMemory, machine_bytes
 from rayft.actors.raft.messages import PeerDown, TransferLeadership
 from rayft.actors.raft.ready import Role
-from rayft.graph import procedure_library  # noqa: F401  # now: an upgrade may replace its files
+
+# Imported now, since an upgrade may replace its files.
+from rayft.graph import procedure_library  # noqa: F401
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 
@@ -422,7 +424,7 @@ class ServerProcess:
             return
         if isinstance(error, Restart):
             log.warning("starting again", reason=str(error))
-            with suppress(DiskFailure):  # then its command says that it has died
+            with suppress(DiskFailure):  # if this fails, the supervisor reports the server as dead
                 self._directory.note_restart(str(error))
             os._exit(EXIT_STATUS_RESTART)
         log.critical("server failed", error=repr(error), exc_info=error)

@@ -506,7 +506,7 @@ class MachineThread:
             self._last.set()
 
     def _fetched(self, meta: SnapshotMeta | None) -> None:
-        if meta is None:  # Raft has brought another one
+        if meta is None:  # Raft has installed another snapshot
             self._saving = False
         else:
             self._saved(meta)

@@ -72,7 +72,7 @@ def _joined(digests: list[bytes]) -> bytes:
 class Divergence:
     """A finding that this server's graph differs from the majority's."""
 
-    index: int  # log index as of which it differs
+    index: int  # the log index at which the graph differs
     since: int  # log index of the verdict; a server that serves after applying it is sound
     found: str  # a description of the divergence
 
@@ -105,11 +105,12 @@ class DigestWatch:
         self._lock = threading.Lock()
         # Shared with the query thread, under the lock.
         self._found: dict[int, bytes] = {}  # own digests, by index
-        self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None  # to be looked at next
+        # The next state to digest.
+        self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None
         self._busy = False
         self._turn = 0
         self._stretch = 1.0  # the factor by which the interval is lengthened
-        # The state machine's alone.
+        # Only the state machine's thread uses these fields.
         self._asked_at = 0  # index of the newest DigestAsked
         self._asked_when = clock()
         self._bulk_when = -inf
@@ -197,7 +198,7 @@ class DigestWatch:
         for index, (digest, at) in list(self._agreed.items()):
             own = self._own(index)
             if own is None:
-                continue  # not there yet, or never
+                continue  # the digest has not arrived, and may never
             del self._agreed[index]
             if own != digest:
                 text = (

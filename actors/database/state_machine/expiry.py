@@ -96,9 +96,8 @@ class _ExpiryRun:
 
     moment: int  # in seconds since 1970
     refused: _FailedDeletions
-    halves: list[_ExpiryBatch] = field(
-        default_factory=list
-    )  # of failed batches; the next one is last
+    # The halves of failed batches, as a stack.
+    halves: list[_ExpiryBatch] = field(default_factory=list)
     entity: str = NODE  # the kind of the last batch
     failures: int = 0  # transient ones
     error: str = ""

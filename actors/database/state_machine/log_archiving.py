@@ -85,7 +85,8 @@ class LogArchiving:
         if 0 < index <= replica.applied_index:
             self._note(LogArchived(index, time_ms))
             self._reported_index = index
-            seconds = SILENT_SECONDS if after >= 0 else 0.0  # it wants no more entries
+            # A negative index means that the archiver wants no more entries.
+            seconds = SILENT_SECONDS if after >= 0 else 0.0
             self._heard = replica.leading_term, self._runtime.clock() + seconds
         cluster_id, whole_index = replica.cluster_id, replica.whole_index
 

@@ -59,7 +59,7 @@ class Findings:
     """What recovery finds in a data directory, for the operator to confirm."""
 
     server_id: int
-    cluster_id: str  # "" if it never knew
+    cluster_id: str  # empty if the server never learned it
     term: int
     vote: int
     snapshot: SnapshotMark

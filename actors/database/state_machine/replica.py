@@ -96,9 +96,8 @@ __all__ = ["Replica", "Speculation"]
 class Speculation:
     """A command that the leader has executed on the head and proposed, until it commits."""
 
-    views: Mapping[
-        ServerDatabase, tuple[Root, int]
-    ]  # of the databases that it wrote, with versions
+    # The written databases, with their versions.
+    views: Mapping[ServerDatabase, tuple[Root, int]]
     version: int  # rises with every speculation
     payload: bytes
     proposed_at: float

@@ -254,7 +254,7 @@ class RoomWatch:
                 )
             )
         for _, room in self._voters() if self.disk_refusal else ():
-            room.disk_free -= encoded_bytes  # until its next report
+            room.disk_free -= encoded_bytes  # an estimate until the server's next report
 
     def _check_removal(self, size_bytes: int) -> None:
         """Raise ``GraphError`` if a voter lacks the memory to apply a write that only deletes."""

@@ -95,7 +95,8 @@ class StateMachine:
         self.archiving = LogArchiving(replica, executor, self.writer, host)
         self.room = self.writer.room
         self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)
-        self._unhealthy: dict[int, tuple[float, Sequence[ServerNote]]] = {}  # who said what, when
+        # The time and the notes of each server's last report.
+        self._unhealthy: dict[int, tuple[float, Sequence[ServerNote]]] = {}
         self._known_cluster = replica.cluster_id, replica.format
         # The user-defined functions that the engines have loaded.
         self._functions: Mapping[str, bytes] | None = None

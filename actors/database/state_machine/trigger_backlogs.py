@@ -51,7 +51,7 @@ class TriggerBacklogs:
     def _start(self, database: ServerDatabase) -> None:
         try:
             root = database.view()
-        except CorruptionError:  # its repair, or its suspension, is somebody else's work
+        except CorruptionError:  # another component repairs or suspends the database
             return
         self._replica.databases.note_backlog(database, root)
         for name, trigger in () if root.changes.following else root.triggers.by_name.items():

@@ -53,7 +53,7 @@ def users_change(
     is_dry_run = record.pop("dry_run", False)
     change = change_from(record)
     if isinstance(change, OwnPassword) is not isinstance(request, requests.ChangeOwnPassword):
-        raise ValueError("a change of users came by the wrong way")
+        raise ValueError("a change of users arrived in the wrong kind of request")
     if request.impersonated:
         raise GraphError(
             "Users, roles and privileges cannot be changed while a user is impersonated. Nothing "

@@ -149,7 +149,7 @@ def database_of_triggers(text: str, parameters: Callable[[], Mapping[str, Any]])
     try:
         nodes = all_nodes(parse(text))
     except CypherError:
-        return DEFAULT_DATABASE  # which reports the mistake
+        return DEFAULT_DATABASE  # running the statement there reports the error
     for node in nodes:
         if isinstance(node, CallProcedure) and _NAMES_DATABASE.fullmatch(node.name):
             first = node.arguments[0] if node.arguments else None

@@ -89,7 +89,7 @@ class CheckpointManifest:
 
 
 class Checkpoint:
-    """A manifest with its open files. It is a graph's ``Source`` of blocks, for any thread."""
+    """A manifest with its open files. It is a graph's ``BlockSource`` of blocks, for any thread."""
 
     def __init__(
         self, manifest: CheckpointManifest, files: Files, shared: Shared | None = None

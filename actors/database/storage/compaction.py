@@ -95,7 +95,7 @@ class Compaction:
         self._first_sendable = snapshot_index + 1
         self._due = threshold - threshold * (server_id % PHASES) // PHASE_PARTS
         self._bytes = 0  # since the last snapshot was begun
-        self._loaded_bytes = 0  # those of them in large entries
+        self._loaded_bytes = 0  # the part of those bytes that is in large entries
         self._snapshot_bytes = snapshot_bytes
         # Entries that may still be in the log, in runs: last index, bytes.
         self._runs: deque[tuple[int, int]] = deque(covered)
@@ -104,8 +104,8 @@ class Compaction:
         self.incremental = False  # whether snapshots are this server's own checkpoints
         self.work_seconds = 0.0  # processor time of the writes since the last snapshot began
         self.is_in_burst = False  # writes have not paused since their time made a checkpoint due
-        self.cost_seconds = 0.0  # that the last checkpoint took, without its pauses
-        self.unarchived = 0  # what followed this index was dropped before it was archived
+        self.cost_seconds = 0.0  # the duration of the last checkpoint, without its pauses
+        self.unarchived = 0  # the entries after this index were dropped before they were archived
 
     @property
     def is_enabled(self) -> bool:

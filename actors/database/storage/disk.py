@@ -55,7 +55,7 @@ def sync(descriptor: int, *, content_only: bool = False) -> None:
         except OSError as error:
             if error.errno not in (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY):
                 raise
-            os.fsync(descriptor)  # this file system has no better one
+            os.fsync(descriptor)  # this file system has no stronger sync
     elif content_only:
         os.fdatasync(descriptor)
     else:
@@ -198,7 +198,7 @@ class _LargeMap(mmap.mmap):
 
     def __del__(self) -> None:
         # ``threading`` takes locks, which the code that a finalizer interrupts may hold.
-        with suppress(RuntimeError):  # without another thread, this one closes it
+        with suppress(RuntimeError):  # if no thread can be started, this one closes the mapping
             _thread.start_new_thread(self._close, ())
 
     def _close(self) -> None:

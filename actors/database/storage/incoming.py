@@ -34,7 +34,8 @@ class Incoming:
         self._blocks = blocks
         self._is_open = True
         self._is_image = False
-        self._beginning = bytearray()  # until it is known to be an image, or the manifest is whole
+        # Buffered until it is known to be an image, or the manifest is complete.
+        self._beginning = bytearray()
         self._head: dict[str, Any] = {}
         self._draft: CheckpointDraft | None = None
         self._receiver: BlockReceiver | None = None

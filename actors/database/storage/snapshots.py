@@ -274,7 +274,7 @@ class SnapshotStore:
                 meta = replace(meta, databases=[page.contents for page in pages])
             self.blocks.build_on(name, checkpoint)
             self.blocks.note_losses()
-            if self._read_only:  # it never learns that the others are removed
+            if self._read_only:  # a read-only store never learns that other snapshots are removed
                 self._checkpoints = {name: checkpoint}
             return meta, StoredGraphs(checkpoint)
         if graphs:

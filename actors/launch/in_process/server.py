@@ -148,7 +148,7 @@ class InProcessServer:
         """Keep a request from writing, or else refuse it."""
         if isinstance(request, requests.Begin):
             request.catalog_only = not request.read_only  # projections are in memory anyway
-            request.idempotency_key = b""  # or the log would grow, and it is never cut
+            request.idempotency_key = b""  # keys would grow the log, which is never compacted here
         elif type(request) not in READING_REQUESTS:
             code, message = ACCESS_MODE.encode(), _NO_CHANGES.encode()
             reply = Reply(

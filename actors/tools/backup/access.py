@@ -45,7 +45,7 @@ class SavedAccess:
         except ValueError as error:
             raise BackupRefused(f"the backup is damaged: {error}") from error
         self.remarks: list[str] = []
-        self.warnings: list[str] = []  # somebody may now read what was hidden
+        self.warnings: list[str] = []  # about data that was hidden and may now be readable
 
     def note_databases(self, present: DatabaseDirectory) -> None:
         """Take the cluster's databases, so that copies of a graph are found in all groups."""

@@ -46,7 +46,8 @@ class IncrementalBackup:
     def __init__(self, lease: Lease, report: Callable[[str], None]) -> None:
         self._lease = lease
         self._writer = PackWriter(lease.location, lease.renew)
-        doomed = lease.doomed_by_others()  # before the packs are listed, or one could go between
+        # Read before the packs are listed, or one could be deleted in between.
+        doomed = lease.doomed_by_others()
         packs = Packs(lease.location)
         packs.find_cold()
         cold = {pack for pack, trouble in packs.troubles.items() if trouble == COLD}

@@ -108,7 +108,7 @@ class LogArchiver:
         self._connects = False
         self._unconnected = False  # the newest backup is not part of the chain
         self._reset_index = 0  # the index of the newest entry that has reset or restored a database
-        self.wants_backup = False  # nothing can be restored from this log before there is one
+        self.wants_backup = False  # nothing can be restored from this log until a backup exists
 
     @property
     def archived(self) -> int:

@@ -119,7 +119,8 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
             chains.append(chain)
         chain.files.append((name, head))
         chain.last = max(chain.last, head.last)
-        if head.backup and head.backup_index >= chain.files[0][1].after:  # or a file is lost
+        # Otherwise a log file is missing.
+        if head.backup and head.backup_index >= chain.files[0][1].after:
             chain.backups[head.backup] = head.backup_index, _moment(head.backup_ms)
     return chains
 

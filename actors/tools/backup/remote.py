@@ -218,7 +218,8 @@ class RemoteFolder:
         files.makedirs(final.rpartition("/")[0] or "/", exist_ok=True)
         try:
             if self._connections.is_sftp:  # only the owner may read it, as on this machine
-                with files.ftp.open(part, "wb") as file, suppress(OSError):  # some know no modes
+                # Some servers do not support file modes.
+                with files.ftp.open(part, "wb") as file, suppress(OSError):
                     file.chmod(FILE_MODE)
             yield part
             if self._connections.is_sftp:

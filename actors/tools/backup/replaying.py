@@ -61,7 +61,8 @@ class ReplayedBackup(Replica):
         self._scratch = scratch
         manifest, directory = contents.manifest, contents.directory
         self._keeps_branches = bool(branches and manifest and manifest.holds.branches)
-        self.omitted_branches: dict[int, str] = {}  # of those that the log creates, by number
+        # The branches that the log creates and the replay omits, by number.
+        self.omitted_branches: dict[int, str] = {}
         self._departed: dict[int, dict[DatabaseRecord, Root]] = {}  # each with its branches
         state = next((one for one in contents.groups if one.cluster_id == cluster_id), None)
         held = [one for one in directory if state is None or one.group == state.number]

@@ -63,7 +63,7 @@ class RestoreChoice:
     """Which databases of a backup are restored, and how."""
 
     only: str = ""  # one database of the backup; empty for all, and ``system`` for none
-    target: str = ""  # another name for it
+    target: str = ""  # the name under which that database is restored
     replace: bool = False  # a database that is not empty may be overwritten
     users: bool = False  # with roles and privileges
     branches: bool = False

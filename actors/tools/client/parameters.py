@@ -37,7 +37,7 @@ def packed(parameters: Mapping[str, Any], dialect: Dialect) -> bytes:
         try:
             return pack(converted)
         except EncodingError:
-            for name in converted:  # one of them fails
+            for name in converted:  # find the parameter that cannot be sent
                 pack(converted[name])
             raise
     except _UNSENDABLE as error:

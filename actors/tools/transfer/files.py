@@ -137,7 +137,7 @@ class Files:
             return location
         assert self.external is not None
         if not location.has_files:
-            raise FileProblem(f"{location} is no file, and cannot be in a group of files")
+            raise FileProblem(f"{location} is not a file, and cannot be in a group of files")
         return self.external.local_path(location)
 
     def _add_files(
@@ -276,8 +276,8 @@ def _format(path: Path, *, is_named: bool) -> str:
     found = found or _FORMATS.get(_form(path), "CSV" if is_named else "")
     if not found:
         raise FileProblem(
-            f"{path}: files that end in {_form(path) or 'nothing'} are not known; known are "
-            f"{' '.join(_FORMATS)}, and text packed as .gz"
+            f"{path}: files that end in {_form(path) or 'nothing'} are not supported; use "
+            f"{' '.join(_FORMATS)}, and text compressed as .gz"
         )
     return found
 
@@ -329,7 +329,7 @@ def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
             groups.append(parts)
             continue
         if file.is_dir() or _form(file) not in _FORMATS or file.stem.lower() in _NO_DATA:
-            notes.append(f"{file} is no file of data, and was left out")
+            notes.append(f"{file} is not a data file, and was left out")
             continue
         header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
         groups.append([header, file] if header.exists() else [file])

@@ -171,7 +171,8 @@ class _BatchWork:
         for row, reason in self.lost.items():
             if batch.own_end is None:
                 yield Skipped(batch.origin(row), reason)
-            elif batch.ends[batch.own_end][row] >= 0:  # else its node was reported
+            elif batch.ends[batch.own_end][row] >= 0:
+                # Otherwise the row's node was already reported as bad.
                 yield Skipped(batch.origin(row), f"{reason}; the value stays a property", True)
 
 

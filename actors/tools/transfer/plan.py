@@ -90,7 +90,7 @@ class ImportPlan:
     ) -> ImportPlan:
         """Raises ``FileProblem`` if the proposal has questions, with the flag for each answer."""
         if proposal.questions:
-            lines = ["nothing was imported, because the files leave this open:"]
+            lines = ["nothing was imported, because the files are ambiguous:"]
             for question in proposal.questions:
                 lines += [
                     question.text,
@@ -156,7 +156,7 @@ def carried_out(
     confirm: Callable[[ImportPlan], None] = lambda plan: None,
     is_upload: bool = False,
 ) -> Iterator[ImportReport]:
-    """Import by a plan, or go on with it, and yield the report.
+    """Import by a plan, or continue with it, and yield the report.
 
     The records of the progress are deleted when the block ends: by then the user has the report.
     ``confirm`` is called before the first write, and may raise.
@@ -180,8 +180,9 @@ def carried_out(
     shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(others)])))[:200]
     if digest and any(key != name and files == shown for key, files in cut_off.items()):
         raise FileProblem(
-            f"an import of {shown} was cut off, and its rows or flags have changed since. Add "
-            "--undo to delete what it imported and begin again, or --forget to keep and update that"
+            f"an import of {shown} was interrupted, and its rows or flags have changed since. Add "
+            "--undo to delete what it imported and begin again, or --forget to keep and update "
+            "that data"
         )
     if not goes_on(cluster, [name, *(script.name for script in scripts)]):
         plan.refuse_doubles(cluster)
@@ -209,8 +210,8 @@ def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
     cut_off = unfinished(cluster)
     if others := [files for name, files in cut_off.items() if name not in names]:
         raise FileProblem(
-            f"an import was cut off: {'; '.join(others)}. Run its command again, or "
-            "rayft import --undo to delete what it imported, or --forget to keep that"
+            f"an import was interrupted: {'; '.join(others)}. Run its command again, or rayft "
+            "import --undo to delete what it imported, or --forget to keep that data"
         )
     return bool(cut_off)
 
@@ -227,7 +228,7 @@ def import_rows(importer: Importer, sources: Sequence[ImportInput]) -> ImportRep
             importer.forget()
             raise FileProblem(f"{error}. No rows were imported") from None
         raise ImportStopped(
-            f"{error}. The import stopped. Run the same command again to go on, or rayft "
+            f"{error}. The import stopped. Run the same command again to continue, or rayft "
             "import --undo to delete what was imported"
         ) from None
 
@@ -238,5 +239,5 @@ def _run_script(script: ScriptRunner, progress: Callable[..., None]) -> int:
     except ImportStopped as error:
         raise ImportStopped(
             f"{error}\nThe script stopped; what it has committed stays. Correct it and run the "
-            "same command again to go on, or rayft import --forget to give it up"
+            "same command again to continue, or rayft import --forget to abandon it"
         ) from None

@@ -195,9 +195,11 @@ class PartRun:
             budget.charge(more := _weighed_bytes(chunk))
             size_bytes += more
             if size_bytes > ROWS_BYTES_MAX:
-                raise LimitError("A part has more rows than a worker holds.")
+                raise LimitError(
+                    "A part of a parallel read has more rows than a worker can buffer."
+                )
         if has_deferred_error(self._execution):  # its recheck may lie above the part
-            raise LimitError("A part has kept a row for which a predicate failed.")
+            raise LimitError("A predicate has failed for a row in a part of a parallel read.")
         budget.lift()  # lists among the rows ask it for the deadline when they become objects
         measured = {} if profile is None else profile.operators
         return PartOutcome(

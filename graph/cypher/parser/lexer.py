@@ -59,7 +59,7 @@ def _words(text: str) -> frozenset[str]:
 
 
 # Words that begin or join clauses and expressions. They can be names, too; where an expression may
-# begin, ``Cursor.names_variable`` decides.
+# begin, ``TokenCursor.names_variable`` decides.
 RESERVED: Final = _words(
     """
     ALL AND AS ASC ASCENDING BY CASE CONTAINS CREATE DELETE DESC DESCENDING DETACH DISTINCT ELSE

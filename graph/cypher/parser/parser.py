@@ -12,9 +12,9 @@ aggregates, what CREATE allows in a pattern) is left to ``analysis``.
     CYPHER [5 | 25] [option=value ...]     5: WITH must stand between writing and reading
 
 The parser is one object in four layers, because patterns, expressions and clauses stand inside
-one another: ``Cursor`` (``base.py``), ``PatternParser``, ``ExpressionParser`` and ``Parser``. What
-stands at the top of a statement, or in one clause, is a function that gets the parser handed in:
-``schema.py``, ``show.py``, ``clauses/load.py``, ``clauses/merge.py``, ``clauses/hints.py``,
+one another: ``TokenCursor`` (``base.py``), ``PatternParser``, ``ExpressionParser`` and ``Parser``.
+What stands at the top of a statement, or in one clause, is a function that gets the parser handed
+in: ``schema.py``, ``show.py``, ``clauses/load.py``, ``clauses/merge.py``, ``clauses/hints.py``,
 ``types.py``, ``clauses/directives.py``, and ``commands/`` for statements about servers, users and
 transactions.
 """

@@ -54,7 +54,7 @@ def read_trigger_command(parser: Parser, mode: Mode) -> Query | None:
 
 
 def _definition(parser: Parser) -> tuple[str, str, str, bool, bool]:
-    """Read the rest of CREATE TRIGGER, as the first fields of a ``Definition``."""
+    """Read the rest of CREATE TRIGGER, as the first fields of a ``TriggerDefinition``."""
     security = _one_of(parser, "DEFINER", "INVOKER") if parser.accept_any("SECURITY") else ""
     entity = event = ""
     if parser.accept_any("ON"):

@@ -76,7 +76,7 @@ def unpack_chunk(packed: PackedChunk) -> Chunk:
     columns = {name: _vector(column) for name, column in packed.columns.items()}
     for vector in columns.values():
         if {len(vector), len(vector if vector.valid is None else vector.valid)} != {packed.length}:
-            raise ValueError("a column has another length than its chunk")
+            raise ValueError("a column's length differs from that of its chunk")
     return Chunk(columns, packed.length)
 
 

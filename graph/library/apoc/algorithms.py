@@ -54,7 +54,7 @@ class _CostReader:
     def checked(self, here: IntArray, ids: IntArray, there: IntArray) -> FloatArray:
         if not ((costs := self._read(ids)) >= 0).all():
             raise ValueError(
-                f"a relationship has no property `{self._key}` that is a number from 0 on: "
+                f"a relationship has no property `{self._key}` that is a non-negative number: "
                 "give a default."
             )
         return costs

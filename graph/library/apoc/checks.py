@@ -62,7 +62,7 @@ def _digest(name: str) -> Callable[[List], str]:
 for _name in ("md5", "sha1", "sha256", "sha384", "sha512"):
     CHECKS.function(
         f"apoc.util.{_name}(values :: LIST<ANY>) :: STRING",
-        f"The {_name.upper()} hash of the values' texts, one behind the other.",
+        f"The {_name.upper()} hash of the values' texts, concatenated.",
     )(_digest(_name))
 
 
@@ -91,7 +91,7 @@ def decompress(data: Any, config: dict[str, Any] | None) -> str:
     try:
         text = unpacker.decompress(bytes(data), _UNPACKED_BYTES_MAX)
     except zlib.error as error:
-        raise ValueError(f"the data is not packed in this way ({error}).") from error
+        raise ValueError(f"the data is not compressed with this algorithm ({error}).") from error
     if unpacker.unconsumed_tail:
         raise ValueError(f"the text has more than {_UNPACKED_BYTES_MAX} bytes.")
     return text.decode()

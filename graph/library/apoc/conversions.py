@@ -245,7 +245,7 @@ def from_json(text: str, path: str | None = None) -> Any:
 def from_json_map(text: str, path: str | None, options: Any) -> dict[str, Any] | None:
     found = from_json(text, path)
     if found is not None and not isinstance(found, dict):
-        raise ValueError("the JSON is no map.")
+        raise ValueError("the JSON is not a map.")
     return found
 
 

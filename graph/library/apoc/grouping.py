@@ -54,7 +54,9 @@ class _EntityGroup:
 
 def _aggregate(function: str, values: list[Any]) -> Any:
     if function not in _FUNCTIONS:
-        raise ValueError(f"`{function}` is no function here: use {', '.join(_FUNCTIONS)}.")
+        raise ValueError(
+            f"`{function}` is not a supported aggregation: use {', '.join(_FUNCTIONS)}."
+        )
     return _FUNCTIONS[function](values)
 
 

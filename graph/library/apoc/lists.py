@@ -465,7 +465,7 @@ def union(first: List | None, second: List | None) -> List | None:
 
 @LISTS.function(
     "apoc.coll.unionAll(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
-    "The elements of two lists, one behind the other.",
+    "The elements of two lists, concatenated.",
     nulls=True,
 )
 def union_all(first: List | None, second: List | None) -> List | None:
@@ -731,7 +731,7 @@ def ordered_by_many(coll: List, names: List | None, limit: int, skip: int) -> li
 
 @LISTS.function(
     "apoc.coll.shuffle(coll :: LIST<ANY>) :: LIST<ANY>",
-    "The list in an order by chance.",
+    "The list in random order.",
     nulls=True,
     context=True,
     volatile=True,
@@ -742,7 +742,7 @@ def shuffle(context: Context, coll: List | None) -> list[Any]:
 
 @LISTS.function(
     "apoc.coll.randomItem(coll :: LIST<ANY>) :: ANY",
-    "An element by chance.",
+    "An element chosen at random.",
     context=True,
     volatile=True,
 )

@@ -222,7 +222,7 @@ def create(context: Context, start: Any, relationships: Sequence[Any] | None) ->
         ends = context.root.relationship_ends(ids_of([relationship]))
         source, target = (end.item(0) for end in ends)
         if nodes[-1] not in (source, target):
-            raise ValueError("the relationships do not join.")
+            raise ValueError("the relationships do not form a connected path.")
         nodes.append(target if nodes[-1] == source else source)
         walked.append(relationship.id)
     return PathRef(tuple(nodes), tuple(walked))
@@ -252,7 +252,7 @@ def combine(first: PathRef, second: PathRef | None) -> PathRef | None:
 
 @PATHS.function(
     "apoc.path.elements(path :: PATH) :: LIST<ANY>",
-    "The nodes and relationships of a path by turns.",
+    "The nodes and relationships of a path alternately.",
 )
 def elements(path: PathRef) -> list[Any]:
     found: list[Any] = [NodeRef(path.nodes[0])]

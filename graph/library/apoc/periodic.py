@@ -183,7 +183,7 @@ def _query(text: Any, memgraph: bool = False) -> Query:
         raise failure("A statement must be a string.")
     statement = parse(text, memgraph=memgraph)
     if not isinstance(statement, Query) or statement.mode is not Mode.RUN:
-        raise failure("A statement that reads or writes data is needed.")
+        raise failure("The statement must be a query that reads or writes data.")
     return statement
 
 

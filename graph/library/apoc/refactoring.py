@@ -391,7 +391,7 @@ def delete_and_reconnect(
     given = config or {}
     strategy = str(given.get("relationshipSelectionStrategy", "incoming")).lower()
     if strategy not in ("incoming", "outgoing", "merge"):
-        raise ValueError(f"`{strategy}` is no strategy: use incoming, outgoing or merge.")
+        raise ValueError(f"`{strategy}` is not a valid strategy: use incoming, outgoing or merge.")
     options = MergeOptions.of({"properties": "combine", **given})
     by_id = {link.id: link for link in _links(call.changes.root, path.relationships)}
     links = [by_id[id] for id in path.relationships]

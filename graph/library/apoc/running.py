@@ -43,7 +43,7 @@ def _rows(call: Call, text: str | None, given: Parameters, writes: bool) -> Iter
 def _runner(writes: bool) -> Callable[..., Iterator[Any]]:
     def run(call: Call, text: str | None, given: Parameters) -> Iterator[Any]:
         if text is None:
-            raise ValueError("there is no statement.")
+            raise ValueError("the statement is missing.")
         yield from _rows(call, text, given, writes)
 
     return run

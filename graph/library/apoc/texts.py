@@ -235,7 +235,7 @@ _RANGES = {
 
 @TEXTS.function(
     "apoc.text.random(length :: INTEGER, valid = 'A-Za-z0-9' :: STRING) :: STRING",
-    "A string of characters by chance.",
+    "A string of characters chosen at random.",
     context=True,
     volatile=True,
 )
@@ -296,7 +296,7 @@ def _decoded(decode: Callable[[bytes], bytes]) -> Callable[[str], str]:
             padded = text + "=" * (-len(text) % 4)
             return decode(padded.encode()).decode(errors="replace")
         except binascii.Error as error:
-            raise ValueError(f"this is no Base64: {error}") from None
+            raise ValueError(f"this is not valid Base64: {error}") from None
 
     return convert
 

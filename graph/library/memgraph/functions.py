@@ -120,7 +120,7 @@ def rounded(value: float, precision: int, mode: str) -> float:
                 raise ValueError(f"{value} has more than {precision} decimal places.")
             return value
         if mode.upper() not in ROUNDINGS:
-            raise ValueError(f"The mode is one of {', '.join(ROUNDINGS)}, not {mode}.")
+            raise ValueError(f"The mode must be one of {', '.join(ROUNDINGS)}, not {mode}.")
         return float(number.quantize(unit, rounding=ROUNDINGS[mode.upper()]))
 
 
@@ -145,7 +145,7 @@ def formatted(text: str, values: list[Any]) -> str:
         try:
             chosen = values[int(found[1])] if found[1] else next(rest)
         except (IndexError, StopIteration):
-            raise ValueError(f"There are fewer values than places for them in {text!r}.") from None
+            raise ValueError(f"There are fewer values than placeholders in {text!r}.") from None
         return chosen if isinstance(chosen, str) else text_of(chosen)
 
     return _PLACEHOLDER.sub(value, text)

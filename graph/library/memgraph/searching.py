@@ -62,8 +62,8 @@ def _options(name: str, config: Any) -> tuple[Any, int]:
         if value != _DEFAULTS[key]:
             raise call_failed(
                 name,
-                f"{key} is always {str(_DEFAULTS[key]).lower()} here. For the words with a "
-                "prefix, write an asterisk behind it",
+                f"{key} is always {str(_DEFAULTS[key]).lower()} here. For a prefix search, append "
+                "an asterisk to the term",
             )
     return limit, distance
 

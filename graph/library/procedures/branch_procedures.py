@@ -50,7 +50,7 @@ def _diff(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     if caller.base is None:
         raise GraphError(
             f"The database '{caller.database}' is not a branch. Call rayft.branch.diff() in a "
-            f"session on a branch, or behind USE `{caller.database}@name`.",
+            f"session on a branch, or after USE `{caller.database}@name`.",
             code=_FAILED,
         )
     return _changes(call, caller.base(), stored_root(call.root))
@@ -60,8 +60,8 @@ def _diff_since(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     caller = call.budget.caller
     if caller.present is None:
         raise GraphError(
-            "This is no past state. Call rayft.past.diff() in a session on one, or behind USE "
-            f"`{caller.database}@2026-12-26T14:05:00Z`.",
+            "This session is not on a past state. Call rayft.past.diff() in a session on one, or "
+            f"after USE `{caller.database}@2026-12-26T14:05:00Z`.",
             code=_FAILED,
         )
     return _changes(call, stored_root(call.root), caller.present)
@@ -78,8 +78,8 @@ def _states(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     caller, restrictions = call.budget.caller, call.root.restrictions
     if caller.states is None:
         raise GraphError(
-            f"The database '{caller.database}' does not keep its past. The option pastRetention "
-            "of ALTER DATABASE has it do so.",
+            f"The database '{caller.database}' does not keep its past. To keep it, set the option "
+            "pastRetention with ALTER DATABASE.",
             code=_FAILED,
         )
     rows = caller.states()

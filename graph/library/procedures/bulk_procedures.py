@@ -81,7 +81,7 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
             step.add_label(op.ids, op.label)
         elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
             if not call.root.relationships_alive(op.ids).all():
-                raise CypherArgumentError("A relationship that should be changed is not there.")
+                raise CypherArgumentError("A relationship that is to be updated does not exist.")
             if isinstance(op, DeleteRelationships):
                 step.delete_relationships(op.ids)
             else:
@@ -149,7 +149,9 @@ def _decoded(procedure: str, data: Any, updates: tuple[type, ...]) -> WriteSet:
     fits = all(isinstance(op, updates) for op in _updates(given))
     if given.capture or given.log_settings or not fits:
         does = "creates and updates" if updates else "creates"
-        raise CypherArgumentError(f"{procedure} {does} nodes and relationships, and no more.")
+        raise CypherArgumentError(
+            f"{procedure} only {does} nodes and relationships, but its input has other operations."
+        )
     return given
 
 
@@ -157,7 +159,7 @@ def _check_alive(call: Call, ids: IntArray) -> None:
     alive = call.root.nodes_alive(ids)
     if not alive.all():
         gone = ids[~alive].item(0)
-        raise CypherArgumentError(f"Node {gone}, which a row refers to, is not there.")
+        raise CypherArgumentError(f"Node {gone}, which a row refers to, does not exist.")
 
 
 def encode_column(keys: Vector) -> bytes:

@@ -114,13 +114,13 @@ def _check_part(name: str, value: Any, kinds: tuple[str, ...]) -> None:
         if not set(kinds) <= set(concerned):
             raise _wrong(f"`{name}` needs `select: '{concerned}'`")
     else:
-        raise _wrong(f"`{name}` is not known: {', '.join([*_OF_EVENTS, *_OF_METADATA])} are")
+        raise _wrong(f"`{name}` is not a valid key; use {', '.join([*_OF_EVENTS, *_OF_METADATA])}")
     if not (_is_strings(value) if wanted is list else isinstance(value, wanted)):
         raise _wrong(f"`{name}` must be {_TYPES[wanted]}, not {value!r}")
     if name in ("start", "end"):
         for part, inner in value.items():
             if part not in _OF_ENDS:
-                raise _wrong(f"`{name}` has {', '.join(_OF_ENDS)}, not `{part}`")
+                raise _wrong(f"`{name}` accepts the keys {', '.join(_OF_ENDS)}, not `{part}`")
             if part != "select":
                 _check_part(part, inner, ("n",))
 

@@ -71,7 +71,7 @@ def _number(procedure: str, options: dict[str, Any], name: str) -> int | None:
     if value is None:
         return None
     if type(value) is not int or value < 0:
-        raise call_failed(procedure, f"{name.capitalize()} must be an integer from 0 on: {value}")
+        raise call_failed(procedure, f"{name.capitalize()} must be a non-negative integer: {value}")
     return value
 
 

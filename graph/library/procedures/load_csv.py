@@ -37,8 +37,8 @@ __all__ = [
 ]
 
 NO_FILES_MESSAGE = (
-    "LOAD CSV reads files of the server, from the folder that its operator names with "
-    "--import_directory, and none is named."
+    "LOAD CSV cannot read files, because the server was started without --import_directory. Set "
+    "that flag to the folder with the files."
 )
 
 
@@ -120,7 +120,7 @@ def _map(names: list[str], row: list[Any]) -> dict[str, Any]:
 def _character(what: str, value: Any) -> str:
     if isinstance(value, str) and len(value) == 1 and value not in "\r\n":
         return value
-    raise CypherArgumentError(f"The {what} of LOAD CSV is one character, not {value!r}.")
+    raise CypherArgumentError(f"The {what} of LOAD CSV must be one character, not {value!r}.")
 
 
 NO_FILES = load_csv(_no_files)

@@ -53,11 +53,13 @@ def _called(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
     queries, limit, options = arguments
     if not isinstance(queries, dict) or not queries:
         raise CypherArgumentError(
-            "A search needs a map from the names of indexes to what they are asked for, such as"
-            " {titles: $text, embeddings: $vector}."
+            "A search needs a map from index names to queries, such as {titles: $text, "
+            "embeddings: $vector}."
         )
     if not isinstance(options, dict) or options.keys() - {"among"}:
-        raise CypherArgumentError("The options of a search are a map whose only key is `among`.")
+        raise CypherArgumentError(
+            "The options of a search must be a map whose only key is `among`."
+        )
     sources = [
         _IndexQuery(_index(call, name, entity, (VECTOR, FULLTEXT)), query)
         for name, query in queries.items()

@@ -100,8 +100,8 @@ def _query_jmx(root: GraphReads, arguments: Row) -> list[Row]:
     """Answer ``dbms.queryJmx`` with no rows, because there is no Java virtual machine."""
     if not _JMX_PATTERN.fullmatch(arguments[0] or ""):
         raise CypherArgumentError(
-            f"{arguments[0]!r} is no pattern of JMX names. It has a domain and keys, as in"
-            " 'java.lang:type=Memory' or '*:*'.",
+            f"{arguments[0]!r} is not a valid JMX name pattern. It needs a domain and keys, as in "
+            "'java.lang:type=Memory' or '*:*'.",
             code="Neo.ClientError.Procedure.ProcedureCallFailed",
         )
     return []
@@ -122,7 +122,7 @@ def _retrieve(root: GraphReads, arguments: Row) -> list[Row]:
     if section in _SECTIONS:
         return []
     raise CypherArgumentError(
-        f"Unknown section `{arguments[0]}`: known are {', '.join(_SECTIONS)}."
+        f"Unknown section `{arguments[0]}`: the valid ones are {', '.join(_SECTIONS)}."
     )
 
 

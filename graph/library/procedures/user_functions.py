@@ -220,7 +220,7 @@ def cypher_value(name: str, value: Any) -> Any:
         raise
     except BaseException as error:  # the value's methods are the user's code
         raise CypherTypeError(
-            f"`{name}` gave a value that cannot be read: {error_text(error)}"
+            f"`{name}` returned a value that cannot be read: {error_text(error)}"
         ) from error
 
 
@@ -249,7 +249,8 @@ def _converted(name: str, value: Any, depth: int) -> Any:
         if type(plain) is not type(value):
             return _converted(name, plain, depth)
     raise CypherTypeError(
-        f"`{name}` gave a value that Cypher does not know: {type(value).__name__}. Known are null, "
-        "booleans, integers of 64 bits, floats, strings, bytes, lists, maps with string keys, "
-        "points, dates, times, durations, and the nodes, relationships and paths that it got."
+        f"`{name}` returned a value that Cypher does not support: {type(value).__name__}. "
+        "Supported are null, booleans, integers of 64 bits, floats, strings, bytes, lists, maps "
+        "with string keys, points, dates, times, durations, and the nodes, relationships and "
+        "paths that it got."
     )

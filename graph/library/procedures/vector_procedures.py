@@ -165,7 +165,9 @@ def search_limit(limit: Any, skip: Any = 0) -> int:
     """
     for word, value in (("LIMIT", limit), ("SKIP", skip)):
         if type(value) is not int or value < 0:
-            raise CypherArgumentError(f"The {word} of SEARCH must be an integer from 0 on: {value}")
+            raise CypherArgumentError(
+                f"The {word} of SEARCH must be a non-negative integer: {value}"
+            )
     return min(int(skip + limit), _NEIGHBOURS_MAX)
 
 
@@ -174,7 +176,9 @@ def search_vector(index: VectorIndex, query: Any) -> Floats:
     numbers = numbers_of(query)
     vector = None if numbers is None else index.normalised(numbers)
     if vector is None:
-        raise CypherTypeError("SEARCH needs a vector, or a list of numbers, with a direction.")
+        raise CypherTypeError(
+            "SEARCH needs a vector or a list of numbers, whose values are finite and not all zero."
+        )
     if index.dimensions not in (None, len(vector)):
         raise CypherTypeError(
             f"Vector index '{index.info.name}' has a configured dimensionality of"

@@ -106,17 +106,19 @@ def check_definition(definition: TriggerDefinition, prepare: Callable[[str], Pre
     prepared = prepare(body.text)
     analysed = prepared.shape.analysed
     if prepared.kind not in ("read", "write") or prepared.mode is not s.Mode.RUN:
-        raise _refused("A trigger runs a query, and no schema command, SHOW, EXPLAIN or PROFILE")
+        raise _refused("A trigger must run a query, not a schema command, SHOW, EXPLAIN or PROFILE")
     if prepared.in_transactions:
         raise _refused("A trigger runs in one transaction, so it cannot commit in batches")
     if analysed.uses_gds:
-        raise _refused("A trigger cannot use gds.*, whose projections do not follow the graph")
+        raise _refused(
+            "A trigger cannot use gds.*, whose projections are not updated with the graph"
+        )
     for name in sorted(analysed.calls):
         if prepared.shape.procedures[name].of_gateways:
-            raise _refused(f"A trigger has no connection of a client, so it cannot call {name}")
+            raise _refused(f"A trigger has no client connection, so it cannot call {name}")
     given = {_METADATA, *body.variables, *body.constants, *prepared.literals}
     if missing := sorted(analysed.parameters - given):
-        raise _refused(f"Nobody gives the parameter ${missing[0]} to this trigger")
+        raise _refused(f"The trigger uses the parameter ${missing[0]}, which is not defined")
 
 
 def _declared(name: str) -> CypherSemanticError:

@@ -94,7 +94,7 @@ class ConflictLog:
         small = np.fromiter(chain(*(keys for keys in parts if isinstance(keys, set))), np.int64)
         folded = self._folded or _Folded()
         folded.add(last, [small, *(keys for keys in parts if not isinstance(keys, set))])
-        self._folded = folded  # before the keys go, since other threads look for them
+        self._folded = folded  # set before the keys are removed, since other threads look for them
         self._drop(last)
 
     def forget(self, version: int) -> None:

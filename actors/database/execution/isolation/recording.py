@@ -111,7 +111,7 @@ class Answered(Struct, array_like=True):
     now_ns: int | None
     seed: str  # in hexadecimal digits; empty if it has drawn none
     generated: bool
-    count: int  # these three as in ``SentRows``
+    count: int  # this and the next two fields are as in ``SentRows``
     has_more: bool | None
     digest: bytes
 
@@ -253,7 +253,7 @@ class Recording:
     _obstacle = ""
     _is_replaying = False
     _bytes = 0
-    _reach: Reach | None = None  # of the statements that were there at the last move
+    _reach: Reach | None = None  # the reach of the statements that had run before the last move
     _saved: tuple[Root, int] | None = None  # its graph after that move, and the steps in it
 
     def __init__(

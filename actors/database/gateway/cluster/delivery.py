@@ -161,7 +161,8 @@ class Delivery:
                     return ServerReply(reply, leader, term)
                 yield from self._refused(leader, term, reply)
         except NotDone:
-            self._check_not_terminated(request)  # or a driver would run it again
+            # Otherwise a driver would retry the terminated request.
+            self._check_not_terminated(request)
             raise
         finally:
             self._release(request)
@@ -252,7 +253,8 @@ class Delivery:
                 if self._terminated:
                     self._check_not_terminated(request)
                 if suspects and lost and lost.introduction not in self.view.introductions():
-                    suspects.note_answer(request, began)  # it has only ended with its server
+                    # The reader has ended with its server, so the statement is not at fault.
+                    suspects.note_answer(request, began)
                 is_suspect = bool(suspects) and suspects.keeps_from_servers(statement, began)
                 reader = readers.choose(statement, must_leave=is_suspect or type(request) is Backup)
                 if reader is None:
@@ -507,7 +509,8 @@ class Delivery:
             yield Sleep(RETRY_SECONDS)
         finally:
             if not view.leader and view.term == term > view.vacant_term:
-                view.leader = server  # there is no news: it may have been about to lead
+                # No other leader is known, and this server may be about to lead.
+                view.leader = server
 
     def _resolve(
         self, client: Client, write: Request, deadline: float, lost: ServerLost

@@ -86,7 +86,7 @@ class MoveDriver:
                 self._problem = str(getattr(error, "message", error))
                 log.warning("a move was interrupted", database=move.database, reason=self._problem)
                 if self._caller.view.serving_leader not in (0, self._caller.view.home):
-                    return  # that server's gateway continues with it
+                    return  # the new leader's gateway continues the move
         await self.end(self._problem)
 
     async def end(self, reason: str) -> None:

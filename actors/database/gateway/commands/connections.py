@@ -48,7 +48,8 @@ async def _visible(context: CommandContext) -> dict[str, _Connection]:
 def _is_own(row: dict[str, Any], name: str, client: Client) -> bool:
     """Whether a connection is of a client's user, and not of an earlier user with that name."""
     login = client.login.number
-    is_same = bool(client.impersonated) or row.get("login", login) == login  # older ones do not say
+    # Older servers do not report the login.
+    is_same = bool(client.impersonated) or row.get("login", login) == login
     return bool(is_same and row["user"] == name)
 
 

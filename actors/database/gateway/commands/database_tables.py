@@ -50,7 +50,7 @@ class DatabaseListing:
 
     records: Sequence[DatabaseRecord]
     home: str = DEFAULT_DATABASE
-    inherited: bool = False  # see ``Directory``
+    inherited: bool = False  # see ``DatabaseDirectory``
 
 
 async def default_language(caller: Caller) -> int | None:

@@ -161,7 +161,7 @@ async def _create(context: CommandContext, action: c.CreateDatabase) -> Table | 
 async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | None:
     """Alter a database. Its language and change log have requests that format 3 knows, too."""
     name, options = name_of(context, action.name).lower(), _options(context, action.options)
-    if not name:  # which a request would take for the home database
+    if not name:  # a request would take an empty name for the home database
         raise not_found(name)
     if options.group is not None:
         raise changes.refused("To move a database, run: ALTER DATABASE name SET GROUP number")

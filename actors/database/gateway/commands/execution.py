@@ -137,7 +137,8 @@ def _summary(context: CommandContext) -> dict[str, Any]:
     summary = {}
     if any(rule.transaction is InTransaction.DEFERRED for rule in rules_of(context.step.command)):
         summary["type"] = "s"
-    if context.caller.written_index and not context.step.explicit:  # or COMMIT gives it
+    # In an explicit transaction, COMMIT returns the bookmark.
+    if context.caller.written_index and not context.step.explicit:
         summary["bookmark"] = bookmark_of(context.caller.written_index)
     return summary
 

@@ -183,7 +183,7 @@ async def _check_unused(caller: Caller, host: int) -> None:
     for number in caller.groups()[1:]:
         view = caller.in_group(number).view
         if host in view.servers and host not in view.unheard:
-            await read_status(caller)  # which refuses a user who may not know of servers
+            await read_status(caller)  # this refuses a user who may not list servers
             raise refused(
                 f"The host of server {host} also runs a server of group {number}, which would end "
                 f"with it. Remove or replace that server first, in the database `system@{number}`"

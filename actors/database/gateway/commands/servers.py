@@ -108,7 +108,8 @@ async def _raft_info(context: CommandContext, action: c.ShowRaftInfo) -> Table:
     caller = await context.caller.in_group_of(context.step.database)
     home = caller.view.home
     if caller.group not in caller.router.locator.groups_of_host():
-        return ["is_leader", "term_id"], [[False, caller.view.term]]  # its host is in other groups
+        # This host is only in further groups.
+        return ["is_leader", "term_id"], [[False, caller.view.term]]
     try:
         row = await caller.ask(home, requests.RaftInfo())
     except (ServerLost, TimeoutError):

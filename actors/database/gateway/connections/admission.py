@@ -52,7 +52,7 @@ class Visitor:
         left: Callable[[], None] | None,
     ) -> None:
         self._admission = admission
-        self.address = address  # without the port, as it is counted
+        self.address = address  # without the port, since the limit is per host
         self.since = since
         self._abort = abort  # ends the connection while it has no transport
         self.transport: WriteTransport | None = None
@@ -91,7 +91,7 @@ class Admission:
         self._strangers_count = 0
         self._clients: set[Visitor] = set()
         self._clients_of: Counter[str] = Counter()
-        self.evicted = 0  # strangers that were closed to make room
+        self.evicted = 0  # unauthenticated connections that were closed to make room
 
     def arrive(
         self,

@@ -36,7 +36,7 @@ OFFER_SECONDS = 0.25
 # How long a login waits for the first process, which may have a queue of passwords to check.
 QUESTION_SECONDS_MAX = 20.0
 _NUMBER_BYTES = 8
-_QUESTIONS = "-questions"  # ends the name of the socket for them
+_QUESTIONS = "-questions"  # the suffix of the socket for questions between processes
 
 
 def meeting_place(secret: str) -> str:
@@ -84,7 +84,8 @@ class Dealer:
         self._admission = admission
         self._loop = asyncio.get_running_loop()
         self._numbers = itertools.count()
-        self._siblings: dict[socket.socket, dict[int, Visitor]] = {}  # with what each has
+        # The connections of each sibling process.
+        self._siblings: dict[socket.socket, dict[int, Visitor]] = {}
         self._offers: dict[int, asyncio.Event] = {}  # the offers that are not answered yet
         self._silent: set[socket.socket] = set()
         self._listening = _new_socket()

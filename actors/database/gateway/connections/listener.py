@@ -210,7 +210,7 @@ class _Arrival:
             reason = getattr(error, "reason", None) or type(error).__name__
             self._listener.ended(f"failed in the handshake of TLS: {reason}", self._visitor)
             self._end()
-        except asyncio.CancelledError:  # turned out, or late
+        except asyncio.CancelledError:  # evicted, or timed out
             self._end()
 
     def _refuse(self, reason: str, answer: bytes = b"") -> None:

@@ -48,7 +48,7 @@ from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.gateway.session.session import NEO4J_VERSION
 
-if TYPE_CHECKING:  # many gateways are asked nothing by HTTP
+if TYPE_CHECKING:  # imported lazily, since many gateways get no HTTP request
     from websockets.http11 import Request
 
 
@@ -96,7 +96,7 @@ class Pages:
         self._metrics = metrics
         self._open_metrics = open_metrics
         self._probe = cache(lambda group: ServerProbe(router.in_group(group)))
-        self.audit: AuditLog | None = None  # hears of logins that failed
+        self.audit: AuditLog | None = None  # records failed logins
 
     async def answer(self, request: Request, client: str, encrypted: bool) -> HttpPage:
         """Answer a request from the address ``client``, which came over TLS if ``encrypted``."""

@@ -27,7 +27,7 @@ class HttpTransaction:
 
     id: str
     client: BoltClient
-    database: str  # as the path that began it has the name
+    database: str  # as written in the path that began the transaction
     timer: asyncio.TimerHandle | None = None  # none while a request uses it
 
     def described(self) -> dict[str, str]:

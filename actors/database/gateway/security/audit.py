@@ -84,7 +84,8 @@ class AuditLog:
     ) -> None:
         self._write = write
         self._clock = clock
-        self._repeats: dict[tuple[str, ...], tuple[float, int]] = {}  # since when, how many more
+        # The first time, and the number of repeats.
+        self._repeats: dict[tuple[str, ...], tuple[float, int]] = {}
 
     def note(self, event: Mapping[str, str], *, repeats: bool = False) -> None:
         """Write an event; empty fields are left out.

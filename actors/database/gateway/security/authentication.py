@@ -407,7 +407,8 @@ class Authenticator:
             except (NotDone, OutcomeUnknown):
                 pass
             except GraphError as error:
-                if not error.code.startswith("Neo.TransientError."):  # as they are amid an upgrade
+                # Transient errors are normal during an upgrade.
+                if not error.code.startswith("Neo.TransientError."):
                     return error.message
             await asyncio.sleep(RETRY_SECONDS)
 

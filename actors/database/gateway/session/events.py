@@ -69,7 +69,7 @@ class AnsweredRequest(Struct):
     code: str  # the error code; empty after a success
     user: str  # who asked, or who failed to log on
     database: str  # the newest statement's database, if known
-    impersonated: str  # as whom ``user`` has asked
+    impersonated: str  # the user whom ``user`` impersonates
 
 
 class SessionEffects(Struct):

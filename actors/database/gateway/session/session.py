@@ -121,7 +121,7 @@ class Session:
         self._database_named = False  # BEGIN or RUN has named it
         self._reached = ""  # the database of the newest statement, for the audit log
         self._notifications = 0
-        self._own_timeout = False  # its client has given it less time than others have
+        self._own_timeout = False  # the client has set a shorter timeout than the server's
         self._held: list[HeldChange] = []
         self._results: dict[int, StatementResult] = {}  # by qid
         self._begun = b""  # the answer to BEGIN, while it waits for that to the RUN behind it

@@ -130,7 +130,7 @@ class Erasure:
                     del numbers[: (yield from self._rewrite(purged, some, holders))]
                     branches = {one.name for one in self._chosen(wanted) if one.is_branch}
                     yield from self._space.checkpoint()
-                del purged  # which keeps the old files open
+                del purged  # this reference keeps the old files open
             remedy = (
                 "The branch still shares old data with its parent. Drop it, or reset or merge it."
             )

@@ -52,7 +52,8 @@ class Fetching:
     def __init__(self, send: Callable[[int, RepairNote], None], clock: Callable[[], float]) -> None:
         self._send = send
         self._clock = clock
-        self._questions = itertools.count(int(clock() * 1e6))  # unlike those of an earlier process
+        # Request numbers that differ from those of an earlier process.
+        self._questions = itertools.count(int(clock() * 1e6))
         self._asked = 0, 0  # the peer and the question
         self._answer: RepairNote | None = None
 

@@ -82,9 +82,9 @@ class Repairer:
         self._fetching = Fetching(self._send, clock)
         self._lending = Lending(thread, snapshots, clock)
         # Sets of databases, by their numbers.
-        self._owners: set[int] = set()  # use a missing block
-        self._unsavable: set[int] = set()  # need one for a checkpoint
-        self._replayed: set[int] = set()  # are suspended, though their replay was tried
+        self._owners: set[int] = set()  # these use a missing block
+        self._unsavable: set[int] = set()  # these need a missing block for a checkpoint
+        self._replayed: set[int] = set()  # these are suspended, though their replay was tried
         self._lost: set[int] = set()
         self._owners_found_for: object = None
         self._tried_in: object = None  # the circumstances of the last attempt

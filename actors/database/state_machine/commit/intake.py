@@ -317,7 +317,7 @@ class Intake:
                 else:
                     self._take_over(finished, None)
             except (BlockedByLongWrite, Overran) as wait:
-                if has_begun:  # what it has done is committed first
+                if has_begun:  # the earlier work is committed first
                     break
                 (
                     self.long_writes.hold

@@ -109,7 +109,8 @@ class LongWrite:
     read_set: ReadSet
     attempt: WriteAttempt | None = None  # None while it is queued
     attempts: int = 0
-    has_yielded: bool = False  # to the writes that waited when it had finished
+    # Whether it has yielded to the writes that waited when it had finished.
+    has_yielded: bool = False
 
     @property
     def finished(self) -> WriteAttempt:

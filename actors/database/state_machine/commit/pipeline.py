@@ -47,7 +47,7 @@ from rayft.graph.storage.writes.validate import check_outcome
 __all__ = ["BatchLost", "BlockedByLongWrite", "CommitPipeline", "Locked", "check_size"]
 
 
-class BlockedByLongWrite(Exception):  # no error: the write is handed in again
+class BlockedByLongWrite(Exception):  # a signal to submit the write again later
     """A write would change what a long write reads, and must wait for the end of that."""
 
 
@@ -245,7 +245,7 @@ class CommitPipeline:
         if self._unapplied and write.snapshot is not None:
             try:
                 claims = check_outcome(self.base, part.write_set, False)
-            except GraphError:  # they may have freed a key
+            except GraphError:  # the pending writes may have freed a unique key
                 pass
             else:
                 if all(map(self._claimed.isdisjoint, claims.values())):

@@ -4,7 +4,7 @@ Each run begins on a root that stays as it is. Generated code writes to an overl
 a write set. Operators and triggers need a graph with their own writes, so they yield a fork, too.
 A run that fails or is stopped leaves nothing to take back.
 
-A small write runs in the state machine's thread under a ``Trial``, and a long one in a query
+A small write runs in the state machine's thread under a ``InlineTrial``, and a long one in a query
 thread. They differ only in their ``Supervision``.
 """
 

@@ -10,7 +10,7 @@ backlog. So no trigger fires a trigger.
 
 The constraints' requirements on an entity are checked after the triggers, which may satisfy them.
 
-``runs.py`` calls both methods, under a ``Trial`` or in the thread of a long write.
+``runs.py`` calls both methods, under a ``InlineTrial`` or in the thread of a long write.
 """
 
 from __future__ import annotations

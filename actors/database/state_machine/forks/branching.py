@@ -86,7 +86,7 @@ class _MergeAttempt(NamedTuple):
     """A merge that a query thread has worked out."""
 
     number: int  # from 1
-    premises: tuple[object, ...]  # besides the parent's graph, all that must not have changed
+    premises: tuple[object, ...]  # the state besides the parent's graph that must not have changed
     merge: PreparedMerge
 
 

@@ -60,7 +60,7 @@ class Export:
     def __init__(self, first: Fetch) -> None:
         self.key = first.move.id, first.copy
         self.piece = -1  # the number of the newest piece
-        self.answer: MoveAnswer | None = None  # that piece; None while it is being made
+        self.answer: MoveAnswer | None = None  # the current piece; None while it is being built
         self.round_bytes = 0  # the size of the database's graph when the newest round began
         self._version = checkpoint_version(first.target_format)
         self._target_format = first.target_format

@@ -167,7 +167,7 @@ class Mover:
         export, self._fetched_at = self._export, self._clock()
         if export is None or export.key != (step.move.id, step.copy):
             export = Export(step)
-        if step.piece == export.piece:  # its answer was lost
+        if step.piece == export.piece:  # a retry, whose first answer was lost
             self._answer(
                 context, export.answer or MoveAnswer(stage, "Reading blocks takes too long")
             )

@@ -61,7 +61,9 @@ class StateSteps:
             for action in _TO_RESTORE_USERS:
                 guard.require(request, action)
             if request.impersonated:
-                raise refused("Users cannot be restored while one is impersonated", codes.FORBIDDEN)
+                raise refused(
+                    "Users cannot be restored while a user is impersonated", codes.FORBIDDEN
+                )
             formats.require(formats.BACKUP_MANIFESTS, replica.format, "The users of a backup")
         users, directory = replica.users, replica.databases.directory
         may_name = guard.administers(request) and replica.format >= formats.KEPT_TRIGGER_RUNS
@@ -118,7 +120,7 @@ class StateSteps:
             else:  # only its group knows; a command that began later repeats the take-over's time
                 follows_anew = report.time_ms == last.time_ms
             if not follows_anew:  # the command has not noticed the take-over
-                raise refused("This cluster has taken over, and follows no other one")
+                raise refused("This cluster has taken over, and is no longer a standby")
         report = structs.replace(report, time_ms=int(executor.runtime.time_of_day() * 1000))
         payload = log_commands.encode(StandbyReported(report, transaction_id(context)))
         self._writer.propose(payload, [done(context)])

@@ -83,7 +83,7 @@ class SnapshotFetch:
             # Left by an earlier incarnation, or by an abandoned fetch.
             disk.remove(f"{directory}/{name}")
         self._incoming: Incoming | None = None
-        self._sender = 0  # each server has other bytes for the same log index
+        self._sender = 0  # snapshots of the same log index differ between servers
         self._mark = (0, 0)  # index, term
         self.offset = 0  # the offset of the next bytes to fetch
         self.name = ""

@@ -57,7 +57,7 @@ class DivergenceRecord:
     base_term: int = 0
     base_membership: str = ""
     aside: bool = False  # the files have been moved
-    image: str = ""  # name of the image, once it is here and good
+    image: str = ""  # the image's name, once it is received and verified
     closed: bool = False
 
     def membership(self) -> Membership | None:

@@ -37,7 +37,7 @@ from rayft.actors.raft.ready import Role, SoftState
 __all__ = ["WitnessMachine", "WitnessReplica"]
 
 
-_FETCHED = "fetched"  # folder for files that are on their way
+_FETCHED = "fetched"  # the folder for files that are being fetched
 
 
 class WitnessReplica(LogOnlyReplica):

@@ -94,18 +94,18 @@ class StandbyCluster:
         self._only = only.lower()
         self._denials = Denials(source, target)
         self._standbys: dict[str, Standby] = {}
-        self._begun: dict[
-            str, str
-        ] = {}  # the UUID of each database that was followed at the source
+        # The UUID of each database that was followed at the source.
+        self._begun: dict[str, str] = {}
         self._outdated: dict[str, str] = {}  # why a database needs a new copy
         self._lags: dict[str, Lag] = {}
         self._last: StandbyReport | None = None  # the newest report that the standby has
         self._report_due = 0.0
         self._round_ended = ""  # when all databases last had their turn
         self._confirmed = ""
-        self._taken_over: set[str] = set()  # one by one; --replace does not hold for those
+        # Databases that took over individually; --replace does not apply to them.
+        self._taken_over: set[str] = set()
         self._failed: dict[str, tuple[str, float]] = {}  # why, and when to try again
-        self._stopped: set[str] = set()  # at the source
+        self._stopped: set[str] = set()  # the databases that are stopped at the source
         self._compare_at: dict[str, float] = {}  # for those, when their next turn is
         self._kept: set[str] = set()  # copies here of databases that the source lacks
         self._leaderless: dict[str, str] = {}  # by name: which further group has no leader

@@ -88,7 +88,7 @@ class StandbyProgress:
 
     transactions: int
     seconds: float
-    applied: int  # since it was started
+    applied: int  # the transactions applied since the start
     databases: int = 1  # how many are followed
     skipped: tuple[str, ...] = ()  # the databases that are not followed at present
     lags: tuple[Lag, ...] = ()  # all that is behind, the worst first

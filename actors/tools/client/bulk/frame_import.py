@@ -147,7 +147,7 @@ def refresh_relationships(
 
 def _check_relationships(kind: str, missing_nodes: str) -> None:
     if missing_nodes not in _MISSING_NODES:
-        raise _refused(f"missing_nodes is 'raise', 'create' or 'skip', not {missing_nodes!r}")
+        raise _refused(f"missing_nodes must be 'raise', 'create' or 'skip', not {missing_nodes!r}")
     _check_names("type", [kind])
 
 
@@ -186,7 +186,7 @@ def import_networkx(
 ) -> ImportSummary:
     """Import the nodes and edges of a NetworkX graph, for ``Database.import_networkx``."""
     if not hasattr(graph, "is_multigraph"):
-        raise _refused(f"a graph of NetworkX is needed, not {type(graph).__name__}")
+        raise _refused(f"a NetworkX graph is needed, not {type(graph).__name__}")
     for what, name in (("label", label), ("type", kind), ("key", key)):
         if name is not None:
             _check_names(what, [name])
@@ -350,7 +350,7 @@ def _reference(database: ImportTarget, frame: _KeyedFrame, end: Any, create: boo
     """Build the reference to nodes from ``(label, column)`` or ``(label, {property: column})``."""
     if not isinstance(end, (tuple, list)) or len(end) != 2 or end[1] in (None, {}, [], ()):
         raise _refused(
-            f"start and end are (label, column) or (label, {{property: column}}), not {end!r}"
+            f"start and end must be (label, column) or (label, {{property: column}}), not {end!r}"
         )
     label, columns = end
     _check_names("label", [label])

@@ -78,7 +78,7 @@ def _frame(content: Mapping[str, Any], labels: Iterable[str], height: int) -> st
         _label_numbers.clear()
     numbers = {label: _label_numbers.setdefault(label, len(_label_numbers)) for label in labels}
     data = json.dumps({**content, "labels": list(numbers.items())}, separators=(",", ":"))
-    data = data.replace("<", "\\u003c")  # no value can end the element
+    data = data.replace("<", "\\u003c")  # so that no value can close the script element
     document = (
         '<!doctype html><html lang="en"><meta charset="utf-8">'
         f'<meta http-equiv="Content-Security-Policy" content="{_POLICY}">'

@@ -1,7 +1,7 @@
 """The graph of another database, read once over Bolt into a temporary file.
 
-The file makes a ``Source`` of a database that may change and has no fixed order. It also lets the
-import say what cannot be copied before it writes anything, and it keeps the transaction on the
+The file makes a ``ImportInput`` of a database that may change and has no fixed order. It also lets
+the import say what cannot be copied before it writes anything, and it keeps the transaction on the
 other database as short as reading takes. Memory holds one block of rows at a time.
 
 A block is a compressed run of MessagePack rows. Values that MessagePack lacks are extensions in the
@@ -92,7 +92,7 @@ def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None
 
 
 class SourceGraph:
-    """Another database's graph, copied to temporary files by ``read``, as an import's ``Source``.
+    """Another database's graph, copied to temporary files by ``read``, as an ``ImportInput``.
 
     Attributes:
         counts: the numbers of nodes and relationships that the database reported.

@@ -34,7 +34,7 @@ _TOTAL: Final = re.compile(r"(grand )?totals?:?|sum:?|summe:?|gesamt(summe)?:?",
 
 
 class MappedTable:
-    """A table with its mapping, as a ``Source`` of an import.
+    """A table with its mapping, as a ``ImportInput`` of an import.
 
     With ``append``, rows without a key are not matched with equal ones in the graph.
     ``implied_labels`` has the further labels of the nodes that references create, by their label.
@@ -217,7 +217,8 @@ class _RowConverter:
     def __init__(self, table: Table, mapping: TableMapping, block: TableBlock) -> None:
         self._file = table.addresses.get(block.file, block.file) or table.origin
         self._mapping = mapping
-        self._is_text = table.is_text  # blanks around an id are padding in text, and else data
+        # Spaces around an id are padding in text files, and data elsewhere.
+        self._is_text = table.is_text
         self._allows_nested = table.allows_nested
         self._block = block
         self._raw = dict(zip(table.header, block.columns, strict=True))
@@ -225,9 +226,8 @@ class _RowConverter:
         self._texts: dict[str, str | None] = {}
         self._vectors: dict[str, Vector] = {}
         self._wrong: dict[int, str] = {}
-        self.others: _RowConverter | None = (
-            None  # the rows of the same block that were not asked for
-        )
+        # The rows of the same block that were not asked for.
+        self.others: _RowConverter | None = None
 
     def refuse(self, row: int, reason: str) -> None:
         """Leave a row out of the import. Only the first reason given for it is kept."""

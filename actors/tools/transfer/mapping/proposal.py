@@ -454,7 +454,8 @@ class _Proposer:
             targets = self._targets
             if is_key or (has_declarations and table.foreign_keys is not None):
                 targets = [t for t in targets if t.is_key and evidence.naming(t) == 3]
-            if is_key:  # of two tables with the same key, the one that it names is referred to
+            # Of two tables with the same key, prefer the one that the key is named after.
+            if is_key:
                 targets = [t for t in targets if names.likeness(column, t.subject) == 3]
             verdict = judge_foreign_key(evidence, targets)
             if target := verdict.target:

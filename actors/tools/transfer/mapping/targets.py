@@ -86,7 +86,7 @@ class GraphKeys:
             keys = keys or [
                 name
                 for name in properties
-                if name not in parts  # of a composite key
+                if name not in parts  # skip the parts of a composite key
                 and names.is_id_like(name)
                 and (not names.stem(name) or names.likeness(name, subject))
             ]

@@ -26,7 +26,7 @@ from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX, Re
 from rayft.actors.tools.transfer.refresh.writer import DifferenceWriter
 from rayft.actors.tools.transfer.table_import import constrain_keys, repeated_keys
 from rayft.graph.cypher.runtime.procedure import NOT_FOUND
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ErrorText, GraphError
 
 __all__ = ["RefreshOptions", "check_ends", "refresh_plan", "refresh_tables"]
 
@@ -48,7 +48,9 @@ class RefreshOptions:
         """Raise ``FileProblem`` for a value that is out of range."""
         if not (isinstance(self.max_removed, int | float) and 0 <= self.max_removed <= 1):
             given = self.max_removed
-            raise FileProblem(f"max_removed is a fraction from 0 to 1, not {given!r}. {_NOT_DONE}")
+            raise FileProblem(
+                f"max_removed must be a fraction from 0 to 1, not {given!r}. {_NOT_DONE}"
+            )
 
 
 def refresh_plan(
@@ -60,7 +62,7 @@ def refresh_plan(
     """Refresh from the files of a plan, as ``refresh_tables`` does."""
     if plan.files.scripts or plan.files.graphs or any(table.is_export for table in plan.tables):
         raise FileProblem(
-            "a refresh takes tables whose rows it can find in the graph again. Scripts, files of a "
+            "a refresh needs tables with keys that are stored in the graph. Scripts, files of a "
             f"whole graph, and :ID columns without a name have no stored keys. {_NOT_DONE}"
         )
     for mapped in plan.tables:
@@ -166,7 +168,8 @@ def _before_writing() -> Iterator[None]:
         if error.code != NOT_FOUND:
             raise
         raise FileProblem(
-            f"a server runs an older version, which cannot refresh: upgrade all. {_NOT_DONE}"
+            "a server runs an older version, which cannot refresh: upgrade all servers. "
+            f"{_NOT_DONE}"
         ) from None
 
 
@@ -177,8 +180,8 @@ def _writing(state: str) -> Iterator[None]:
     except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
         if isinstance(error, Neo4jError) and not (error.code or "").startswith(_REFUSALS):
             raise
-        reason = str(getattr(error, "message", None) or error).partition("\n")[0]
-        reason = reason.replace(" Nothing was done.", "").rstrip(".")  # true only of one batch
+        # The error's own outcome is true only of one batch.
+        reason = ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
         raise ImportStopped(
             f"{reason}. The refresh stopped: its earlier writes stay, and {state}. Remove the "
             "cause and refresh again."

@@ -83,7 +83,8 @@ class Downloads:
                 path.touch()
                 self._listed.add(path)
                 self._pending.add(path)
-            elif path.is_file() and path not in self._listed:  # as on macOS
+            elif path.is_file() and path not in self._listed:
+                # A case-insensitive file system, as on macOS.
                 raise FileProblem(f"{path} differs from another name only in case; rename one")
         self.fetch(self._path_of(top).glob("*.cypher"))  # the schema of an export of Kuzu
         return self._path_of(top)
@@ -119,7 +120,7 @@ class Downloads:
                 shutil.copyfileobj(response, file)
                 file.seek(0)
                 beginning = file.read(256).lstrip().lower()
-            if response.length:  # urllib takes an early end of the connection for that of the file
+            if response.length:  # urllib mistakes a closed connection for the end of the file
                 raise OSError(f"the connection ended {response.length:,} bytes too early")
         if beginning.startswith((b"<!doctype html", b"<html")):
             raise ValueError("the answer is a web page. Use the address of the raw file")

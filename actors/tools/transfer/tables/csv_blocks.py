@@ -26,7 +26,7 @@ BLOCK_CHARS: Final = 1 << 20
 class TableBlock:
     """Consecutive records of a table, by columns. An empty cell is ``None``."""
 
-    lines: IntArray  # on which each begins
+    lines: IntArray  # the line on which each record begins
     columns: Sequence[Sequence[Any]]
     broken: Sequence[tuple[int, str]] = field(default=())  # lines that cannot be read, and why
     file: str = ""  # if the table has several

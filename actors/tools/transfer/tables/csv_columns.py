@@ -64,7 +64,7 @@ class ImportColumn:
     space: str = ""  # the id space
     reading: TextConventions = DEFAULT_READING
     escaped: bool = False
-    exact: bool = False  # blanks around names belong to them
+    exact: bool = False  # spaces around names are significant
     trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
     declared: bool = False  # whether the header has named the type
     trims_members: bool = False  # blanks around the members of a list are dropped
@@ -195,7 +195,7 @@ class ImportColumn:
     def _is_code(self, cell: str) -> bool:
         """Whether a cell only looks like a float, as the id 12E3 and the version 1.10 do."""
         if TEXT_NAMES["double"].search(self.name):
-            return not cell.removesuffix(".0").isdigit()  # pandas writes 12.0 beside a gap
+            return not cell.removesuffix(".0").isdigit()  # pandas writes 12.0 in columns with nulls
         return _HEXADECIMAL.fullmatch(cell) is not None
 
     def _native(self, cell: Any, nested: bool) -> Any:

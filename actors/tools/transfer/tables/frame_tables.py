@@ -26,7 +26,7 @@ class FrameTable(Table):
     ) -> None:
         super().__init__(name, name, (), frame.row_count)
         self.allows_nested = nested
-        self.header = list(frame.readers)  # blanks in these names belong to them
+        self.header = list(frame.readers)  # spaces in these names are significant
         self._frame = frame
         self._kept = kept
 

@@ -45,7 +45,8 @@ class Table:
     is_counted = True
     delimiter = dialect = ""  # for CSV files, as a mapping file saves them
     allows_nested = False  # whether the database that it goes to stores maps and nested lists
-    null_marks: frozenset[str] = frozenset()  # if the format has its own, so that no others count
+    # The format's own null markers, which replace the detected ones.
+    null_marks: frozenset[str] = frozenset()
     part = ""  # the name of the sheet or table, in a file that can have several
     query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()

@@ -94,7 +94,7 @@ class TypeGuess:
         # Among the first cells: how many match each format, and the first one that does not.
         self._fitting = dict.fromkeys(self._forms, 0)
         self._misfits: dict[Form, tuple[int, str]] = {}
-        self._has_only_whole_numbers = True  # as pandas writes them beside a gap: 12.0
+        self._has_only_whole_numbers = True  # pandas writes integers as 12.0 in columns with nulls
         self.unstorable = ""  # why no property can hold one of the cells
 
     def see(self, lines: IntArray, cells: Sequence[Any]) -> None:

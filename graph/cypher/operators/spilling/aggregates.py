@@ -70,7 +70,10 @@ class Accumulator:
         self._aggregate.update(state, groups, count, arguments)
         refuses = self._execution.context.refuses_float_sums
         if refuses and type(state) is SumState and len(state.floats):
-            raise CypherArgumentError("A sum of floats depends on their order.")
+            raise CypherArgumentError(
+                "A sum of floats cannot be computed in parts, because its result depends on their "
+                "order."
+            )
 
     def finish(self, name: str, count: int) -> Iterator[Chunk]:
         """The results of all groups in their order, as a column of one or more chunks."""

@@ -133,8 +133,8 @@ def read_search_after(parser: Parser, clauses: list[Clause]) -> tuple[Clause | N
     variable = parser.name("a variable of the WITH")
     if variable not in _distinct_columns(clauses) or not parser.accept_word("AMONG"):
         parser.error(
-            f"SEARCH ends a MATCH. To search the nodes of earlier rows, write WITH DISTINCT"
-            f" {variable} SEARCH {variable} AMONG MATCHES (...)",
+            "SEARCH must be the last part of a MATCH. To search the nodes of earlier rows, write "
+            f"WITH DISTINCT {variable} SEARCH {variable} AMONG MATCHES (...)",
             at=at,
         )
     parser.at = at
@@ -207,9 +207,9 @@ def _check_alone(parser: Parser, match: Match, variable: str, entity: str, at: i
     is_longer = len(path.nodes) > 2 or (entity == "node" and path.singles)
     if others or is_longer or [each for each in names if each is not None] != [variable]:
         parser.error(
-            "SEARCH ... IN takes the best of a whole index, so its MATCH is one node, or one"
-            " relationship between nodes without variables. For the best that this pattern matches,"
-            f" write SEARCH {variable} AMONG MATCHES (...)",
+            "SEARCH ... IN returns the top hits of a whole index, so its MATCH must be one node, "
+            "or one relationship between nodes without variables. For the top hits among this "
+            f"pattern's matches, write SEARCH {variable} AMONG MATCHES (...)",
             at=at,
         )
 
@@ -226,8 +226,8 @@ def _brackets(
     is_ranked = is_among or len(sources) > 1 or form == "text"
     if (is_ranked or form != "vector") and parser.kinds[parser.at] == "WHERE":
         parser.error(
-            "This SEARCH has no WHERE in its brackets. Put the condition in the WHERE of MATCH,"
-            f" which SEARCH {variable} AMONG MATCHES (...) applies before its LIMIT"
+            "This SEARCH does not support WHERE inside its brackets. Put the condition in the "
+            f"WHERE of MATCH, which SEARCH {variable} AMONG MATCHES (...) applies before its LIMIT"
         )
     tests = tuple(_tests(parser, variable, parser.expression())) if parser.accept("WHERE") else ()
     has_skip = parser.accept_any("SKIP") or parser.accept_any("OFFSET")
@@ -312,10 +312,9 @@ def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Express
             operator = MIRRORED_OPERATORS[operator]
     if key is None:
         parser.error(
-            f"The WHERE of SEARCH compares properties of `{variable}` with values by =, <, <=, >,"
-            " >=, IN or IS NULL, or tests Boolean properties, joined by AND."
-            " Put other conditions in the WHERE of MATCH,"
-            f" and write SEARCH {variable} AMONG MATCHES (...)",
+            f"The WHERE of SEARCH can only compare properties of `{variable}` with values by =, "
+            "<, <=, >, >=, IN or IS NULL, or test Boolean properties, joined by AND. Put other "
+            f"conditions in the WHERE of MATCH, and write SEARCH {variable} AMONG MATCHES (...)",
         )
     yield ListLiteral((Literal(key), Literal(operator), value))
 

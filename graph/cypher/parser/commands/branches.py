@@ -57,7 +57,7 @@ def _create(reader: CommandReader) -> Action:
     name, parent, if_not_exists = _name(reader, "IF NOT EXISTS")
     replaces = "REPLACE" in reader.keywords
     if replaces and if_not_exists:
-        reader.error("OR REPLACE and IF NOT EXISTS exclude each other")
+        reader.error("OR REPLACE and IF NOT EXISTS are mutually exclusive")
     as_of = reader.text() if reader.accept("AS OF") else None
     if not reader.accept("EXPIRES IN"):
         return CreateBranch(name, parent, replaces, if_not_exists, as_of=as_of)

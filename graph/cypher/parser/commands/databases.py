@@ -86,7 +86,7 @@ def _if_taken(reader: CommandReader) -> tuple[bool, bool]:
     """Read IF NOT EXISTS. Return whether the command has OR REPLACE, and IF NOT EXISTS."""
     replaces, if_not_exists = "REPLACE" in reader.keywords, reader.accept("IF NOT EXISTS")
     if replaces and if_not_exists:
-        reader.error("OR REPLACE and IF NOT EXISTS exclude each other")
+        reader.error("OR REPLACE and IF NOT EXISTS are mutually exclusive")
     return replaces, if_not_exists
 
 
@@ -132,7 +132,9 @@ def _drop(reader: CommandReader) -> Action:
     if with_aliases:
         reader.expect("ALIASES", "ALIAS")
     if reader.next_is("DUMP"):
-        reader.error("There is no DUMP DATA: keep a copy with rayft backup, and then drop it")
+        reader.error(
+            "DUMP DATA is not supported: keep a copy with rayft backup, and then drop the database"
+        )
     _ = reader.accept("DESTROY DATA") or reader.accept("FORCE")  # both are the default here
     _skip_wait(reader)
     return DropDatabase(name, if_exists, with_aliases)
@@ -212,7 +214,9 @@ def _alter_alias(reader: CommandReader) -> Action:
 def _target(reader: CommandReader) -> Text:
     target = reader.dashed_name()
     if reader.next_is("AT", "USER", "PASSWORD", "DRIVER", "PROPERTIES"):
-        reader.error("An alias stands for a database of this cluster, and has no properties")
+        reader.error(
+            "An alias can only refer to a database of this cluster, and cannot have properties"
+        )
     return target
 
 

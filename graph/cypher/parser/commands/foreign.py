@@ -33,7 +33,7 @@ def _refused(advice: str, *keywords: str, code: str = _ARGUMENT_ERROR) -> list[F
 
 def _spelled(ours: str, *keywords: str) -> list[Form]:
     return _refused(
-        f"There is no such statement here. Write: {ours}.", *keywords, code=_SYNTAX_ERROR
+        f"This statement is not supported. Write: {ours}.", *keywords, code=_SYNTAX_ERROR
     )
 
 
@@ -51,8 +51,8 @@ def _global_edge_index(reader: CommandReader) -> Action:
         parser.expect(")")
         return NoEffect((), ())
     raise UnquotedError(
-        "Indexes on relationships have a type: write CREATE EDGE INDEX ON :TYPE(property). Nothing "
-        "was changed.",
+        "Indexes on relationships need a type: write CREATE EDGE INDEX ON :TYPE(property). "
+        "Nothing was changed.",
         code=_ARGUMENT_ERROR,
     )
 
@@ -99,8 +99,8 @@ FOREIGN_FORMS: Final = (
         "SHOW [NEXT] SNAPSHOT|SNAPSHOTS",
     ),
     *_refused(
-        "There are no streams. A program that reads the messages can write them with UNWIND $rows "
-        "AS row CREATE ...",
+        "Streams are not supported. A program that reads the messages can write them with UNWIND "
+        "$rows AS row CREATE ...",
         "CREATE KAFKA|PULSAR|FILE STREAM",
         "DROP|START|STOP|CHECK STREAM",
         "ALTER KAFKA STREAM",
@@ -112,13 +112,14 @@ FOREIGN_FORMS: Final = (
         "CREATE|ALTER|DROP ENUM",
     ),
     *_refused(
-        "There are no composite databases: a transaction has one database.",
+        "Composite databases are not supported: a transaction uses a single database.",
         "CREATE|DROP COMPOSITE DATABASE",
         "CREATE OR REPLACE COMPOSITE DATABASE",
         code=_UNSUPPORTED,
     ),
     *_refused(
-        "There are no tenant profiles. Write: ALTER DATABASE name SET OPTION memoryLimit '500MB'.",
+        "Tenant profiles are not supported. Write: ALTER DATABASE name SET OPTION memoryLimit "
+        "'500MB'.",
         "CREATE|ALTER|DROP|SET|REMOVE|SHOW TENANT PROFILE|PROFILES",
         code=_UNSUPPORTED,
     ),
@@ -129,14 +130,14 @@ FOREIGN_FORMS: Final = (
     ),
     Form("CREATE|DROP GLOBAL EDGE INDEX", _global_edge_index),
     *_refused(
-        "There are no descriptions of labels and properties. They can be nodes of their own.",
+        "Descriptions of labels and properties are not supported. Store them in nodes instead.",
         "SET|DELETE|SHOW DESCRIPTION|DESCRIPTIONS",
     ),
     *_refused(
-        "There are no licences, and the address /metrics of each server has its measurements.",
+        "Rayft needs no licence. Each server reports its metrics at the HTTP path /metrics.",
         "SHOW LICENSE|METRICS",
     ),
-    *_refused("SHOW TRANSACTIONS shows which clients are at work.", "SHOW ACTIVE USERS"),
+    *_refused("SHOW TRANSACTIONS shows which clients are active.", "SHOW ACTIVE USERS"),
     *_refused(
         "A transaction chooses its isolation level by its metadata, rayft.isolation: 'snapshot' or "
         "'serializable'. The flag --isolation_level sets the default.",
@@ -154,7 +155,8 @@ FOREIGN_FORMS: Final = (
         code=_SYNTAX_ERROR,
     ),
     *_refused(
-        "There are no user profiles. Write: ALTER DATABASE name SET OPTION memoryLimit '500MB'.",
+        "User profiles are not supported. Write: ALTER DATABASE name SET OPTION memoryLimit "
+        "'500MB'.",
         "CREATE|UPDATE|DROP|SHOW|CLEAR PROFILE|PROFILES",
         "SHOW RESOURCE USAGE",
         code=_SYNTAX_ERROR,

@@ -102,8 +102,8 @@ def _condition(reader: CommandReader, variable: str | None, test: s.Expression) 
 
 def _refuse(reader: CommandReader) -> NoReturn:
     reader.error(
-        "A privilege FOR a pattern compares one property with a value, by =, <>, <, <=, >, >=, IN"
-        " or IS NULL. For OR, write a second GRANT. For AND, add a DENY of the opposite"
+        "A privilege FOR a pattern can only compare one property with a value, by =, <>, <, <=, "
+        ">, >=, IN or IS NULL. For OR, write a second GRANT. For AND, add a DENY of the opposite"
     )
 
 
@@ -131,6 +131,6 @@ def _constant(reader: CommandReader, value: s.Expression) -> str:
         case s.FunctionCall(name, arguments) if name in _CONSTRUCTORS:
             return f"{name}({', '.join(_constant(reader, each) for each in arguments)})"
     return reader.error(
-        "A privilege FOR a pattern compares with a literal, a parameter, a temporal value or a"
-        " point, or with a list of these. It can also compare with username() or roles() alone"
+        "A privilege FOR a pattern can only compare with a literal, a parameter, a temporal value "
+        "or a point, or with a list of these. It can also compare with username() or roles() alone"
     )

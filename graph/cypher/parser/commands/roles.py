@@ -65,7 +65,7 @@ _UNSUPPORTED: Final = {
     "SHOW SETTINGS": "Whoever may use a database may list the settings",
     "SET AUTH": "Grant SET PASSWORD",
     **{
-        f"{verb}COMPOSITE DATABASE": "There are no composite databases"
+        f"{verb}COMPOSITE DATABASE": "Composite databases are not supported"
         for verb in ("", "CREATE ", "DROP ", "ALTER ")
     },
     **{
@@ -98,7 +98,7 @@ def _create(reader: CommandReader) -> Action:
     name, if_not_exists = reader.new_name()
     replaces = "REPLACE" in reader.keywords
     if replaces and if_not_exists:
-        reader.error("OR REPLACE and IF NOT EXISTS exclude each other")
+        reader.error("OR REPLACE and IF NOT EXISTS are mutually exclusive")
     original = reader.identifier() if reader.accept("AS COPY OF") else None
     return CreateRole(name, original, replaces, if_not_exists)
 

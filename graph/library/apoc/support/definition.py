@@ -332,7 +332,7 @@ def _explained(name: str, arguments: list[Any], error: Exception) -> Exception:
         return failure(f"Failed to invoke `{name}`: {error}")
     parts = list(_parts(arguments, set()))
     if any(part is None for part in parts):
-        return failure(f"Failed to invoke `{name}`: an argument is null that must not be.")
+        return failure(f"Failed to invoke `{name}`: a required argument is null.")
     if any(isinstance(part, dict) and part for part in parts):
         return failure(f"Failed to invoke `{name}`: a map has a value of a wrong type ({error}).")
     return error

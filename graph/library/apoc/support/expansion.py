@@ -144,7 +144,8 @@ class Expansion:
         uniqueness = str(config.get("uniqueness") or "RELATIONSHIP_PATH").upper()
         if uniqueness not in _UNIQUENESS:
             raise ValueError(
-                f"`{uniqueness}` is no uniqueness: use {', '.join(sorted(_UNIQUENESS))}."
+                f"`{uniqueness}` is not a valid uniqueness mode: use "
+                f"{', '.join(sorted(_UNIQUENESS))}."
             )
         return Expansion(
             steps=[steps_of(part) for part in types],

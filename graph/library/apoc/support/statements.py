@@ -51,9 +51,9 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
         GraphError: it is wrong, or it changes the graph where only reading is allowed.
     """
     if context.nesting >= _NESTING_MAX:
-        raise LimitError(f"Statements run within each other more than {_NESTING_MAX} levels deep.")
+        raise LimitError(f"Statements are nested more than {_NESTING_MAX} levels deep.")
     if context.prepare is None:
-        raise CypherArgumentError("A statement cannot run within this one.")
+        raise CypherArgumentError("A nested statement cannot be run in this context.")
     budget = context.budget
     if (
         isinstance(budget, Budget)

@@ -61,7 +61,7 @@ BAD_COORDINATION: dict[str, tuple[str, str, str, str]] = {
     "duplicate key": ('[{"a": 1, "a": 2}]', '"a"', "occurs twice", "remove one"),
     "empty list": ("[]", "", "empty", "[1, "),
     "nested without end": ("[" * 100_000, "", "nested too deeply", "configuration file"),
-    "number without end": (f"[{'9' * 5000}]", "", "too many digits", "ports"),
+    "number without end": (f"[{'9' * 5000}]", "", "too many digits", "correct that number"),
     "entry is an object": (three_with(1, {"id": 2}), "entry 2", "an object, not a list", "[1, "),
     "entry is null": (three_with(2, None), "entry 3", "null, not a list", "[1, "),
     "entry of two": (three_with(0, [1, "1.0.0.1"]), "entry 1", "a list of 2, not", "[1, "),

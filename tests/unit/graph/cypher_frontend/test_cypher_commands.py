@@ -208,12 +208,12 @@ def test_plans_and_selections() -> None:
         ),
         ("ALTER DATABASE neo4j SET DEFAULT LANGUAGE CYPHER 7", r"CYPHER 5 \| 25"),
         ("ALTER DATABASE neo4j SET ACCESS NONE", "SET ACCESS READ ONLY"),
-        ("CREATE OR REPLACE DATABASE a IF NOT EXISTS", "exclude each other"),
+        ("CREATE OR REPLACE DATABASE a IF NOT EXISTS", "are mutually exclusive"),
         ("DROP DATABASE a DUMP DATA", "rayft backup"),
         ("RESTORE DATABASE", "rayft restore FILE"),
         ("BACKUP LOG; RETURN 1", "one at a time"),
         ("STORAGE MODE FAST", "Write: STORAGE MODE IN_MEMORY_TRANSACTIONAL"),
-        ("CREATE OR REPLACE COMPOSITE DATABASE a", "no composite databases"),
+        ("CREATE OR REPLACE COMPOSITE DATABASE a", "Composite databases are not supported"),
     ],
 )
 def test_what_is_wrong_is_explained(text: str, said: str) -> None:

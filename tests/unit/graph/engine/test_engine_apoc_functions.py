@@ -59,7 +59,7 @@ def test_filters_and_levels_of_path_expansion() -> None:
         ("apoc.text.regexGroups('aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab', '(a|a)+$')", "took more"),
         ("apoc.coll.sum('a')", "must be LIST"),
         ("apoc.coll.sum([1, 'a'])", "must be LIST<INTEGER | FLOAT> but was a List with String"),
-        ("apoc.coll.sum([1, null])", "null that must not be"),
+        ("apoc.coll.sum([1, null])", "required argument is null"),
         ("apoc.coll.sort(duration('P1D'))", "must be LIST<ANY> but was Duration"),
         ("apoc.util.decompress('a')", "must be BYTEARRAY but was String"),
         ("apoc.date.format('a')", "must be INTEGER"),
@@ -103,7 +103,7 @@ def test_strings_read_no_files_without_an_import_directory(text: str) -> None:
 
 def test_a_statement_that_runs_itself_ends() -> None:
     text = "CALL apoc.cypher.run($again, {again: $again}) YIELD value RETURN value"
-    with pytest.raises(GraphError, match="within each other"):
+    with pytest.raises(GraphError, match="are nested"):
         Graph().run(text, again=text)
 
 

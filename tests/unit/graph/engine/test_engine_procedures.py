@@ -143,7 +143,7 @@ def test_rows_of_an_import_are_created_together() -> None:
         "Node 7": between(first, 7),
         "each once": encode(WriteSet([CreateNodes(np.array([0, 0]), (), {})])),
         "numbers 0 to 0": encode(WriteSet([CreateNodes(np.array([5]), (), {})])),
-        "no more": encode(WriteSet([DeleteNodes(np.array([1]))])),
+        "other operations": encode(WriteSet([DeleteNodes(np.array([1]))])),
         "cannot read": b"nonsense",
         "byte array": "nonsense",
     }

@@ -236,5 +236,5 @@ def test_type_names_and_foreign_values():
     assert type_name(1) == "Integer"
     assert type_name(1.0) == "Float"
     assert type_name(DateTime(2020, 1, 1)) == "LocalDateTime"
-    with pytest.raises(CypherTypeError, match="no Cypher value"):
+    with pytest.raises(CypherTypeError, match="not a Cypher value"):
         type_name(object())

@@ -204,7 +204,7 @@ def test_projections_in_batches(database):
         "UNWIND ['g', 'h'] AS name CALL (name) { MATCH (n) "
         "RETURN gds.graph.project(name, n).nodeCount AS nodes } IN TRANSACTIONS RETURN nodes"
     ) == [(5,), (5,)]
-    with pytest.raises(GraphError, match="beside CALL IN TRANSACTIONS"):
+    with pytest.raises(GraphError, match="in a query with CALL IN TRANSACTIONS"):
         database.run(
             "MATCH (n) WITH gds.graph.project('i', n) AS i CALL (i) { CREATE () } IN TRANSACTIONS"
         )

@@ -207,7 +207,7 @@ def test_the_last_administrator_cannot_be_locked_out(statements: list[str]) -> N
         ("CREATE ROLE r", "There is a role 'r' already"),
         ("CREATE ROLE `a b`", "must not contain spaces"),
         ("CREATE ROLE s AS COPY OF t", "There is no role 't'"),
-        ("CREATE OR REPLACE ROLE s IF NOT EXISTS", "exclude each other"),
+        ("CREATE OR REPLACE ROLE s IF NOT EXISTS", "are mutually exclusive"),
         ("DROP ROLE PUBLIC", "Every user has"),
         ("REVOKE ROLE PUBLIC FROM bob", "Every user has"),
         ("RENAME ROLE reader TO s", "AS COPY OF reader"),

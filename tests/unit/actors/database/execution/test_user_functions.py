@@ -186,7 +186,7 @@ def endless(x: Any) -> Any:
         (fails, "RETURN f(0)", CALL_FAILED, "`f` failed: ZeroDivisionError: division by zero"),
         (fails, "RETURN f('x')", CALL_FAILED, "TypeError"),
         (fails, "RETURN f()", codes.STATEMENT_SYNTAX_ERROR, "takes 1 argument"),
-        (lambda x: {1, 2}, "RETURN f(0)", codes.STATEMENT_TYPE_ERROR, "does not know: set"),
+        (lambda x: {1, 2}, "RETURN f(0)", codes.STATEMENT_TYPE_ERROR, "does not support: set"),
         (lambda x: 2**63, "RETURN f(0)", codes.STATEMENT_TYPE_ERROR, "64 bits"),
         (endless, "RETURN f(0)", codes.TRANSACTION_TIMED_OUT, "longer"),
     ],

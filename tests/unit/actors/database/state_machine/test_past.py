@@ -203,7 +203,7 @@ def test_states_are_listed_and_compared_with_the_present(bench: History) -> None
     assert values(bench.at(listed[1][0].iso_format())) == ["a", "b"]
     missing = "CALL rayft.past.diff() YIELD change, before RETURN change + before.properties.name"
     assert values(bench.at(whole, missing)) == ["deleteda", "deletedb"]
-    assert b"no past state" in bench.query("one", missing).body
+    assert b"not on a past state" in bench.query("one", missing).body
 
 
 def test_a_branch_begins_in_the_past_and_merges_into_the_present(bench: History) -> None:

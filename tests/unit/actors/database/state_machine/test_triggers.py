@@ -176,7 +176,7 @@ def test_only_its_own_event_fires_a_trigger_and_no_trigger_does(phase: str) -> N
         ("ALTER TRIGGER taken DISCARD ALL", b"BACKLOG or ERRORS"),
         (trigger("AFTER", "CALL tx.setMetaData({})"), b"cannot call tx.setMetaData"),
         ("CALL apoc.trigger.install(null, 't', 'RETURN 1', {phase: 'rollback'})", b"afterAsync"),
-        ("CALL apoc.trigger.install(null, 't', 'SHOW INDEXES', {})", b"runs a query"),
+        ("CALL apoc.trigger.install(null, 't', 'SHOW INDEXES', {})", b"must run a query"),
         ("CALL apoc.trigger.install('other', 't', 'RETURN 1', {})", b"cannot reach"),
     ],
     ids=lambda value: str(value)[-30:],

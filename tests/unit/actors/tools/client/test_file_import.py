@@ -80,7 +80,7 @@ def test_the_command_refreshes(
     Path("club/players.csv").write_text("id,name,team_id\n7,Ada,1\n")
     for flags, status, said in (
         ("--max-removed 1", "2", "need --refresh"),
-        ("--refresh --append", "2", "takes no --append"),
+        ("--refresh --append", "2", "cannot be combined with --append"),
         ("--refresh", "1", "--max-removed 0.7"),
         ("--refresh --dry-run", "1", "would be refused"),
         ("--refresh --dry-run --max-removed 0.7", "0", "dry run"),

@@ -73,9 +73,9 @@ def test_an_import_that_stopped_is_undone(sources: list[ImportInput]) -> None:
 @pytest.mark.parametrize(
     ("change", "said"),
     [
-        (lambda rows: rows.delete_nodes([0]), "and no more"),
-        (lambda rows: rows.add_label([5], "B"), "is not there"),
-        (lambda rows: rows.delete_relationships([5]), "is not there"),
+        (lambda rows: rows.delete_nodes([0]), "but its input has other operations"),
+        (lambda rows: rows.add_label([5], "B"), "does not exist"),
+        (lambda rows: rows.delete_relationships([5]), "does not exist"),
     ],
 )
 def test_the_merge_refuses_what_is_no_import(change: Callable[[WriteSet], None], said: str) -> None:
