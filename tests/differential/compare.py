@@ -27,7 +27,7 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.operators import memoize as memo_operator
 from rayft.graph.cypher.operators.counting import cycles, loading, operator, room
 from rayft.graph.cypher.operators.paths import reach
-from rayft.graph.cypher.planner import context, planner, writes
+from rayft.graph.cypher.planner import context, lengths, planner, writes
 from rayft.graph.cypher.planner.access_paths import access
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching import patterns
@@ -39,7 +39,6 @@ from rayft.graph.cypher.rules import (
     separate_aggregates,
     stages,
     top,
-    unrolling,
 )
 from rayft.graph.cypher.statements import prepared
 from rayft.graph.cypher.syntax.trees import conjuncts
@@ -123,6 +122,7 @@ _WAYS = (
 # The planner's own rewrites, each with what stands in for it in a literal way.
 _LITERAL: tuple[tuple[object, str, Callable[..., object]], ...] = (
     (planner, "optimized", lambda operators, *_: [*operators]),
+    (planner, "split_by_length", lambda operators: []),
     (Canonicalizer, "of", lambda self, node: node),
     (Canonicalizer, "condition", lambda self, node: node),
     (Canonicalizer, "junction", lambda self, operator, operands: joined_by(operator, operands)),
@@ -175,7 +175,7 @@ def always_counting(*, tiny: bool = False) -> Iterator[None]:
             patch.multiple(count_matches, _FIXED_ROWS=0, _FEW_SOURCES=0, _MEASURED_ROWS=0)
         )
         stack.enter_context(patch.multiple(separate_aggregates, _ROWS_MIN=0, _GAIN_MIN=0))
-        stack.enter_context(patch.object(unrolling, "_PATHS_MIN", 0))
+        stack.enter_context(patch.multiple(lengths, _PATHS_MIN=0, _ROWS_MIN=0))
         if tiny:
             stack.enter_context(patch.object(room, "_ENTRIES_MAX", 3))
             stack.enter_context(patch.object(operator, "_BATCH_BYTES_MAX", 200))

@@ -163,6 +163,16 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             "MATCH (:P)-[:K*2..3]->(b) RETURN count(b)",
         ),
         *(
+            ("RETURN COUNT { (:P)-[:K*2]->() } + COUNT { (:P)-[:K*3]->() }", other)
+            for other in (
+                "MATCH p = (:P)-[r:K]->{2,3}() RETURN count(*)",
+                "MATCH (a:P) RETURN sum(COUNT { (a)-[r:K*2..3]->() })",
+                "MATCH (a:P) OPTIONAL MATCH (a)-[:K*2..3]->(b) RETURN count(b)",
+                "MATCH (a:P) CALL (a) { MATCH (a)-[:K*2..3]->(b)"
+                " RETURN count(*) AS n, collect(b.age) AS unread } RETURN sum(n)",
+            )
+        ),
+        *(
             (
                 f"MATCH {_RISING} WHERE q.at < r.at < s.at < t.at < u.at RETURN count(*)",
                 f"MATCH p = {path} RETURN count(*)",

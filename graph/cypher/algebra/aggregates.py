@@ -9,9 +9,10 @@ from dataclasses import replace
 
 from rayft.graph.cypher.functions.aggregates import definition_of
 from rayft.graph.cypher.plan import HIDDEN, AggregateItem
-from rayft.graph.cypher.syntax import Case, Expression, IsNull, Literal, Variable
+from rayft.graph.cypher.syntax import Case, Expression, FunctionCall, IsNull, Literal, Variable
 
 __all__ = [
+    "aggregate_item",
     "decomposed",
     "heeds_duplicates",
     "partial_column",
@@ -19,6 +20,13 @@ __all__ = [
     "unless_null",
     "weighted",
 ]
+
+
+def aggregate_item(name: str, value: Expression) -> AggregateItem:
+    """Convert the call of an aggregate function, or ``count(*)``, into the item of a plan."""
+    if isinstance(value, FunctionCall):
+        return AggregateItem(name, value.name, value.arguments, value.distinct)
+    return AggregateItem(name, "count", (), False)
 
 
 def heeds_duplicates(item: AggregateItem) -> bool:

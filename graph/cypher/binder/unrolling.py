@@ -1,4 +1,8 @@
-"""Writes out a short repetition: ``(a)-[:R*2]->(b)`` becomes ``(a)-[:R]->()-[:R]->(b)``."""
+"""Writes out a short repetition: ``(a)-[:R*2]->(b)`` becomes ``(a)-[:R]->()-[:R]->(b)``.
+
+This is the only code that unrolls. The binder applies it to each pattern as it is written.
+A logical join applies it when it drops a variable, or is split into its lengths.
+"""
 
 from __future__ import annotations
 
@@ -8,9 +12,9 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.failures import match_can_fail
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["repetition", "unrolled"]
+__all__ = ["each_length", "repetition", "unrolled"]
 
-# Longer chains stay whole, since a search finds their ends sooner.
+# Longer repetitions are not unrolled, since a search finds their end nodes faster.
 _HOPS_MAX = 3
 _ANY_NODE = s.NodePattern(None, (), None)
 
@@ -18,7 +22,7 @@ _ANY_NODE = s.NodePattern(None, (), None)
 def repetition(
     step: s.RelationshipPattern | s.QuantifiedPath,
 ) -> tuple[s.PathPattern, int, int | None]:
-    """Any step of a path as a path that is repeated, with the least and the most times."""
+    """Describe any step of a path as a repeated path, with its minimum and maximum count."""
     if isinstance(step, s.QuantifiedPath):
         return step.path, *step.hops
     least, most = step.hops or (1, 1)
@@ -27,7 +31,7 @@ def repetition(
 
 
 def unrolled(path: s.PathPattern) -> s.PathPattern:
-    """The path with each unnamed part that it repeats a fixed number of times written out."""
+    """Write out each unnamed part that a path repeats a small, fixed number of times."""
     # A condition on a named path may prune it while it grows, which needs the repetition.
     if path.variable or path.shortest or path.selector or path.mode:
         return path
@@ -43,3 +47,23 @@ def unrolled(path: s.PathPattern) -> s.PathPattern:
         before, after = path.relationships[:at], path.relationships[at + 1 :]
         path = replace(path, nodes=nodes, relationships=before + once.relationships * times + after)
     return path
+
+
+def each_length(path: s.PathPattern) -> list[s.PathPattern]:
+    """One unrolled path for each length of a path's only repetition, the shortest first.
+
+    Returns no paths unless every length can be unrolled.
+    """
+    steps = path.relationships
+    repeated = [at for at, step in enumerate(steps) if step.hops]
+    if len(repeated) != 1:
+        return []
+    at = repeated[0]
+    _, least, most = repetition(steps[at])
+    if most is None or most > _HOPS_MAX:
+        return []
+    found = []
+    for times in range(least, most + 1):
+        fixed = replace(steps[at], hops=(times, times))
+        found.append(unrolled(replace(path, relationships=(*steps[:at], fixed, *steps[at + 1 :]))))
+    return [] if any(step.hops for each in found for step in each.relationships) else found

@@ -8,7 +8,8 @@ refers to that column. Hence the expression compiler never meets a pattern.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar
 
@@ -20,7 +21,7 @@ from rayft.graph.cypher.binder.clauses import BoundQuery
 from rayft.graph.cypher.functions.signatures import signature_of
 from rayft.graph.cypher.planner.logical.arguments import by_values
 from rayft.graph.cypher.planner.logical.building import pipeline_of
-from rayft.graph.cypher.planner.logical.operators import Pipeline
+from rayft.graph.cypher.planner.logical.operators import Pipeline, is_recursive
 from rayft.graph.cypher.planner.probes import (
     Measure,
     not_measured,
@@ -173,11 +174,21 @@ class PlannerContext:
     reached: dict[str, Way] = field(default_factory=dict)
     # Whether a clause that is planned already may delete what a variable holds.
     has_deleted: bool = False
+    # The estimated number of outer rows for which the current subquery runs.
+    runs: float = 1.0
     _counter: int = field(default=0)
 
     def fresh(self, prefix: str) -> str:
         self._counter += 1
         return f"{p.HIDDEN}{prefix}{self._counter}"
+
+    @contextmanager
+    def for_each_row(self, outer: p.Plan) -> Iterator[None]:
+        """Within the block, a subquery is planned that runs for each row of ``outer``."""
+        runs = self.runs
+        self.runs *= max(outer.rows, 1.0)
+        yield
+        self.runs = runs
 
     def plan_clauses(
         self,
@@ -185,9 +196,12 @@ class PlannerContext:
         scope: Scope,
         imported: Scope,
         kept: Names = frozenset(),
+        *,
+        is_counted: bool = False,
     ) -> PlannedQuery:
         """The plan of bound clauses. See ``planner.plan_pipeline`` for the other arguments."""
         pipeline = pipeline_of(clauses, scope, imported, self.fresh)
+        pipeline = replace(pipeline, is_counted=True) if is_counted else pipeline
         return self.plan_pipeline(self, pipeline, scope, imported, kept)
 
     def named(self, path: s.PathPattern) -> s.PathPattern:
@@ -240,7 +254,8 @@ class PlannerContext:
         """The plan with a column for a pattern; one that needs no variable is computed once."""
         if not scope or not scope.keys().isdisjoint(free_variables(node)):
             plan, node, values = self.with_values(plan, node, scope)
-            return self._roll_up(plan, node, scope | values)
+            with self.for_each_row(plan):
+                return self._roll_up(plan, node, scope | values)
         inner, column = self._roll_up(p.Argument(), node, {})
         names = ((column.name, int(Kind.OBJECT)),)
         return p.Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
@@ -256,12 +271,19 @@ class PlannerContext:
         if isinstance(node, s.PatternComprehension):
             found = self.plan_pattern(self, p.Argument(), (node.pattern,), node.predicate, scope)
             return self._collected(plan, found, node.projection)
-        if isinstance(node, (s.PatternCount, s.PatternPredicate)):
+        if isinstance(node, s.PatternCount) and any(map(is_recursive, node.patterns)):
+            clause = s.Match(node.patterns, node.where, False)
+            inner = self.plan_clauses((clause,), scope, {}, is_counted=True).plan
+        elif isinstance(node, (s.PatternCount, s.PatternPredicate)):
             inner, _ = self.plan_pattern(self, p.Argument(), node.patterns, node.where, scope)
         else:
             read = mentioned(node.query)
             seen = {name: kind for name, kind in scope.items() if name in read}
-            parts = [self.plan_clauses(part.clauses, seen, seen) for part in node.query.parts]
+            is_counted = isinstance(node, s.CountSubquery) and all(node.query.union_all)
+            parts = [
+                self.plan_clauses(part.clauses, seen, seen, is_counted=is_counted)
+                for part in node.query.parts
+            ]
             inner, columns, _ = united(parts, distinct=not all(node.query.union_all))
         if isinstance(node, s.CollectSubquery):
             return self._column(plan, inner, "collect", columns[0])

@@ -9,6 +9,7 @@ engine plans again when that changes. Rewrites of whole physical plans are in ``
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache, partial
 
@@ -26,7 +27,9 @@ from rayft.graph.cypher.planner.context import (
     is_plain,
     united,
 )
+from rayft.graph.cypher.planner.lengths import has_many_paths
 from rayft.graph.cypher.planner.logical import operators as logical
+from rayft.graph.cypher.planner.logical.counting import counted_by, split_by_length
 from rayft.graph.cypher.planner.logical.joins import whole_patterns
 from rayft.graph.cypher.planner.logical.optimizer import optimized
 from rayft.graph.cypher.planner.matching.matches import apart_from_rows
@@ -41,6 +44,9 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["context_of", "plan_query"]
 
+_Operators = Sequence[logical.LogicalOperator]
+
+# The estimated number of elements in a list, and of rows from a procedure call.
 _UNWIND_ROWS = 10.0
 
 
@@ -78,11 +84,26 @@ def plan_pipeline(
     columns = pipeline.columns
     needed = kept.union(columns or ())
     operators = whole_patterns(_rewritten(context, pipeline.operators, needed))
+    plan, found = _plan_operators(context, operators, scope, imported, needed)
+    if pipeline.is_counted:
+        plan, found = _by_length(context, operators, scope, (plan, found), needed)
+    if columns is not None and found.keys() != {*columns}:
+        plan, found = plan_projection(context, plan, (), columns, found)
+    return PlannedQuery(plan, columns or (), found)
+
+
+def _plan_operators(
+    context: PlannerContext, operators: _Operators, given: Scope, imported: Scope, needed: Names
+) -> Planned:
+    """Choose the physical steps for rewritten operators whose input has the variables ``given``."""
     # Nothing is dropped before the second operator, so the reads of the first do not matter.
     last_reads = {name: at for at, each in enumerate(operators) if at for name in each.reads}
     last_reads.update(dict.fromkeys(needed, len(operators)))
     plan: p.Plan = p.Argument()
+    scope, counted_at = given, _counting_position(operators)
     for at, operator in enumerate(operators):
+        if at == counted_at:
+            plan, scope = _by_length(context, operators[:at], given, (plan, scope), operator.reads)
         lost = {n: k for n, k in imported.items() if n not in scope and last_reads.get(n, 0) >= at}
         is_join = isinstance(operator, (logical.MultiJoin, logical.PatternJoin))
         if lost and (is_join or not operator.reads.isdisjoint(lost)):
@@ -90,11 +111,35 @@ def plan_pipeline(
         if isinstance(operator, logical.Projecting):
             live = tuple([name for name in scope if last_reads.get(name, 0) > at])
             plan, scope = plan_projection(context, plan, operator.items, live, scope)
+        elif isinstance(operator, logical.PatternJoin) and operator.optional:
+            plan, scope = _optional_join(context, plan, operator, scope, operators[at + 1 : at + 2])
         else:
             plan, scope = _plan_operator(context, plan, operator, scope)
-    if columns is not None and scope.keys() != {*columns}:
-        plan, scope = plan_projection(context, plan, (), columns, scope)
-    return PlannedQuery(plan, columns or (), scope)
+    return plan, scope
+
+
+def _counting_position(operators: _Operators) -> int | None:
+    """The position of the first grouping, if it counts recursive matches by at most one value."""
+    has_recursion = False
+    for at, operator in enumerate(operators):
+        if isinstance(operator, logical.Grouping):
+            keys = counted_by(operator) if has_recursion else None
+            return at if keys is not None and len(keys) < p.OUTPUTS_MAX else None
+        parts = operator.parts if isinstance(operator, logical.MultiJoin) else (operator,)
+        has_recursion = has_recursion or logical.RecursiveJoin in map(type, parts)
+    return None
+
+
+def _by_length(
+    context: PlannerContext, operators: _Operators, given: Scope, listing: Planned, needed: Names
+) -> Planned:
+    """Replace the ``listing`` of counted matches by a union of their lengths, if that pays."""
+    plan, scope = listing
+    if not has_many_paths(plan, context.runs) or not (lengths := split_by_length(operators)):
+        return listing
+    kept = {name: kind for name, kind in scope.items() if name in needed}
+    parts = [_plan_operators(context, each, given, {}, needed)[0] for each in lengths]
+    return p.Union(tuple(parts), tuple(kept), rows=plan.rows), kept
 
 
 def _rewritten(
@@ -120,7 +165,7 @@ def _plan_operator(
 ) -> Planned:
     match operator:
         case logical.PatternJoin():
-            return _join(context, plan, operator, scope)
+            return _join(context, plan, operator, scope, plan.rows if scope else None)
         case logical.MultiJoin(parts):
             return PatternSolver(context, plan, scope).solve(*[part.match for part in parts])
         case logical.Mutation():
@@ -135,21 +180,43 @@ def _plan_operator(
 
 
 def _join(
-    context: PlannerContext, plan: p.Plan, join: logical.PatternJoin, before: Scope
+    context: PlannerContext,
+    plan: p.Plan,
+    join: logical.PatternJoin,
+    scope: Scope,
+    rows: float | None,
 ) -> Planned:
-    clause, is_recursive = join.match, isinstance(join, logical.RecursiveJoin)
-    row = context.fresh("row") if clause.optional else None
-    inner, scope = (p.Argument(), {**before, row: None}) if row else (plan, before)
-    if before and is_recursive and (apart := apart_from_rows(clause, before.keys(), plan.rows)):
-        own, later = apart
-        paths, found = plan_pattern(context, p.Argument(), clause.patterns, all_of(own), {})
-        # Without imports, its rows are found once, unless they are too many to be held.
-        inner, scope = applied(context, inner, paths, {}, found), scope | found
-        inner = context.filtered(inner, later, scope)
-    else:
-        inner, scope = plan_pattern(context, inner, clause.patterns, clause.where, scope)
-    if row is None:
-        return inner, scope
+    """Plan an inner join. ``rows`` estimates its input, or is None if that has no variables."""
+    clause, apart = join.match, None
+    if rows is not None and isinstance(join, logical.RecursiveJoin):
+        apart = apart_from_rows(clause, scope.keys(), rows)
+    if apart is None:
+        return plan_pattern(context, plan, clause.patterns, clause.where, scope)
+    own, later = apart
+    paths, found = plan_pattern(context, p.Argument(), clause.patterns, all_of(own), {})
+    # A subquery without imports runs only once, unless its result is too large to be cached.
+    plan, scope = applied(context, plan, paths, {}, found), scope | found
+    return context.filtered(plan, later, scope), scope
+
+
+def _optional_join(
+    context: PlannerContext,
+    plan: p.Plan,
+    join: logical.PatternJoin,
+    before: Scope,
+    later: _Operators,
+) -> Planned:
+    """Plan a left outer join. ``later`` begins with the operator that reads its rows, if any."""
+    row = context.fresh("row")
+    given = {**before, row: None}
+    with context.for_each_row(plan):
+        inner, scope = _join(context, p.Argument(), join, given, plan.rows if before else None)
+        keys = counted_by(later[0]) if later and isinstance(join, logical.RecursiveJoin) else None
+        if keys is not None and keys.isdisjoint(join.binds):
+            matching = [replace(join, optional=False)]
+            inner, scope = _by_length(
+                context, matching, given, (inner, scope), later[0].reads & join.binds
+            )
     new = {name: kind for name, kind in scope.items() if name not in before and name != row}
     nulls = tuple((name, int(Kind.OBJECT if kind is None else kind)) for name, kind in new.items())
     return p.Optional(plan, inner, row, nulls, rows=plan.rows * max(inner.rows, 1.0)), before | new

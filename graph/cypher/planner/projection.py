@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.aggregates import aggregate_item
 from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.algebra.effects import writes
 from rayft.graph.cypher.planner.context import PLAIN, Planned, PlannerContext, Scope, is_plain
@@ -28,7 +29,7 @@ def plan_rows(
     """Plan an operator that merges, sorts or drops rows."""
     match operator:
         case logical.Grouping(keys, aggregates):
-            items = tuple(_aggregate_item(name, value) for name, value in aggregates)
+            items = tuple(aggregate_item(name, value) for name, value in aggregates)
             plan, lifted = context.lift(plan, (keys, items), scope)
             plan = p.Aggregation(plan, *lifted, rows=max(plan.rows**0.75, 1.0) if keys else 1.0)
             return plan, _merged(context, _scope_of(keys + aggregates, scope))
@@ -57,12 +58,6 @@ def _merged(context: PlannerContext, scope: Scope) -> Scope:
     """Note that equal rows are merged, so that a hub has no more rows than any other node."""
     context.reached = {name: way for name, way in context.reached.items() if name not in scope}
     return scope
-
-
-def _aggregate_item(name: str, value: s.Expression) -> p.AggregateItem:
-    if isinstance(value, s.FunctionCall):
-        return p.AggregateItem(name, value.name, value.arguments, value.distinct)
-    return p.AggregateItem(name, "count", (), False)
 
 
 def _sorted(

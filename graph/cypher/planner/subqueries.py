@@ -32,9 +32,11 @@ def plan_call(context: PlannerContext, plan: p.Plan, join: DependentJoin, scope:
     imports = {name: scope[name] for name in join.imports if name in join.reads}
     plan, branches, values = context.with_values(plan, join.branches, imports)
     imports |= values
-    parts = [
-        context.plan_pipeline(context, _folded(b), imports, imports, frozenset()) for b in branches
-    ]
+    with context.for_each_row(plan):
+        parts = [
+            context.plan_pipeline(context, _folded(branch), imports, imports, frozenset())
+            for branch in branches
+        ]
     inner, _, found = united(parts, distinct=join.distinct, in_order=True)
     if branches[0].columns is not None:
         step, scope = applied(context, plan, inner, imports, found), scope | found

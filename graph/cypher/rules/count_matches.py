@@ -48,7 +48,6 @@ from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.counted_patterns import Gathered, only_narrows
 from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.turned_patterns import node_scan
-from rayft.graph.cypher.rules.unrolling import unrolled
 from rayft.graph.cypher.rules.weighted_aggregates import measurable, with_weights
 from rayft.graph.cypher.syntax.variables import Names
 from rayft.graph.values.vector import Kind
@@ -160,8 +159,7 @@ class _Rewriter:
             else:
                 plain = self._with_plain_counts(plan)
                 needed = read_for(plain, ())
-                summed = self._by_length(plain.input, needed, place) if counts else None
-                rows = summed or self._weighted(plain.input, needed, counts, place, plain)
+                rows = self._weighted(plain.input, needed, counts, place, plain)
                 new = with_weights(plain, rows.plan, rows.weight)
             if place.rows or _helps_few_rows(rows, new):
                 return new
@@ -204,8 +202,7 @@ class _Rewriter:
         mode = step.mode if isinstance(step, p.RollUp) else "exists"
         if isinstance(step, p.SemiApply) or step.value is None:
             counts = mode == "count"
-            summed = self._by_length(step.inner, frozenset(), inside) if counts else None
-            inner, weight = summed or self._weighted(step.inner, frozenset(), counts, inside)
+            inner, weight = self._weighted(step.inner, frozenset(), counts, inside)
             if isinstance(inner, p.Degree) and isinstance(inner.input, p.Argument):
                 return _of_degree(step, replace(inner, input=below, rows=step.rows))
             if isinstance(step, p.RollUp) and mode == "count":
@@ -214,15 +211,21 @@ class _Rewriter:
                 return replace(step, input=below, inner=inner)
         return replace(step, input=below, inner=self.visit(step.inner, inside))
 
-    def _by_length(self, top: p.Plan, needed: Names, place: _OuterRows) -> _WeightedPlan | None:
-        """The weighted rows of each length of an expansion, if the longest can be counted."""
-        plans = unrolled(top, self._fresh) if place.rows and len(needed) < p.OUTPUTS_MAX else []
-        found = [self._weighted(plan, needed, True, place) for plan in plans]
-        if not found or p.CountMatches not in map(type, steps(found[-1].plan)):
-            return None
+    def _weighted_leaf(
+        self, leaf: p.Plan, needed: Names, counts: bool, place: _OuterRows
+    ) -> _WeightedPlan:
+        """Rewrite the plan below a chain. A union passes on the weights of its branches."""
+        if not isinstance(leaf, p.Union) or not counts or not place.rows:
+            return _WeightedPlan(self.visit(leaf, place))
+        names = tuple(name for name in leaf.names if name in needed)
+        found = [self._weighted(part, frozenset(names), True, place) for part in leaf.parts]
+        if not any(part.weight for part in found):
+            return _WeightedPlan(
+                replace(leaf, parts=tuple(part.plan for part in found), names=names)
+            )
         weight = self._fresh("matches")
         parts = tuple(extended(r, {weight: s.Variable(w) if w else s.Literal(1)}) for r, w in found)
-        return _WeightedPlan(p.Union(parts, (*sorted(needed), weight), rows=parts[-1].rows), weight)
+        return _WeightedPlan(p.Union(parts, (*names, weight), rows=parts[-1].rows), weight)
 
     def _weighted(
         self, top: p.Plan, needed: Names, counts: bool, place: _OuterRows, reader: _Reader = None
@@ -242,7 +245,7 @@ class _Rewriter:
         orders = {type(step) for step in steps(top) if sorts(step)}
         is_given = any(isinstance(n, (p.Unwind, p.ProcedureCall)) for n in (*steps(top), *chain))
         paying = place._replace(rows=0.0) if p.IndexRange in orders else place
-        rows, at = _WeightedPlan(self.visit(top, place)), 0
+        rows, at = self._weighted_leaf(top, needed, counts, place), 0
         while at < len(chain):
             reader = None if rows.weight else reader
             asked = _ChainRequirements(needs[at:], reader, bool(orders), is_given, self._statistics)
@@ -530,6 +533,8 @@ def _marked(step: p.Plan, name: str, mark: str) -> p.Plan | None:
 
     If an OPTIONAL MATCH binds it, the plan gets a column ``mark`` that is null where ``name`` is.
     """
+    if isinstance(step, p.Union):
+        return step if all(_marked(part, name, mark) is part for part in step.parts) else None
     if type(step) not in _PASSING or isinstance(step, (p.Cartesian, p.HashJoin)):
         return None
     assert isinstance(step, p.Step)

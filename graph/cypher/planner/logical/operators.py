@@ -7,11 +7,13 @@ have it as a key. Variables from around a subquery can be read everywhere in it.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, has_state, is_random
+from rayft.graph.cypher.binder.substitution import replaced
+from rayft.graph.cypher.binder.unrolling import each_length, unrolled
 from rayft.graph.cypher.syntax.trees import UPDATING
 from rayft.graph.cypher.syntax.variables import Names, all_of, descendants, mentioned
 
@@ -33,6 +35,7 @@ __all__ = [
     "Selection",
     "Unnest",
     "computed",
+    "is_recursive",
     "join_with",
     "passing",
 ]
@@ -69,10 +72,14 @@ class LogicalOperator:
 
 @dataclass(frozen=True)
 class Pipeline:
-    """A logical plan. ``columns`` are the variables of its result, or None without RETURN."""
+    """A logical plan. ``columns`` are the variables of its result, or None without RETURN.
+
+    ``is_counted`` says that only the number of its rows is used, as in ``COUNT { }``.
+    """
 
     operators: tuple[LogicalOperator, ...]
     columns: tuple[str, ...] | None
+    is_counted: bool = False
 
 
 @dataclass(frozen=True)
@@ -92,10 +99,40 @@ class PatternJoin(LogicalOperator):
         """The join as a clause, which is the input of the pattern solver."""
         return s.Match(self.patterns, all_of(self.predicates), self.optional)
 
+    def without_variable(self, name: str) -> PatternJoin:
+        """Make a path or a list of relationships anonymous, unless the join itself reads it."""
+        parts: list[s.PathPattern | s.RelationshipPattern] = [*self.patterns]
+        parts += [step for path in self.patterns for step in path.singles]
+        parts = [part for part in parts if part.variable == name]
+        if len(parts) != 1 or name not in self.binds:
+            return self
+        bare = replaced(self.patterns, {parts[0]: replace(parts[0], variable=None)})
+        patterns, binds = tuple(map(unrolled, bare)), self.binds - {name}
+        found = join_with(patterns, self.predicates, binds, optional=self.optional)
+        return self if name in found.reads else found
+
 
 @dataclass(frozen=True)
 class RecursiveJoin(PatternJoin):
     """A join whose pattern has a recursive expansion: a repeated step, or a search for paths."""
+
+    @property
+    def selected_path(self) -> s.PathPattern | None:
+        """The last path, if it has a selector such as ``SHORTEST 2``."""
+        return self.patterns[-1] if self.patterns[-1].selector else None
+
+    def each_length(self) -> list[PatternJoin]:
+        """Inner joins without recursion whose matches together are those of this join.
+
+        Returns none unless the join has exactly one repetition, and that can be unrolled.
+        """
+        recursive = [at for at, path in enumerate(self.patterns) if is_recursive(path)]
+        if len(recursive) != 1:
+            return []
+        at = recursive[0]
+        before, after = self.patterns[:at], self.patterns[at + 1 :]
+        paths = each_length(self.patterns[at])
+        return [join_with((*before, path, *after), self.predicates, self.binds) for path in paths]
 
 
 @dataclass(frozen=True)
@@ -216,9 +253,13 @@ def join_with(
     optional: bool = False,
 ) -> PatternJoin:
     """A join of the class that fits the patterns."""
-    repeats = any(step.hops for path in patterns for step in path.relationships)
-    is_recursive = repeats or any(path.selector or path.shortest for path in patterns)
-    return (RecursiveJoin if is_recursive else PatternJoin)(patterns, predicates, binds, optional)
+    kind = RecursiveJoin if any(map(is_recursive, patterns)) else PatternJoin
+    return kind(patterns, predicates, binds, optional)
+
+
+def is_recursive(path: s.PathPattern) -> bool:
+    """Whether a path has a repetition, or is a search such as ``shortestPath``."""
+    return bool(path.selector or path.shortest) or any(step.hops for step in path.relationships)
 
 
 def passing(names: tuple[str, ...]) -> Items:

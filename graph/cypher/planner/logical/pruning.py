@@ -1,12 +1,14 @@
-"""Removes what no later operator reads. The pass goes from the last operator to the first.
+"""Column pruning: removes the columns that no later operator reads, and the work for them.
 
     WITH a, count(*) AS n, collect(b) AS l RETURN n     WITH a, count(*) AS n RETURN n
     WITH a, collect(b) AS l RETURN size(l)              WITH a, count(b) AS l RETURN l
     WITH a ORDER BY a.k RETURN count(*)                 WITH a RETURN count(*)
     WITH collect(b) AS l UNWIND l AS c RETURN c         WITH b AS c WHERE c IS NOT NULL RETURN c
-    MATCH (a)-[r*2]->(b) RETURN b                       MATCH (a)-->()-->(b) RETURN b
+    MATCH p = (a)-[r*2]->(b) RETURN b                   MATCH (a)-->()-->(b) RETURN b
+    CALL () { ... RETURN x, y } RETURN x                CALL () { ... RETURN x } RETURN x
 
-An expression that some row can make fail stays, so that its error is not lost.
+The pass goes from the last operator to the first. An expression that can fail for some row stays,
+so that its error is not lost.
 """
 
 from __future__ import annotations
@@ -18,7 +20,6 @@ from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.failures import can_fail
 from rayft.graph.cypher.algebra.types import ENTITIES, Types, kind_of
 from rayft.graph.cypher.binder.substitution import inlined, replaced
-from rayft.graph.cypher.binder.unrolling import unrolled
 from rayft.graph.cypher.functions.aggregates import definition_of
 from rayft.graph.cypher.planner.logical.operators import (
     Deduplication,
@@ -29,11 +30,9 @@ from rayft.graph.cypher.planner.logical.operators import (
     Ordering,
     PatternJoin,
     Projecting,
-    RecursiveJoin,
     Selection,
     Unnest,
     computed,
-    join_with,
 )
 from rayft.graph.cypher.syntax.variables import (
     Names,
@@ -74,8 +73,10 @@ class _Pruner:
                 case Ordering(keys) if _ignores_order(self._later, is_ordered=True):
                     if not any(self._can_fail(key.expression) for key in keys):
                         continue
-                case RecursiveJoin():
-                    operator = self._unrolled(operator)
+                case PatternJoin():
+                    operator = self._without_unread_paths(operator)
+                case DependentJoin(distinct=False) if not operator.has_effects:
+                    operator = self._without_unread_columns(operator)
             self._later.insert(0, operator)
         return self._later
 
@@ -94,20 +95,27 @@ class _Pruner:
         kept = self._kept(grouping.aggregates) or ((grouping.aggregates[0][0], s.CountStar()),)
         return grouping if kept == grouping.aggregates else Grouping(grouping.keys, kept)
 
-    def _unrolled(self, join: PatternJoin) -> PatternJoin:
-        """Drop the unread variables of lists of a fixed length, so that they can be unrolled."""
-        steps = [step for path in join.patterns for step in path.singles]
-        for step in steps:
-            name, hops = step.variable, step.hops
-            if name is None or name not in join.binds or not hops or not hops[0]:
+    def _without_unread_paths(self, join: PatternJoin) -> PatternJoin:
+        """Drop the unread variables of paths and of lists of relationships."""
+        for path in join.patterns:
+            if path.shortest or path.selector:
                 continue
-            is_once = [each.variable for each in steps].count(name) == 1
-            if hops[0] == hops[1] and is_once and not self._is_read(name):
-                bare = replaced(join.patterns, {step: replace(step, variable=None)})
-                patterns, binds = tuple(map(unrolled, bare)), join.binds - {name}
-                found = join_with(patterns, join.predicates, binds, optional=join.optional)
-                join = join if name in found.reads else found
+            if path.variable is not None and not self._is_read(path.variable):
+                join = join.without_variable(path.variable)
+            if path.variable in join.binds:  # a path needs all of its relationships
+                continue
+            for step in path.singles:
+                if step.hops and step.variable is not None and not self._is_read(step.variable):
+                    join = join.without_variable(step.variable)
         return join
+
+    def _without_unread_columns(self, join: DependentJoin) -> DependentJoin:
+        """Narrow the result of a subquery. Its branches are pruned when they are planned."""
+        columns = join.branches[0].columns or ()
+        read = tuple(filter(self._is_read, columns))
+        if read == columns:
+            return join
+        return replace(join, branches=tuple(replace(b, columns=read) for b in join.branches))
 
     # ----------------------------------------------------------------- collected lists
 

@@ -290,9 +290,9 @@ def _with_ends_narrowed(
 
     A selector searches for a path to each node that its end may be, so fewer ends save searches.
     """
-    if not isinstance(search, RecursiveJoin) or search.optional or not search.patterns[-1].selector:
+    if not isinstance(search, RecursiveJoin) or search.optional or not search.selected_path:
         return search
-    selected, tests = search.patterns[-1], search.predicates
+    selected, tests = search.selected_path, search.predicates
     ends = selected.nodes[0], selected.nodes[-1]
     unknown = {end.variable for end in ends if end.properties is None}
     inside = free_variables(search.patterns) - {end.variable for end in ends} | {selected.variable}

@@ -1,0 +1,23 @@
+"""Decides by estimates whether to plan a counted repetition once for each of its lengths."""
+
+from __future__ import annotations
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.plan.walk import steps_of
+
+__all__ = ["has_many_paths"]
+
+# With fewer paths from each node, as in a tree, listing them is as fast as counting them.
+_PATHS_MIN = 16
+# Fewer matches in total do not pay for the fixed cost of counting each length.
+_ROWS_MIN = 6_000
+
+
+def has_many_paths(listing: p.Plan, runs: float) -> bool:
+    """Whether a plan that lists paths for ``runs`` outer rows is worth replacing by counts."""
+    steps = steps_of(listing)
+    fans_out = any(
+        isinstance(step, p.VariableExpand) and step.rows >= _PATHS_MIN * max(step.input.rows, 1.0)
+        for step in steps
+    )
+    return fans_out and runs * max(step.rows for step in steps) >= _ROWS_MIN

@@ -1,0 +1,67 @@
+"""Splits a short repetition whose matches are only counted into one pattern for each length.
+
+The matches of ``(a)-[*1..2]->(b)`` are those of ``(a)-->(b)`` and those of ``(a)-->()-->(b)``.
+Unlike the repetition, these can be counted without being listed (``rules/count_matches.py``).
+The planner uses the split if it expects many paths (``planner/lengths.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.aggregates import aggregate_item, heeds_duplicates, takes_weights
+from rayft.graph.cypher.planner.logical.joins import whole_patterns
+from rayft.graph.cypher.planner.logical.operators import (
+    Grouping,
+    LogicalOperator,
+    MultiJoin,
+    PatternJoin,
+    Projecting,
+    RecursiveJoin,
+    Selection,
+)
+from rayft.graph.cypher.syntax.variables import Names, has_pattern, mentioned
+
+__all__ = ["counted_by", "split_by_length"]
+
+
+def counted_by(reader: LogicalOperator) -> Names | None:
+    """The variables for whose values an operator needs only the number of its input rows.
+
+    Returns None if the operator needs each row, or does not need their number at all.
+    """
+    if not isinstance(reader, Grouping) or reader.needs_all_rows:
+        return None
+    items = [aggregate_item(name, value) for name, value in reader.aggregates]
+    if not all(map(takes_weights, items)) or not any(map(heeds_duplicates, items)):
+        return None
+    values = tuple(value for _, value in reader.aggregates if not _counts_variable(value))
+    return mentioned((reader.keys, values))
+
+
+def _counts_variable(aggregate: s.Expression) -> bool:
+    match aggregate:
+        case s.FunctionCall("count", (s.Variable(),), distinct=False):
+            return True
+    return False
+
+
+def split_by_length(operators: Sequence[LogicalOperator]) -> list[list[LogicalOperator]]:
+    """One copy of the operators for each length of their only repetition; none if impossible."""
+    plan: list[LogicalOperator] = []
+    for operator in operators:
+        plan += operator.parts if isinstance(operator, MultiJoin) else [operator]
+    recursive = [(at, each) for at, each in enumerate(plan) if isinstance(each, RecursiveJoin)]
+    if len(recursive) != 1 or not all(map(_may_repeat, plan)):
+        return []
+    at, join = recursive[0]
+    return [whole_patterns([*plan[:at], fixed, *plan[at + 1 :]]) for fixed in join.each_length()]
+
+
+def _may_repeat(operator: LogicalOperator) -> bool:
+    """Whether an operator is cheap and deterministic, and handles each row by itself."""
+    is_inner_join = isinstance(operator, PatternJoin) and not operator.optional
+    if not is_inner_join and not isinstance(operator, (Projecting, Selection)):
+        return False
+    return not operator.needs_all_rows and not has_pattern(operator)
