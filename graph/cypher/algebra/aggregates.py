@@ -1,6 +1,6 @@
 """An aggregate over rows that stand for many, and an aggregate in two steps.
 
-Both follow from the ``Definition`` of its function (``functions/aggregates.py``).
+Both follow from the ``AggregateDefinition`` of its function (``functions/aggregates.py``).
 """
 
 from __future__ import annotations

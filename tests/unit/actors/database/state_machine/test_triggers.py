@@ -396,7 +396,10 @@ def test_an_error_after_the_commit_is_shown_and_stops_nothing(
 @pytest.mark.parametrize(
     ("statement", "reason"),
     [
-        ("UNWIND range(1, 10000) AS i UNWIND range(1, 100000) AS j RETURN sum(i + j)", "longer"),
+        (
+            "UNWIND range(1, 10000) AS i UNWIND range(1, 100000) AS j RETURN sum(i + j)",
+            "time limit",
+        ),
         ("UNWIND range(1, 100000) AS i RETURN collect([i, toString(i)])", "memory budget"),
         ("CALL apoc.trigger.stop(null, 't') YIELD name RETURN name", "cannot change"),
     ],
