@@ -275,7 +275,7 @@ def play(page: Any, url: str, scene: Callable[[Any], None], width: int, height: 
 def take(page: Any, url: str, names: list[str], directory: Path) -> list[str]:
     """Saves the screenshots of the named scenes, or of all. Returns the faults that were found."""
     faults: list[str] = []
-    page.add_init_script("localStorage.clear()")
+    page.add_init_script("localStorage.clear(); sessionStorage.clear()")
     page.on("pageerror", lambda error: faults.append(str(error)))
     for scene in (scene for scene in SCENES if not names or scene.__name__ in names):
         for width, height in WINDOWS:

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
+import random
 from collections.abc import Iterator
+from functools import partial
+from itertools import combinations
 from pathlib import Path
 from typing import Any
 
@@ -157,8 +160,10 @@ def test_two_nodes_are_selected_and_the_arrows_lead_the_other_way(page: Any) -> 
     wait_for_rest(page)
     canvas = page.locator("canvas")
     box = canvas.bounding_box()
-    for share, keys in ((0.76, []), (0.2, ["Shift"])):
-        canvas.click(position={"x": box["width"] / 2, "y": box["height"] * share}, modifiers=keys)
+    for down, keys in ((100, []), (-118, ["Shift"])):
+        canvas.click(
+            position={"x": box["width"] / 2, "y": box["height"] / 2 + down}, modifiers=keys
+        )
     press(page, "Shortest paths")
     assert "No path leads from Pori to København" in page.inner_text(".notes")
     page.get_by_label("Follow the arrows").uncheck()
@@ -283,29 +288,146 @@ def test_an_integer_gets_a_scale_of_colours(page: Any) -> None:
     assert texts(page.locator("div.entry:has(.swatch)")) == ["7", "77", "147"]
 
 
-def test_layouts(page: Any) -> None:
-    def places(layout: str, properties: list[Any], links: list[list[int]]) -> list[complex]:
-        script = """async ([module, name, all, links]) => {
-            const layout = (await import(`/browser/picture/${module}.js`))[name];
-            const nodes = all.map((properties) => ({ radius: 30, properties }));
-            const steps = layout(nodes, links, 900, 500);
-            for (let step; ; ) if ((step = steps.next()).done) return step.value;
-        }"""
-        found = page.evaluate(script, [*layout.split("."), properties, links])
-        return [complex(place["x"], place["y"]) for place in found]
+def laid_out(
+    page: Any, layout: str, properties: list[Any], links: list[list[int]]
+) -> list[complex]:
+    script = """async ([name, all, links]) => {
+        const { LAYOUTS } = await import('/browser/picture/graph_canvas.js');
+        const nodes = all.map((properties) => ({ radius: 30, properties }));
+        const steps = LAYOUTS[name](nodes, links, 900, 500);
+        for (let step; ; ) if ((step = steps.next()).done) return step.value;
+    }"""
+    found = page.evaluate(script, [layout, properties, links])
+    return [complex(place["x"], place["y"]) for place in found]
 
+
+@pytest.mark.parametrize(("nodes", "count"), [(50, 110), (300, 900), (60, 0)])
+def test_arrows_point_down_in_layers_that_fit_the_canvas(page: Any, nodes: int, count: int) -> None:
+    rng = random.Random(nodes)
+    names = rng.sample(range(nodes), nodes)
+    links = [[names[i] for i in sorted(rng.sample(range(nodes), 2))] for _ in range(count)]
+    places = laid_out(page, "layers", [{}] * nodes, links)
+    assert all(places[start].imag < places[end].imag for start, end in links)
+    assert min(abs(a - b) for a, b in combinations(places, 2)) > 60
+    xs, ys = [place.real for place in places], [place.imag for place in places]
+    assert 0.7 < (max(xs) - min(xs)) / (max(ys) - min(ys)) < 3
+
+
+def test_cycles_in_layers(page: Any) -> None:
+    links = [[0, 1], [1, 2], [2, 3], [3, 1], [3, 3], [3, 4], [0, 4]]
+    rows = [place.imag for place in laid_out(page, "layers", [{}] * 5, links)]
+    assert rows == sorted(set(rows))
+    clique = [[a, b] for a in range(8) for b in range(8)]
+    assert len({place.imag for place in laid_out(page, "layers", [{}] * 8, clique)}) == 2
+
+
+def test_captions_wrap_at_separators(page: Any) -> None:
+    script = """async (caption) => {
+        const { drawCaption } = await import('/browser/picture/captions.js');
+        const lines = [];
+        const measureText = (text) => ({ width: 6 * text.length });
+        const shape = { node: { caption }, x: 0, y: 0, radius: 30, stretch: 0 };
+        drawCaption({ measureText, fillText: (line) => lines.push(line) }, shape);
+        return lines;
+    }"""
+    for lines in ("python3- urllib3", "order_ details", "example. com/a", "Request Handler"):
+        assert page.evaluate(script, lines.replace(" ", "")) == lines.split()
+
+
+def positions(page: Any) -> dict[str, complex]:
+    """Where each node of the view Graph is, from the draft that the tab keeps for a reload."""
+    [draft] = json.loads(page.evaluate("Object.values(sessionStorage)[0]"))
+    return {node: complex(x, y) for node, x, y in draft["nodes"]}
+
+
+def expand(page: Any, words: str, depth: str, way: str) -> None:
+    pick(page, words)
+    page.get_by_label("Depth").select_option(depth)
+    page.get_by_role("button", name=way).click()
+    wait_for_rest(page)
+
+
+def test_expansion_to_any_depth_and_of_a_hub(pages: dict[str, Any], db: neo4j.Session) -> None:
+    """The ladder has 2**39 paths and a cycle. A hidden node leads to one more part."""
+    for statement in (
+        "UNWIND range(1, 79) AS i CREATE (:Part {name: 'rung' + i + 'z', level: i / 2})",
+        "MATCH (a:Part), (b:Part) WHERE b.level = (a.level + 1) % 40 CREATE (a)-[:NEEDS]->(b)",
+        "MATCH (a:Part {level: 0}) CREATE (a)-[:NEEDS]->(:Base)-[:NEEDS]->(:Part)",
+        "MATCH (a:Part {name: 'rung9z'}) UNWIND range(1, 40) AS i CREATE (:Part)-[:USES]->(a)",
+    ):
+        db.run(statement).consume()
+    page = pages["guest"]
+    clear(page)
+    for depth, sizes in (("3", [7, 10]), ("any", [79, 156])):
+        expand(page, "rung1z", depth, "NEEDS, outgoing")
+        assert drawn(page) == sizes
+    before = positions(page)
+    assert len({place.imag for place in before.values()}) == 40
+    expand(page, "rung9z", "1", "USES, incoming")
+    after = positions(page)
+    assert len(after) == 119 and before.items() < after.items()
+    assert min(abs(a - b) for a, b in combinations(after.values(), 2)) > 36
+    press(page, "Arrange")
+    assert positions(page) != after
+
+
+def test_a_saved_picture_respects_rights_and_deletions(
+    gateway: GatewayProcess, pages: dict[str, Any], db: neo4j.Session
+) -> None:
+    db.run("""CREATE (a:Kept {name: 'keptroot'}) WITH a UNWIND range(1, 4) AS i
+        CREATE (a)-[:KEPT]->(:Kept {name: 'keptleaf', i: i, lat: i, lon: i})""").consume()
+    address = f"http://127.0.0.1:{gateway.port}/"
+    page = pages["guest"]
+    clear(page)
+    expand(page, "keptroot", "1", "KEPT, outgoing")
+    before = positions(page)
+    press(page, "Pictures")
+    answer(page, "Save", "<b>Mine")
+    stored = "[localStorage, sessionStorage].flatMap(Object.entries)"
+    pictures = [text for key, text in page.evaluate(stored) if "pictures" in key]
+    assert len(pictures) == 2 and "kept" not in str(pictures).lower()
+
+    db.run("MATCH (a:Kept {i: 1}), (b:Kept {i: 2}) DETACH DELETE a SET b:Base").consume()
+    log_in(page, address, "guest")  # loads the page again
+    press(page, "Graph", "link")
+    page.get_by_text("2 nodes of the saved picture").wait_for()
+    assert drawn(page) == [3, 2]
+    page.get_by_label("Layout").select_option("coordinates")
+    wait_for_rest(page)
+    [draft] = json.loads(page.evaluate(stored)[-1][1])
+    assert [len(node) for node in draft["nodes"]] == [1, 1, 1]  # ids without coordinates
+    press(page, "Pictures")
+    press(page, "<b>Mine")
+    assert drawn(page) == [3, 2] and positions(page).items() < before.items()
+
+    has_draft = """async ([user, database]) => {
+        const { session } = await import('/browser/client/session.js');
+        const { SavedPictures } = await import('/browser/graph/saved_pictures.js');
+        session.name = user;
+        return Boolean(new SavedPictures(database).loadDraft());
+    }"""
+    owners = (["ada", "neo4j"], ["guest", "other"], ["guest", "neo4j"])
+    assert [page.evaluate(has_draft, owner) for owner in owners] == [False, False, True]
+    press(page, "Pictures")
+    press(page, "Delete <b>Mine")
+    press(page, "Delete")
+    assert "Mine" not in answer(page, "Cancel") + str(page.evaluate(stored))
+
+
+def test_layouts(page: Any) -> None:
+    places = partial(laid_out, page)
     tree = [[1, 0], [1, 2], [2, 3], [2, 4]]
     for links in (tree, [link[::-1] for link in tree]):
-        rows = [place.imag for place in places("ordered_layouts.inLayers", [{}] * 5, links)]
+        rows = [place.imag for place in places("layers", [{}] * 5, links)]
         assert rows[1] < rows[0] == rows[2] < rows[3] == rows[4]
 
     point = {"at": {"$type": "Point", "_value": "SRID=4326;POINT (10.0 50.0)"}}
     pair = {key: {"$type": "Float", "_value": "-20.0"} for key in ("lat", "lon")}
-    north, twin, south, rest = places("ordered_layouts.byCoordinates", [point, point, pair, {}], [])
+    north, twin, south, rest = places("coordinates", [point, point, pair, {}], [])
     assert north.real > south.real and north.imag < south.imag < rest.imag
     assert abs(north - twin) > 60
 
-    stars = places("layout.arrange", [{}] * 600, [[i - i % 100, i] for i in range(600) if i % 100])
+    stars = places("network", [{}] * 600, [[i - i % 100, i] for i in range(600) if i % 100])
     assert min(abs(a - b) for i, a in enumerate(stars) for b in stars[: i - i % 100]) > 300
 
 

@@ -41,7 +41,10 @@ function newViews(query = new QueryView()) {
       statistics: { title: "Statistics", view: new StatisticsView(edit) },
     }),
     schema: { title: "Schema", view: new SchemaView(open) },
-    import: { title: "Import", view: new ImportView(() => (views.graph.view = new GraphView())) },
+    import: {
+      title: "Import",
+      view: new ImportView(() => (views.graph.view = new GraphView({ restores: false }))),
+    },
   };
   links.replaceChildren(
     ...Object.entries(views).map(([name, { title }]) => h("a", { href: `#${name}` }, title)),

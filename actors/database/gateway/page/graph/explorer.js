@@ -11,11 +11,13 @@ import { LINKS_MAX, NODES_MAX } from "../picture/graph_model.js";
 import { GraphPanel } from "../picture/graph_panel.js";
 import { captionOf } from "../picture/label_styles.js";
 import { correct, isCorrectable } from "./correction.js";
+import { SavedPictures } from "./saved_pictures.js";
 import * as statements from "./statements.js";
 import { DIRECTIONS, pathForm, pathReport, showSteps, wayList } from "./step_views.js";
 import { Suggestions } from "./suggestions.js";
 
-const NEIGHBOURS_AT_ONCE = 100;
+// How many nodes one expansion fetches.
+const batchSize = (way) => (way.depth ? 1_000 : 100);
 const OTHER_LINKS_AT_FIRST = 5_000;
 const PATHS_MAX = 50;
 const STEP_SECONDS_MAX = 60;
@@ -38,7 +40,7 @@ export class Explorer extends GraphPanel {
     this.withOthers = h("input", {
       type: "checkbox",
       role: "switch",
-      onchange: () => this.change(),
+      onchange: () => this.change(() => {}, { keepPlaces: this.picture.isPinned }),
     });
     const title = "Also draw the relationships among these nodes that the query did not return";
     const clear = () =>
@@ -46,8 +48,11 @@ export class Explorer extends GraphPanel {
     this.stepsButton = button("Steps", () => showSteps(this.model.steps, database), {
       title: "Show the steps and their Cypher",
     });
+    this.saved = new SavedPictures(database);
+    const showSaved = () => this.saved.showDialog(this.model, (picture) => this.open(picture));
     this.undoButton.after(
       this.stepsButton,
+      button("Pictures", showSaved, { title: "Save this picture, or open a saved one" }),
       button("Clear", clear, { title: "Take all nodes out of the picture" }),
       h("label", { class: "switch", title }, this.withOthers, "Other relationships"),
     );
@@ -83,34 +88,76 @@ export class Explorer extends GraphPanel {
     this.choose(nodes.length === 1 ? nodes[0] : null);
   }
 
+  /** Replaces the picture with a saved one, whose elements are read from the database again. */
+  open({ name, style: { layout, colourKey, sizeKey, isScale }, nodes: places, links: linkIds }) {
+    return this.change(async () => {
+      const { model } = this;
+      const placeOf = new Map(places.map(([id, x, y]) => [id, { x, y }]));
+      const reads = [statements.nodesById([...placeOf.keys()]), statements.linksById(linkIds)];
+      const rows = await Promise.all(reads.map((statement) => this.#rows(statement)));
+      const { nodes, links } = model.entitiesOf(rows.flat());
+      Object.assign(model, { layout: "automatic", colourKey, sizeKey, isScale });
+      model.steps.push({
+        title: `Open ${name || "the last picture"}`,
+        clears: true,
+        nodes,
+        links,
+        layout,
+        missing: placeOf.size - nodes.length,
+        statements: reads,
+      });
+      const placed = nodes.filter((node) => Number.isFinite(placeOf.get(node.id)?.x));
+      for (const node of placed) Object.assign(node, placeOf.get(node.id));
+      this.keepPlacesOf(placed);
+    });
+  }
+
   /** The latest expansion of each node by each way. */
   get #expansions() {
     const all = this.model.currentSteps.flatMap((step) => step.expansion ?? []);
     return new Map(all.map((expansion) => [expansion.key, expansion]));
   }
 
-  /** Fetches up to `more` further neighbours of a node, with their relationships to it. */
-  expand(node, way = {}, more = NEIGHBOURS_AT_ONCE) {
+  /** Fetches up to `more` further nodes that `way` leads to from a node, with relationships. */
+  expand(node, way = {}, more = batchSize(way)) {
     this.change(async () => {
       const key = JSON.stringify([node.id, way]);
       const limit = Math.min((this.#expansions.get(key)?.fetched ?? 0) + more, NODES_MAX);
-      const statement = statements.neighbours(node.id, way, limit);
+      const [list, count] = way.depth
+        ? [statements.reachable, statements.reachableCount]
+        : [statements.neighbours, statements.neighbourCount];
+      const statement = list(node.id, way, limit);
       const [rows, [{ total }]] = await Promise.all([
         this.#rows(statement),
-        this.#records(statements.neighbourCount(node.id, way)),
+        this.#records(count(node.id, way)),
       ]);
       const { nodes, links } = this.model.entitiesOf(rows);
       const name =
         shorten(node.caption, 30) +
-        (way.type ? ` by ${DIRECTIONS[way.direction]} ${way.type}` : "");
-      this.model.steps.push({
+        (way.type ? ` by ${DIRECTIONS[way.direction]} ${way.type}` : "") +
+        (way.depth ? ` (depth: ${way.depth})` : "");
+      const step = {
         title: `Expand ${name}`,
         nodes: nodes.filter((found) => !this.model.hidden.has(found)),
         links,
         statements: [statement],
         expansion: { key, node, way, name, fetched: rows.length, total },
-      });
+      };
+      if (way.depth) await this.#completeHierarchy(step, new Set([node, ...nodes]), way);
+      this.model.steps.push(step);
     });
+  }
+
+  /** Adds the relationships to a deep expansion. If most of the picture is new, it gets layers. */
+  async #completeHierarchy(step, members, way) {
+    const ids = [...members].map((member) => member.id);
+    const statement = statements.linksAmong(ids, way, LINKS_MAX);
+    step.links = this.model.entitiesOf(await this.#rows(statement)).links;
+    step.statements.push(statement);
+    step.nodes = [...new Set([step.expansion.node, ...step.nodes])];
+    const { drawnNodes } = this.model;
+    const others = drawnNodes.filter((node) => !members.has(node)).length;
+    if (!others || members.size + others >= 2 * drawnNodes.length) step.layout = "layers";
   }
 
   async #findPaths(from, to) {
@@ -143,6 +190,8 @@ export class Explorer extends GraphPanel {
       nodes,
       links,
       paths,
+      // A picture of nothing but paths reads best in layers.
+      layout: this.model.drawnNodes.every((node) => nodes.includes(node)) ? "layers" : undefined,
       statements: [statement, counting],
     });
     this.picture.origin = this.picture.chosen = null;
@@ -170,7 +219,11 @@ export class Explorer extends GraphPanel {
 
   ownNotes() {
     const { origin } = this.picture;
+    const missing = this.model.currentSteps[0]?.missing;
     return [
+      missing > 0 && [
+        `Deleted, or no longer visible to you: ${counted(missing, "node")} of the saved picture.`,
+      ],
       !this.model.drawnNodes.length && ["The picture is empty. Find a node to begin with."],
       origin && [
         `Paths begin at ${origin.caption}. Click or find the node where they end.`,
@@ -198,9 +251,9 @@ export class Explorer extends GraphPanel {
     const left = total - fetched;
     return [
       `Fetched: ${fetched.toLocaleString()} of ${counted(total, "neighbour")} of ${name}.`,
-      left > NEIGHBOURS_AT_ONCE &&
+      left > batchSize(way) &&
         !this.model.isFull &&
-        linkButton(`${NEIGHBOURS_AT_ONCE} more`, () => this.expand(node, way)),
+        linkButton(`${batchSize(way).toLocaleString()} more`, () => this.expand(node, way)),
       this.offer("All neighbours", () => this.expand(node, way, left)),
     ];
   }

@@ -11,7 +11,7 @@ import { Sample } from "./sample.js";
 const WHOLE = ["MATCH (n) RETURN n LIMIT $nodes", "MATCH ()-[r]->() RETURN r LIMIT $links"];
 // A graph up to this size is drawn whole.
 const SMALL = { nodes: 300, links: 3_000 };
-// Else the first picture has a node for each so many pixels of the window, so that it can be read.
+// Else the first picture gives each node this area of the window, so that captions are readable.
 const PIXELS_PER_NODE = 20_000;
 
 export class GraphView {
@@ -19,6 +19,11 @@ export class GraphView {
 
   place = h("div", { class: "place" });
   element = h("div", { class: "view whole" }, this.place);
+
+  /** With `restores`, the view begins with the picture that this tab showed last. */
+  constructor({ restores = true } = {}) {
+    this.restores = restores;
+  }
 
   /** A picture stays if the user has worked on it, or if the graph still has the same size. */
   #keepsPicture(totals) {
@@ -49,13 +54,23 @@ export class GraphView {
     const tools = [fullScreenButton(() => panel.element)];
     const panel = new Explorer(database, { remainder, tools, limit: NODES_MAX });
     await load();
+    const draft = this.restores && !this.#drawn && panel.saved.loadDraft();
+    if (draft) await panel.open(draft);
     if (this.#keepsPicture(totals)) return; // the user has gone on meanwhile
     this.#drawn = { panel, ...totals };
-    panel.show();
+    panel.picture.element.addEventListener("settled", () => updateDraft(panel));
+    panel.show({ keepPlaces: true });
     this.place.replaceChildren(
       panel.size ? panel.element : h("p", { class: "card" }, "There are no nodes yet."),
     );
   }
+}
+
+/** Keeps the picture for a reload, if the user has worked on it. */
+function updateDraft({ model, picture, saved }) {
+  const isEdited = model.steps.length > 0 || picture.isPinned || model.layout !== "automatic";
+  if (isEdited && model.drawnNodes.length) saved.storeDraft(model);
+  else saved.dropDraft();
 }
 
 function sampleText({ allNodes: nodes, allLinks: links }, totals) {

@@ -3,7 +3,12 @@
 import { quoted } from "../client/cypher.js";
 
 /** @typedef {{text: string, parameters: Record<string, any>}} Statement */
-/** @typedef {{type?: string, direction?: string}} Way a type and "out" or "in"; any if missing */
+/**
+ * @typedef {object} Way which relationships to follow
+ * @property {string} [type] any if missing
+ * @property {string} [direction] "out" or "in"; both if missing
+ * @property {number | "any"} [depth] the most relationships in a row; one if missing
+ */
 
 /** @param {Way} way */
 function arrow({ type, direction }, variable = "r", length = "") {
@@ -18,6 +23,12 @@ AND NOT elementId(r) IN $known`;
 /** @param {string[]} ids */
 export const nodesById = (ids) => ({
   text: "MATCH (n) WHERE elementId(n) IN $ids\nRETURN n",
+  parameters: { ids },
+});
+
+/** @param {string[]} ids */
+export const linksById = (ids) => ({
+  text: "MATCH ()-[r]->() WHERE elementId(r) IN $ids\nRETURN r",
   parameters: { ids },
 });
 
@@ -39,6 +50,32 @@ export const neighbours = (id, way, limit) => ({
 export const neighbourCount = (id, way) => ({
   text: `${around(way)} RETURN count(DISTINCT m) AS total`,
   parameters: { id },
+});
+
+// The engine answers the next two statements by a breadth-first search, without listing paths.
+function reaching(way) {
+  const length = way.depth === "any" ? "*" : `*1..${way.depth}`;
+  return `(n)${arrow(way, "", length)}(m) WHERE elementId(n) = $id`;
+}
+
+/** The nodes that a node reaches, nearest first. @type {typeof neighbours} */
+export const reachable = (id, way, limit) => ({
+  text: `MATCH path = ${reaching(way)}
+RETURN m, min(length(path)) AS depth ORDER BY depth LIMIT $limit`,
+  parameters: { id, limit },
+});
+
+/** @type {typeof neighbourCount} */
+export const reachableCount = (id, way) => ({
+  text: `MATCH ${reaching(way)} RETURN count(DISTINCT m) AS total`,
+  parameters: { id },
+});
+
+/** @type {(ids: string[], way: Way, limit: number) => Statement} */
+export const linksAmong = (ids, { type }, limit) => ({
+  text: `MATCH (n)${arrow({ type, direction: "out" })}(m) WHERE elementId(n) IN $ids AND elementId(m) IN $ids
+RETURN r LIMIT $limit`,
+  parameters: { ids, limit },
 });
 
 /** @type {(from: string, to: string, way: Way, limit: number) => Statement} */

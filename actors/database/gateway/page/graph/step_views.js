@@ -8,6 +8,7 @@ import { queryFragment } from "../query/sharing.js";
 import { script } from "./statements.js";
 
 const WAYS_AT_FIRST = 12;
+const DEPTHS = [1, 2, 3, 4, 5, 10, "any"];
 export const DIRECTIONS = { out: "outgoing", in: "incoming" };
 
 const entry = (name, total, action, label) =>
@@ -23,17 +24,24 @@ export function wayList(ways, expand) {
     { class: "section", "aria-busy": "true" },
     h("span", { class: "faint" }, "Counting the neighbours…"),
   );
+  const depths = h(
+    "select",
+    {},
+    DEPTHS.map((depth) => h("option", {}, depth)),
+  );
+  const depth = () => (depths.selectedIndex ? DEPTHS[depths.selectedIndex] : undefined);
   const offer = ({ type, direction, total }) =>
     entry(
       `${direction === "out" ? "→" : "←"} ${type}`,
       total,
-      () => expand({ type, direction }),
+      () => expand({ type, direction, depth: depth() }),
       `${type}, ${DIRECTIONS[direction]}: ${counted(total, "neighbour")}`,
     );
   const show = (rows, count = WAYS_AT_FIRST) =>
     fill(
       element,
       h("h4", {}, rows.length ? "Expand" : "No relationships"),
+      rows.length > 0 && h("label", { class: "by" }, "Depth", depths),
       rows.slice(0, count).map(offer),
       rows.length > count &&
         button(`Show all ${rows.length}`, () => show(rows, Infinity), { class: "link" }),

@@ -1,12 +1,17 @@
 // The canvas of a graph: it arranges and paints the nodes, and takes the pointer and the keys.
+// It dispatches the event "settled" whenever the nodes have come to rest.
 
 import { counted } from "../client/values.js";
 import { download, h } from "../common/dom.js";
-import { circleOf, curveOf, draw, pointOn } from "./graph_drawing.js";
-import { arrange, SCALE_MAX, separate } from "./layout.js";
-import { byCoordinates, inLayers } from "./ordered_layouts.js";
+import { byCoordinates } from "./coordinate_layout.js";
+import { curveOf, draw, pointOn, shapeOf } from "./graph_drawing.js";
+import { indexPairs } from "./graph_model.js";
+import { extend } from "./incremental_layout.js";
+import { inLayers } from "./layered_layout.js";
+import { arrange, gapBetween, halfWidth, SCALE_MAX, separate } from "./layout.js";
+import { routeLinks } from "./link_routes.js";
 
-const LAYOUTS = { network: arrange, layers: inLayers, coordinates: byCoordinates };
+export const LAYOUTS = { network: arrange, layers: inLayers, coordinates: byCoordinates };
 const MARGIN_PX = 10;
 const HINT_PX = 18; // the room below the picture for the hint to zoom
 const WORK_MS = 30; // how long arranging may keep the browser from other work
@@ -25,7 +30,9 @@ export class GraphCanvas {
   found = null; // the set of nodes that a search has found
   origin = null; // the node at which paths are to begin
   paths = null; // the set of nodes and relationships on the paths that were just found
+  isPinned = false; // the user has built on this arrangement, so resizing the canvas keeps it
 
+  #placed = new Set(); // the nodes that have a place in this arrangement, including hidden ones
   #layout = "network";
   #nodes = [];
   #links = [];
@@ -53,16 +60,22 @@ export class GraphCanvas {
     new ResizeObserver(() => this.#onResize()).observe(this.element);
   }
 
-  /** Shows these nodes and links. They are arranged anew unless `keepPlaces` is set. */
+  /** Shows these nodes and links. With `keepPlaces`, only new nodes are given places. */
   show(nodes, links, { keepPlaces, layout }) {
-    const stays =
-      keepPlaces && layout === this.#layout && nodes.every((node) => node.x !== undefined);
+    if (!keepPlaces || layout !== this.#layout) this.#placed.clear();
     this.#layout = layout;
     [this.#nodes, this.#links] = [nodes, links];
     const sizes = `${nodes.length} nodes and ${links.length} relationships`;
     this.canvas.setAttribute("aria-label", `Graph of ${sizes}`);
-    if (stays && !this.canvas.hasAttribute("aria-busy")) this.paint();
-    else this.#arrange();
+    this.#arrange();
+  }
+
+  /** Takes the present positions of these nodes as their arrangement in `layout`. */
+  adopt(nodes, layout) {
+    this.#arrangement += 1;
+    this.#placed = new Set(nodes);
+    this.#layout = layout;
+    this.isPinned = this.#fits = true;
   }
 
   /** Paints before the browser's next frame. */
@@ -125,13 +138,24 @@ export class GraphCanvas {
     const number = (this.#arrangement += 1);
     const [nodes, room] = [this.#nodes, this.#room];
     this.canvas.setAttribute("aria-busy", "true");
-    this.#arrangedFor = room.width > 0 && room.height > 0 ? room : null;
-    if (!this.#arrangedFor) return; // it is not on the page yet
-    const indexOf = new Map(nodes.map((node, index) => [node, index]));
-    const pairs = this.#links
-      .filter((link) => link.lane === 0)
-      .map((link) => [indexOf.get(link.source), indexOf.get(link.target)]);
-    const steps = LAYOUTS[this.#layout](nodes, pairs, room.width, room.height);
+    if (room.width <= 0 || room.height <= 0) {
+      this.#arrangedFor = null; // it is not on the page yet
+      return;
+    }
+    const isLayered = this.#layout === "layers";
+    const pairs = indexPairs(
+      nodes,
+      this.#links.filter((link) => isLayered || link.lane === 0),
+    );
+    const kept = nodes.filter((node) => this.#placed.has(node)).length;
+    const grows = kept < nodes.length;
+    const isAnew = !kept || (grows && (kept === 1 || this.#layout === "coordinates"));
+    if (isAnew) this.#placed.clear();
+    if (isAnew || !this.#arrangedFor) this.#arrangedFor = room;
+    if (grows) this.isPinned = !isAnew;
+    const steps = isAnew
+      ? LAYOUTS[this.#layout](nodes, pairs, room.width, room.height)
+      : extend(nodes, pairs, this.#placed, isLayered);
     let step;
     for (let pauseAt = performance.now() + WORK_MS; !(step = steps.next()).done; ) {
       if (performance.now() < pauseAt) continue;
@@ -140,7 +164,20 @@ export class GraphCanvas {
       if (number !== this.#arrangement) return;
       pauseAt = performance.now() + WORK_MS;
     }
-    await this.#moveTo(nodes, step.value, number);
+    if (isAnew) await this.#moveTo(nodes, step.value, number);
+    else for (const [index, node] of nodes.entries()) Object.assign(node, step.value[index]);
+    if (number !== this.#arrangement) return;
+    for (const node of nodes) this.#placed.add(node);
+    if (grows) this.fit();
+    this.canvas.removeAttribute("aria-busy");
+    this.#settle();
+  }
+
+  #settle() {
+    for (const link of this.#links) link.detour = null;
+    if (this.#layout === "layers") routeLinks(this.#nodes, this.#links);
+    this.paint();
+    this.element.dispatchEvent(new Event("settled"));
   }
 
   /** Moves the nodes to their places, slowly enough for the eye to follow a small graph. */
@@ -160,7 +197,6 @@ export class GraphCanvas {
       await new Promise(requestAnimationFrame);
       if (number !== this.#arrangement) return;
     }
-    this.canvas.removeAttribute("aria-busy");
   }
 
   #onResize() {
@@ -170,14 +206,17 @@ export class GraphCanvas {
     this.canvas.height = height * devicePixelRatio;
     const [room, before] = [this.#room, this.#arrangedFor];
     const differs = (side) => Math.abs(room[side] / before[side] - 1) > 0.05;
-    if (!before || (this.#fits && (differs("width") || differs("height")))) this.#arrange();
+    const isOutdated = before && this.#fits && !this.isPinned && ["width", "height"].some(differs);
+    if (isOutdated) this.#placed.clear();
+    if (!before || isOutdated) this.#arrange();
     this.paint();
   }
 
   #fittingView() {
     const looped = new Set(this.#links.filter((l) => l.start === l.end).map((l) => l.source));
-    const reach = (node) => node.radius + (looped.has(node) ? 45 : 0);
     const extent = (axis) => {
+      const reach = (node) =>
+        (axis === "x" ? halfWidth(node) : node.radius) + (looped.has(node) ? 45 : 0);
       const low = Math.min(...this.#nodes.map((node) => node[axis] - reach(node)));
       const high = Math.max(...this.#nodes.map((node) => node[axis] + reach(node)));
       return this.#nodes.length ? [(low + high) / 2, high - low] : [0, 1];
@@ -204,6 +243,10 @@ export class GraphCanvas {
     listen("pointerup", (event) => {
       if (drag && !drag.moved)
         this.actions.choose(drag.node ?? this.#linkAt(event), event.shiftKey);
+      else if (drag?.node) {
+        this.isPinned = true;
+        this.#settle();
+      }
       drag = null;
     });
     listen("pointercancel", () => (drag = null));
@@ -248,8 +291,9 @@ export class GraphCanvas {
   }
 
   #nodeAt({ offsetX, offsetY }) {
-    const isHit = ({ x, y, radius }) => Math.hypot(x - offsetX, y - offsetY) <= Math.max(radius, 4);
-    return this.#nodes.find((node) => isHit(circleOf(node, this.#view))) ?? null;
+    const isHit = (shape) =>
+      gapBetween(shape, { x: offsetX, y: offsetY }) <= Math.max(4 - shape.radius, 0);
+    return this.#nodes.find((node) => isHit(shapeOf(node, this.#view))) ?? null;
   }
 
   /** The relationship nearest to the pointer, if one is within a few pixels. */

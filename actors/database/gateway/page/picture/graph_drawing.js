@@ -1,25 +1,24 @@
-// Paints a graph on a canvas: circles with captions, and arrows with types.
+// Paints a graph on a canvas: circles or capsules with captions, and arrows with types.
 //
 // Everything is computed in pixels of the screen, so that no text gets too small to read. A text
 // without room is left out, and `draw` says so.
 
+import { drawCaption, drawTags, font } from "./captions.js";
 import { CHANGE_STYLES } from "./label_styles.js";
-import { Grid } from "./layout.js";
+import { Grid, gapBetween, halfWidth } from "./layout.js";
 
-const FONT_PX_MIN = 9;
 const TYPE_FONT_PX = 10;
-const CAPTION_RADIUS_PX_MIN = 11;
 // A type that more relationships in sight have would hide the picture, and is not written.
 const LINKS_OF_TYPE_MAX = 60;
 const FADED = 0.15;
+const SHORTCUT_ALPHA = 0.2;
 
-const font = (pixels) => `${pixels}px system-ui, sans-serif`;
-
-/** The circle of a node on the screen. `view` is {x, y, scale}: where the origin is, and the zoom. */
-export const circleOf = (node, view) => ({
+/** The shape of a node on the screen. `view` is {x, y, scale}: where the origin is, and the zoom. */
+export const shapeOf = (node, view) => ({
   x: node.x * view.scale + view.x,
   y: node.y * view.scale + view.y,
   radius: node.radius * view.scale,
+  stretch: node.stretch * view.scale,
 });
 
 /**
@@ -33,13 +32,15 @@ export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
     (name) => style.getPropertyValue(name).trim(),
   );
   const { clientWidth: width, clientHeight: height } = canvas;
-  const inSight = ({ x, y, radius = 0 }) =>
-    x > -radius && y > -radius && x < width + radius && y < height + radius;
+  const inSight = ({ x, y, radius = 0, stretch = 0 }) =>
+    Math.abs(x - width / 2) < width / 2 + radius + stretch && y > -radius && y < height + radius;
   context.setTransform(canvas.width / width, 0, 0, canvas.height / height, 0, 0);
   Object.assign(context, { fillStyle: panel, textAlign: "center", textBaseline: "middle" });
   context.fillRect(0, 0, width, height);
 
   const isFaded = (entity) => marked && !marked.has(entity);
+  const weightOf = (link) =>
+    marked?.has(link) ? 1 : link.isShortcut ? SHORTCUT_ALPHA : link.isOther ? 0.6 : 1;
   const curves = links.map((link) => ({ link, ...curveOf(link, view) }));
   const inFront = curves.filter(({ link }) => !isFaded(link));
   // Lines that would cover the canvas are paler, so that they do not merge into a surface. So are
@@ -47,7 +48,8 @@ export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   const lengthOf = ({ points }) =>
     Math.min(Math.hypot(points[0].x - points[3].x, points[0].y - points[3].y), width);
   const paleness = (some) => {
-    const cover = some.reduce((sum, curve) => sum + lengthOf(curve), 0) / (width * height);
+    const ink = some.reduce((sum, curve) => sum + lengthOf(curve) * weightOf(curve.link), 0);
+    const cover = ink / (width * height);
     return Math.min(Math.max((0.06 / cover) ** 0.6, 0.03), 1);
   };
   const endsInSight = ({ points }) => inSight(points[0]) || inSight(points[3]);
@@ -55,7 +57,7 @@ export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   for (const curve of [...curves.filter(({ link }) => isFaded(link)), ...inFront]) {
     const { link } = curve;
     const alpha = isFaded(link) ? FADED * back : endsInSight(curve) ? front : back;
-    context.globalAlpha = link === chosen ? 1 : link.isOther && !marked ? alpha * 0.6 : alpha;
+    context.globalAlpha = link === chosen ? 1 : alpha * weightOf(link);
     const change = CHANGE_STYLES[link.change];
     context.strokeStyle = context.fillStyle =
       link === chosen ? accent : (change?.colour ?? link.colour ?? line);
@@ -66,26 +68,31 @@ export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   }
   context.setLineDash([]);
 
+  const unnamed = [];
   const omitted = new Set();
-  const circles = nodes.map((node) => ({ node, ...circleOf(node, view) })).filter(inSight);
+  const shapes = nodes.map((node) => ({ node, ...shapeOf(node, view) })).filter(inSight);
   const typed = inFront.filter((curve) => inSight(pointOn(curve, 0.5)));
   Object.assign(context, { globalAlpha: 1, fillStyle: text, strokeStyle: panel, lineWidth: 5 });
-  const allTyped = drawTypes(context, typed, circles);
-  for (const circle of circles) {
-    context.globalAlpha = isFaded(circle.node) ? 0.35 : 1;
-    drawCircle(context, circle, circle.node === chosen ? text : circle.node === origin && accent);
-    if (circle.radius < CAPTION_RADIUS_PX_MIN) omitted.add("captions");
-    else if (!drawCaption(context, circle)) omitted.add("whole captions");
-    if (CHANGE_STYLES[circle.node.change]?.sign) drawChange(context, circle, { text, panel });
+  const allTyped = drawTypes(context, typed, shapes);
+  for (const shape of shapes) {
+    context.globalAlpha = isFaded(shape.node) ? 0.35 : 1;
+    drawNode(context, shape, shape.node === chosen ? text : shape.node === origin && accent);
+    const caption = drawCaption(context, shape);
+    if (caption === "omitted") unnamed.push(shape);
+    if (caption !== "whole") omitted.add(caption === "cut" ? "whole captions" : "captions");
+    if (CHANGE_STYLES[shape.node.change]?.sign) drawChange(context, shape, { text, panel });
   }
   context.globalAlpha = 1;
+  // A tag would cover the sign of a change.
+  const needsTag = (shape) => !isFaded(shape.node) && !shape.node.change;
+  drawTags(context, unnamed.filter(needsTag), { text, panel });
   if (omitted.has("captions")) omitted.delete("whole captions");
   return allTyped ? [...omitted] : [...omitted, "all relationship types"];
 }
 
 /** A relationship on the screen, as the four points of a cubic Bézier curve. */
-export function curveOf({ source, target, lane, bundle }, view) {
-  const [from, to] = [circleOf(source, view), circleOf(target, view)];
+export function curveOf({ source, target, lane, bundle, detour }, view) {
+  const [from, to] = [shapeOf(source, view), shapeOf(target, view)];
   if (source === target) {
     const angle = -Math.PI / 2 + (lane * 2 * Math.PI) / Math.max(bundle.length, 4);
     const at = (turn, reach) => ({
@@ -94,6 +101,7 @@ export function curveOf({ source, target, lane, bundle }, view) {
     });
     return { points: [at(-0.45, 0), at(-0.55, 55), at(0.55, 55), at(0.45, 1)], isLoop: true };
   }
+  if (from.stretch) moveToPorts(from, to);
   const [x, y] = [to.x - from.x, to.y - from.y];
   const length = Math.hypot(x, y) || 1;
   // Several relationships between two nodes bend to both sides.
@@ -105,7 +113,26 @@ export function curveOf({ source, target, lane, bundle }, view) {
   });
   const free = (length - from.radius - to.radius) / length / 3;
   const [first, second] = [1, 2].map((third) => control(from.radius / length + third * free));
+  if (detour) {
+    first.x += detour[0] * view.scale;
+    second.x += detour[1] * view.scale;
+  }
   return { points: [towards(from, first, 0), first, second, towards(to, second, 1)] };
+}
+
+/**
+ * Replaces two capsules by the places at which a link meets them. Between rows, these lie on the
+ * edges that face each other, so that a flat link does not pass behind the other nodes of a row.
+ */
+function moveToPorts(from, to) {
+  const [x, y] = [to.x - from.x, to.y - from.y];
+  const lean = x / (Math.hypot(x, y) || 1);
+  from.x += lean * from.stretch;
+  to.x -= lean * to.stretch;
+  if (Math.abs(y) <= from.radius + to.radius) return;
+  from.y += Math.sign(y) * from.radius;
+  to.y -= Math.sign(y) * (to.radius + 1);
+  from.radius = to.radius = 0;
 }
 
 /** The point at `share` (0 to 1) of a curve. */
@@ -144,14 +171,13 @@ function drawCurve(context, { points: [start, first, second, tip] }, scale) {
 }
 
 /** Writes each type where it covers no node and no other type. Returns whether all had room. */
-function drawTypes(context, curves, circles) {
+function drawTypes(context, curves, shapes) {
   const counts = new Map();
   for (const { link } of curves) counts.set(link.type, (counts.get(link.type) ?? 0) + 1);
   Object.assign(context, { font: font(TYPE_FONT_PX), lineJoin: "round" });
-  const taken = new Grid(Math.max(...circles.map((circle) => circle.radius), 10) + TYPE_FONT_PX);
-  for (const circle of circles) taken.add(circle);
-  const isFree = (dot) =>
-    taken.near(dot).every(({ x, y, radius }) => Math.hypot(x - dot.x, y - dot.y) > radius + 5);
+  const taken = new Grid(Math.max(...shapes.map(halfWidth), 10) + TYPE_FONT_PX);
+  for (const shape of shapes) taken.add(shape);
+  const isFree = (dot) => taken.near(dot).every((other) => gapBetween(other, dot) > 0);
   const written = curves.filter((curve) => {
     if (counts.get(curve.link.type) > LINKS_OF_TYPE_MAX) return false;
     const [start, , , end] = curve.points;
@@ -183,14 +209,16 @@ function drawTypes(context, curves, circles) {
   return written.length === curves.length;
 }
 
-function drawCircle(context, { node, x, y, radius }, ringColour) {
-  context.beginPath();
-  context.arc(x, y, radius, 0, 2 * Math.PI);
+function drawNode(context, { node, x, y, radius, stretch }, ringColour) {
+  const outline = (reach) => {
+    context.beginPath();
+    context.roundRect(x - stretch - reach, y - reach, 2 * (stretch + reach), 2 * reach, reach);
+  };
+  outline(radius);
   context.fillStyle = node.colour;
   context.fill();
   if (!ringColour) return;
-  context.beginPath();
-  context.arc(x, y, radius + 3.5, 0, 2 * Math.PI);
+  outline(radius + 3.5);
   Object.assign(context, { lineWidth: 3, strokeStyle: ringColour });
   context.stroke();
 }
@@ -213,52 +241,4 @@ function drawChange(context, { node, x, y, radius }, { text, panel }) {
   context.fill();
   Object.assign(context, { fillStyle: panel, font: `bold ${font(Math.round(size * 1.7))}` });
   context.fillText(sign, badgeX, badgeY + 0.5);
-}
-
-/** Writes a caption in the largest font in which it fits. Returns false if it had to be cut. */
-function drawCaption(context, { node, x, y, radius }) {
-  let pixels = Math.round(Math.min(Math.max(radius * 0.42, 10), 15)) + 1;
-  let wrapped;
-  do {
-    pixels -= 1;
-    context.font = font(pixels);
-    wrapped = wrap(context, node.caption, radius, pixels);
-  } while (!wrapped.isWhole && pixels > FONT_PX_MIN);
-  context.fillStyle = "#fff";
-  wrapped.lines.forEach((line, index, { length }) => {
-    context.fillText(line, x, y + (index - (length - 1) / 2) * pixels * 1.15 + 0.5);
-  });
-  return wrapped.isWhole;
-}
-
-/** A caption as lines that fit into a circle. An ellipsis stands where it is cut. */
-function wrap(context, caption, radius, pixels) {
-  const words = caption.trim().split(/\s+/);
-  const linesMax = Math.max(Math.floor((1.45 * radius) / (1.15 * pixels)), 1);
-  let lines = [];
-  for (let count = 1; count <= linesMax; count += 1) {
-    const fits = (line, index) => {
-      const height = (Math.abs(index - (count - 1) / 2) * 1.15 + 0.3) * pixels;
-      return context.measureText(line).width <= 2 * Math.sqrt(radius ** 2 - height ** 2) - 2;
-    };
-    lines = [words[0]];
-    for (const word of words.slice(1)) {
-      const longer = `${lines.at(-1)} ${word}`;
-      if (lines.length === count || fits(longer, lines.length - 1))
-        lines[lines.length - 1] = longer;
-      else lines.push(word);
-    }
-    if (lines.every(fits)) return { lines, isWhole: true };
-    if (count === Math.min(linesMax, words.length)) {
-      return { lines: lines.map((line, index) => cutToFit(line, (short) => fits(short, index))) };
-    }
-  }
-  return { lines };
-}
-
-function cutToFit(line, fits) {
-  if (fits(line)) return line;
-  const letters = [...line].slice(0, 30);
-  while (letters.length > 1 && !fits(`${letters.join("")}…`)) letters.pop();
-  return `${letters.join("")}…`;
 }

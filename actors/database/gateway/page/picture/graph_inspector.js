@@ -3,8 +3,8 @@
 
 import { button, h } from "../common/dom.js";
 import { valueView } from "../common/value_view.js";
+import { coordinatesOf } from "./coordinate_layout.js";
 import { COLOURS, SIZES, setStyle, styleOf, swatch } from "./label_styles.js";
-import { coordinatesOf } from "./ordered_layouts.js";
 import { numberOf, suitsScale } from "./property_styles.js";
 
 const labelsOf = (node) => (node.labels.length ? node.labels : [""]);
@@ -35,6 +35,12 @@ export function overview(model, { counts, editStyle, restyle }) {
     labels,
     h("h3", {}, counts ? "Relationships" : "Types", count(drawnLinks.length)),
     types,
+    drawnLinks.some((link) => link.isShortcut) &&
+      h(
+        "p",
+        { class: "faint advice" },
+        "An arrow is pale if a longer path also connects its nodes.",
+      ),
     h("p", { class: "faint advice" }, "Click a label for its colour, size and caption."),
   ];
 }

@@ -5,6 +5,8 @@
 
 import { text } from "../client/values.js";
 import { folded, wordsOf } from "../common/words.js";
+import { capsuleFor } from "./captions.js";
+import { hierarchyOf } from "./hierarchy.js";
 import {
   CHANGE_STYLES,
   COLOURS,
@@ -28,6 +30,8 @@ export const LINKS_MAX = 100_000;
  * @property {any[]} [hides]
  * @property {boolean} [clears] whether it takes away all that was there
  * @property {import("../graph/statements.js").Statement[]} [statements] what it has run
+ * @property {string} [layout] the automatic layout from this step on; the nodes are arranged anew
+ * @property {number} [missing] how many nodes of the saved picture that it opens were not found
  * @property {any} [expansion] whose neighbours it has fetched, and how many
  * @property {any} [paths] what it has found out about the paths that it adds
  */
@@ -85,18 +89,20 @@ export class GraphModel {
     return this.steps.some((step) => step.clears);
   }
 
-  /** The steps since the picture was last cleared. */
+  /** The steps from the last one that cleared the picture. */
   get currentSteps() {
-    return this.steps.slice(this.steps.findLastIndex((step) => step.clears) + 1);
+    const lastClearing = this.steps.findLastIndex((step) => step.clears);
+    return this.steps.slice(Math.max(lastClearing, 0));
   }
 
-  /** The layout to draw. A picture of nothing but paths reads best in layers. */
+  /** The latest step that had all nodes arranged anew, if any. */
+  get arrangingStep() {
+    return this.currentSteps.findLast((step) => step.layout || step.clears);
+  }
+
   get drawnLayout() {
     if (this.layout !== "automatic") return this.layout;
-    const last = this.currentSteps.findLast((step) => !step.hides);
-    return last?.paths && this.drawnNodes.every((node) => last.nodes.includes(node))
-      ? "layers"
-      : "network";
+    return this.arrangingStep?.layout ?? "network";
   }
 
   get isFull() {
@@ -137,6 +143,7 @@ export class GraphModel {
       if (!bundles.has(pair)) bundles.set(pair, []);
       link.bundle = bundles.get(pair);
       link.lane = link.bundle.push(link) - 1;
+      link.isShortcut = false;
       link.isOther = !this.allLinks.has(link);
       [link.source, link.target] = [drawn.get(link.start), drawn.get(link.end)];
       link.source.degree += 1;
@@ -154,11 +161,25 @@ export class GraphModel {
       nodes.forEach((node, index) => {
         node.colour = CHANGE_STYLES[node.change]?.colour ?? COLOURS[colour];
         node.radius = SIZES[size](node.degree);
+        node.stretch = 0;
         node.caption = captions[index];
       });
     }
     this.legend = this.colourKey ? colourBy(this.drawnNodes, this.colourKey, this.isScale) : [];
     if (this.sizeKey) sizeBy(this.drawnNodes, this.sizeKey);
+    if (this.drawnLayout === "layers") this.#styleAsHierarchy();
+  }
+
+  /** Flattens the nodes, so that many layers fit, and marks the links that are drawn paler. */
+  #styleAsHierarchy() {
+    for (const node of this.drawnNodes) Object.assign(node, capsuleFor(node));
+    // A path of other types does not imply a relationship.
+    for (const links of Map.groupBy(this.drawnLinks, (link) => link.type).values()) {
+      const ends = [...new Set(links.flatMap((link) => [link.source, link.target]))];
+      const pairs = indexPairs(ends, links);
+      const { isShortcut } = hierarchyOf(ends.length, pairs);
+      for (const [index, link] of links.entries()) link.isShortcut = isShortcut(pairs[index]);
+    }
   }
 
   /** How many relationships have an end that is not there, and the ids of those ends. */
@@ -182,6 +203,12 @@ export class GraphModel {
       return words.every((word) => all.includes(word));
     });
   }
+}
+
+/** Each link as the indexes of its source and its target in `nodes`. */
+export function indexPairs(nodes, links) {
+  const indexOf = new Map(nodes.map((node, index) => [node, index]));
+  return links.map((link) => [indexOf.get(link.source), indexOf.get(link.target)]);
 }
 
 // Only the entities in the picture of a branch's changes have these.

@@ -4,10 +4,10 @@
 import { changeDetails, changeOverview } from "../changes/change_inspector.js";
 import { counted } from "../client/values.js";
 import { button, fill, h, linkButton } from "../common/dom.js";
+import { coordinatesOf } from "./coordinate_layout.js";
 import { GraphCanvas } from "./graph_canvas.js";
 import { entityDetails, overview, styleEditor } from "./graph_inspector.js";
 import { GraphModel, LINKS_MAX, NODES_MAX } from "./graph_model.js";
-import { coordinatesOf } from "./ordered_layouts.js";
 
 export class GraphPanel {
   model = new GraphModel();
@@ -15,6 +15,7 @@ export class GraphPanel {
   #styledLabel = null; // the label whose style is being chosen
   #work = Promise.resolve(); // changes of the graph run one after another
   #failure = "";
+  #arrangingStep; // the model's, when the picture was last drawn
 
   /**
    * `remainder(model)` returns what the owner has not given to the panel, as {text, load}, or
@@ -54,6 +55,7 @@ export class GraphPanel {
       button("+", () => picture.zoom(1.3), { "aria-label": "Zoom in", title: "Zoom in" }),
       button("−", () => picture.zoom(1 / 1.3), { "aria-label": "Zoom out", title: "Zoom out" }),
       button("Fit", () => picture.fit(), { title: "Show the whole graph" }),
+      button("Arrange", () => this.show(), { title: "Lay out all nodes again" }),
       button("PNG", () => picture.savePicture(), { title: "Save as a picture" }),
       tools,
     );
@@ -91,6 +93,8 @@ export class GraphPanel {
     const { picture } = this;
     this.#update();
     const { drawnNodes, drawnLinks, steps, drawnLayout: layout } = this.model;
+    keepPlaces &&= this.#arrangingStep === this.model.arrangingStep;
+    this.#arrangingStep = this.model.arrangingStep;
     picture.show(drawnNodes, drawnLinks, { keepPlaces, layout });
     if (!drawnNodes.includes(picture.chosen) && !drawnLinks.includes(picture.chosen)) {
       picture.chosen = null;
@@ -104,6 +108,12 @@ export class GraphPanel {
     if (this.#styledLabel === null) this.#showDetails();
   }
 
+  /** Makes the next drawing leave these nodes at their present positions. */
+  keepPlacesOf(nodes) {
+    this.#arrangingStep = this.model.arrangingStep;
+    this.picture.adopt(nodes, this.model.drawnLayout);
+  }
+
   #update() {
     this.model.update();
     if (!this.describeSchema) return;
@@ -112,14 +122,14 @@ export class GraphPanel {
   }
 
   restyle() {
-    const radii = () => this.model.drawnNodes.map((node) => node.radius).join();
-    const before = radii();
+    const sizes = () => this.model.drawnNodes.map((node) => [node.radius, node.stretch]).join();
+    const before = sizes();
     this.#update();
-    this.show({ keepPlaces: radii() === before });
+    this.show({ keepPlaces: this.picture.isPinned || sizes() === before });
   }
 
   /** Runs `work`, which changes the model, and draws. A failure stands above the picture. */
-  change(work = () => {}) {
+  change(work, { keepPlaces = true } = {}) {
     this.#work = this.#work.then(async () => {
       this.element.setAttribute("aria-busy", "true");
       this.#failure = "";
@@ -129,9 +139,10 @@ export class GraphPanel {
       } catch (error) {
         this.#failure = error.message;
       }
-      this.show();
+      this.show({ keepPlaces });
       this.element.removeAttribute("aria-busy");
     });
+    return this.#work;
   }
 
   async #drawMore() {
@@ -221,7 +232,7 @@ export class GraphPanel {
       isCut && `Drawn: ${parts.filter(Boolean).join(" and ")}. `,
       remainder?.text,
       (isCut || remainder.load) &&
-        this.offer("Draw more", () => this.change(() => this.#drawMore())),
+        this.offer("Draw more", () => this.change(() => this.#drawMore(), { keepPlaces: false })),
     ];
   }
 

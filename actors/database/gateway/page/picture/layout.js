@@ -8,7 +8,8 @@
 //
 // Nothing here knows of the page, and the same graph always gives the same picture. A place is
 // {x, y, radius}, a link is a pair of indexes of places, and a box is {x, y, width, height} with
-// x and y at its middle.
+// x and y at its middle. In a layered picture a place is a capsule: a circle whose halves are each
+// moved sideways by `stretch`.
 
 const GAP = 6; // the least distance between two circles
 export const SCALE_MAX = 1.25;
@@ -59,9 +60,8 @@ export function* arrange(nodes, links, width, height) {
 
 /** Moves places until no two overlap. The first ones stay where they are. */
 export function separate(places) {
-  const grid = new Grid(2 * largestRadius(places) + GAP);
-  const isFree = (place) =>
-    grid.near(place).every((other) => distance(place, other) >= place.radius + other.radius + GAP);
+  const grid = new Grid(2 * Math.max(...places.map(halfWidth)) + GAP);
+  const isFree = (place) => grid.near(place).every((other) => gapBetween(place, other) >= GAP);
   const displaced = [];
   for (const place of places) {
     if (isFree(place)) grid.add(place);
@@ -70,16 +70,29 @@ export function separate(places) {
   for (const place of displaced) {
     const { x, y } = place;
     for (let step = 1; !isFree(place); step += 1) {
-      const angle = step * 2.39996; // the golden angle, which covers a disc evenly
-      place.x = x + 6 * Math.sqrt(step) * Math.cos(angle);
-      place.y = y + 6 * Math.sqrt(step) * Math.sin(angle);
+      const offset = spiral(step, 6);
+      Object.assign(place, { x: x + offset.x, y: y + offset.y });
     }
     grid.add(place);
   }
 }
 
+/** A point of a spiral around the origin. Its points cover a disc evenly, from the inside out. */
+export function spiral(step, spacing) {
+  const angle = step * 2.39996; // the golden angle
+  const reach = spacing * Math.sqrt(step);
+  return { x: reach * Math.cos(angle), y: reach * Math.sin(angle) };
+}
+
+/** The distance between the outlines of two places or points. It is negative if they overlap. */
+export function gapBetween(a, b) {
+  const across = Math.max(Math.abs(a.x - b.x) - (a.stretch ?? 0) - (b.stretch ?? 0), 0);
+  return Math.sqrt(across ** 2 + (a.y - b.y) ** 2) - (a.radius ?? 0) - (b.radius ?? 0);
+}
+
+export const halfWidth = ({ radius, stretch = 0 }) => radius + stretch;
 const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
-const sum = (items, of) => items.reduce((total, item, index) => total + of(item, index), 0);
+export const sum = (items, of) => items.reduce((total, item, index) => total + of(item, index), 0);
 export const largestRadius = (places) => Math.max(...places.map((place) => place.radius));
 
 /** A box in the shape of the canvas. As nodes get many, the room between them shrinks first. */

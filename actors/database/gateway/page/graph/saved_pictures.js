@@ -1,0 +1,88 @@
+// The pictures that the browser keeps for one user and one database.
+//
+// A saved picture holds element ids and positions, but no labels, types or property values. Opening
+// it reads the elements again, so it shows nothing that was erased or that the user may not see.
+
+import { session } from "../client/session.js";
+import { askToPerform, confirmed } from "../common/dialogs.js";
+import { button, fill, h } from "../common/dom.js";
+import { loadList, storeList } from "../common/storage.js";
+import { LAYOUTS } from "../picture/graph_canvas.js";
+
+const isPicture = (picture) =>
+  typeof picture?.name === "string" &&
+  Object.hasOwn(LAYOUTS, picture.style?.layout) &&
+  [picture.nodes, picture.links].every(Array.isArray);
+
+/** The saved form of the picture that a model draws. */
+function pictureOf(model, name) {
+  const { drawnLayout: layout, colourKey, sizeKey, isScale } = model;
+  // On a map, a position would reveal the node's coordinates.
+  const position = ({ x, y }) => (layout === "coordinates" ? [] : [x, y]);
+  return {
+    name,
+    style: { layout, colourKey, sizeKey, isScale },
+    nodes: model.drawnNodes.map((node) => [node.id, ...position(node)]),
+    links: model.drawnLinks.map((link) => link.id),
+  };
+}
+
+export class SavedPictures {
+  #key;
+
+  constructor(database) {
+    this.#key = `pictures.${JSON.stringify([session.name ?? "", database])}`;
+  }
+
+  /** The unnamed picture that this tab shows again after a reload, if there is one. */
+  loadDraft() {
+    return loadList(this.#key, isPicture, "sessionStorage")[0];
+  }
+
+  storeDraft(model) {
+    if (!storeList(this.#key, [pictureOf(model, "")], "sessionStorage")) this.dropDraft();
+  }
+
+  dropDraft() {
+    storeList(this.#key, [], "sessionStorage");
+  }
+
+  /** Lets the user save the model's picture, delete a saved one, or choose one for `open`. */
+  showDialog(model, open) {
+    const list = h("div", { class: "section" });
+    const entry = (picture) => {
+      const { name } = picture;
+      const choose = () => {
+        list.closest("dialog").close();
+        open(picture);
+      };
+      const remove = async () => {
+        if (await confirmed(`Delete the saved picture "${name}"?`, "Delete"))
+          this.#replace(name, []);
+        refresh();
+      };
+      return h(
+        "div",
+        { class: "saved" },
+        button(h("span", {}, name), choose, { class: "entry action" }),
+        button("×", remove, { class: "quiet", "aria-label": `Delete ${name}`, title: "Delete" }),
+      );
+    };
+    const refresh = () => fill(list, loadList(this.#key, isPicture).map(entry));
+    refresh();
+    const input = h("input", { required: true, pattern: ".*\\S.*", autofocus: true });
+    const save = () => {
+      const name = input.value.trim();
+      if (!model.drawnNodes.length) throw new Error("Nothing was saved: the picture is empty.");
+      this.#replace(name, [pictureOf(model, name)]);
+    };
+    const field = h("label", { class: "field" }, "Name for the current picture", input);
+    askToPerform("Saved pictures", [list, field], "Save", save);
+  }
+
+  #replace(name, pictures) {
+    const others = loadList(this.#key, isPicture).filter((picture) => picture.name !== name);
+    if (!storeList(this.#key, [...others, ...pictures]))
+      throw new Error("Nothing was saved: the browser's storage is full or switched off.");
+  }
+}

@@ -1,0 +1,107 @@
+// Fits captions into nodes, and writes them. A shape is {node, x, y, radius, stretch} in pixels.
+
+const FONT_PX_MIN = 9;
+const RADIUS_PX_MIN = 10.5;
+// In a narrower node, too little of a cut caption would remain.
+const CUT_WIDTH_PX_MIN = 34;
+const LINE_HEIGHT = 1.15;
+// A line may end after a space, a hyphen or another separator, and between the words of camelCase.
+const LINE_BREAKS = /(?<=.[ _/@:-])(?![ _/@:-])|(?<=\.)(?=\p{L})|(?<=\p{Ll}{2})(?=\p{Lu})/u;
+// A capsule is as wide as its caption in this font, within these widths.
+const CAPSULE = { fontPx: 13, oneLinePx: 90, widthPxMax: 150 };
+// How many of the nodes in sight get a name tag at most. Tags would hide the dots of a large picture.
+const tagsMax = (nodeCount) => (nodeCount > 600 ? 25 : 150);
+const TAG_PX = { font: 10, height: 14, widthMax: 150 };
+
+export const font = (pixels) => `${pixels}px system-ui, sans-serif`;
+
+const ruler = document.createElement("canvas").getContext("2d");
+ruler.font = font(CAPSULE.fontPx);
+
+const piecesOf = (caption) => caption.trim().replace(/\s+/g, " ").split(LINE_BREAKS);
+
+/** The radius and stretch of a flat node that holds its caption in one or two lines. */
+export function capsuleFor({ caption, radius }) {
+  const widths = piecesOf(caption).map((piece) => ruler.measureText(piece).width);
+  const total = widths.reduce((sum, width) => sum + width, 0);
+  let firstLine = 0;
+  const splits = widths.map((width) => Math.max((firstLine += width), total - firstLine));
+  const width = total <= CAPSULE.oneLinePx ? total : Math.min(...splits, CAPSULE.widthPxMax);
+  return { radius: radius * 0.6, stretch: (Math.max(width / 2 - 7, 6) * radius) / 30 };
+}
+
+/** Writes a caption in the largest font in which it fits. Returns "whole", "cut" or "omitted". */
+export function drawCaption(context, shape) {
+  const { node, x, y, radius, stretch } = shape;
+  if (radius < RADIUS_PX_MIN) return "omitted";
+  let pixels = Math.round(Math.min(Math.max(radius * (stretch ? 0.7 : 0.42), 10), 15)) + 1;
+  let wrapped;
+  do {
+    pixels -= 1;
+    context.font = font(pixels);
+    wrapped = wrap(context, node.caption, shape, pixels);
+  } while (!wrapped.isWhole && pixels > FONT_PX_MIN);
+  if (!wrapped.isWhole && 2 * (radius + stretch) < CUT_WIDTH_PX_MIN) return "omitted";
+  context.fillStyle = "#fff";
+  wrapped.lines.forEach((line, index, { length }) => {
+    context.fillText(line.trim(), x, y + (index - (length - 1) / 2) * pixels * LINE_HEIGHT + 0.5);
+  });
+  return wrapped.isWhole ? "whole" : "cut";
+}
+
+/** Breaks a caption into lines that fit into a shape. An ellipsis marks a cut. */
+function wrap(context, caption, { radius, stretch }, pixels) {
+  const pieces = piecesOf(caption);
+  const height = (stretch ? 2.1 : 1.6) * radius;
+  const linesMax = Math.min(Math.floor(height / (LINE_HEIGHT * pixels)), pieces.length);
+  for (let count = 1; ; count += 1) {
+    const fits = (line, index) => {
+      const offset = (Math.abs(index - (count - 1) / 2) * LINE_HEIGHT + 0.3) * pixels;
+      const room = 2 * (Math.sqrt(radius ** 2 - offset ** 2) + stretch) - 2;
+      return context.measureText(line.trim()).width <= room;
+    };
+    const lines = [pieces[0]];
+    for (const piece of pieces.slice(1)) {
+      const last = lines.length - 1;
+      if (lines.length === count || fits(lines[last] + piece, last)) lines[last] += piece;
+      else lines.push(piece);
+    }
+    if (lines.every(fits)) return { lines, isWhole: true };
+    if (count >= linesMax)
+      return { lines: lines.map((line, index) => cutToFit(line, (short) => fits(short, index))) };
+  }
+}
+
+function cutToFit(line, fits) {
+  if (fits(line)) return line;
+  const letters = [...line].slice(0, 30);
+  while (letters.length > 1 && !fits(`${letters.join("")}…`)) letters.pop();
+  return `${letters.join("")}…`;
+}
+
+/** Puts name tags on the best connected of the shapes, which are too small for their captions. */
+export function drawTags(context, shapes, { text, panel }) {
+  Object.assign(context, { font: font(TAG_PX.font), lineWidth: 1.5 });
+  const widthOf = (words) => context.measureText(words).width + 8;
+  const ranked = shapes.toSorted((a, b) => b.node.degree - a.node.degree);
+  const limit = tagsMax(shapes.length);
+  const tags = [];
+  for (const { node, x, y } of ranked.slice(0, 4 * limit)) {
+    const words = cutToFit(node.caption, (short) => widthOf(short) <= TAG_PX.widthMax);
+    const width = widthOf(words);
+    const left = Math.max(Math.min(x - width / 2, context.canvas.clientWidth - width), 0);
+    const overlaps = (tag) =>
+      Math.abs(tag.y - y) < TAG_PX.height + 2 &&
+      left < tag.right + 4 &&
+      tag.left < left + width + 4;
+    if (!words || tags.some(overlaps)) continue;
+    Object.assign(context, { fillStyle: panel, strokeStyle: node.colour });
+    context.beginPath();
+    context.roundRect(left, y - TAG_PX.height / 2, width, TAG_PX.height, TAG_PX.height / 2);
+    context.fill();
+    context.stroke();
+    context.fillStyle = text;
+    context.fillText(words, left + width / 2, y + 0.5);
+    if (tags.push({ left, right: left + width, y }) === limit) return;
+  }
+}
