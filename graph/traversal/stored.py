@@ -47,7 +47,7 @@ _BUILD_BYTES, _ENTRIES_MAX = 96, 1 << 24
 _AHEAD_NODES, _AHEAD_ENTRIES, _KNOWN_ENTRIES_MAX = 48, 256, 8_192
 # While the store has no flat copy, a step with arrays costs this many times more, and so a frontier
 # is narrow up to more nodes.
-_SCATTERED_FACTOR, _SCATTERED_NARROW_NODES = 4, 80
+_SCATTERED_FACTOR, _SCATTERED_NARROW_NODES = 4, 240
 # Ids are dense if there are at most this many for each node, beyond the first few.
 _IDS_PER_NODE, _SPARE_IDS = 8, 1 << 14
 
@@ -102,6 +102,7 @@ class StoredNetwork(Network):
             self.narrow_depth_min = 3  # reading ahead pays only if the frontier stays narrow
         elif not self._is_flat:
             self.narrow_nodes_max = _SCATTERED_NARROW_NODES
+            self.narrow_entries_max = _SCATTERED_FACTOR * Network.narrow_entries_max
         if root.restrictions is not None:
             self.node_work = 2 * Network.node_work
         self._known: dict[int, WeightedSteps] = {}

@@ -18,7 +18,7 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
-from rayft.graph.cypher.operators.paths import blocks, reach
+from rayft.graph.cypher.operators.paths import blocks, lightest, reach
 from rayft.graph.cypher.operators.paths.methods import (
     base,
     best,
@@ -55,6 +55,9 @@ FOLDS = [
     "size(r)",
     "size(nodes(p))",
     "10 - length(p)",
+    "coalesce(length(p), 2)",
+    "reduce(s = 0, e IN r | s + e.KEY) + 2 * length(p)",
+    "length(p) * 0.5 + reduce(s = 0, n IN nodes(p) | s + n.KEY)",
     "length(p) % 2",
     "size([e IN r WHERE e.w > 1])",
     "reduce(s = 0.5, v IN [e IN r | e.KEY] | v + s)",
@@ -154,10 +157,27 @@ ENDINGS = [
     "RETURN b.id AS i, FOLD AS v ORDER BY i DIRECTION, v LIMIT $k",
     "MATCH q = (b)<-[:R*]-({id: 1}) RETURN FOLD + length(q) AS v ORDER BY v DIRECTION LIMIT $k",
     "RETURN [e IN r | e.id] AS l",
+    "RETURN b.id, length(p) AS n",
 ]
 ROUTE = "MATCH (a:N {id: $a}), (b:N {id: $b}) MATCH PATTERN"
 COST = "reduce(s = 0, e IN r | s + e.KEY)"
+BY_LENGTH = [
+    "MATCH (a:N {id: $a}) MATCH p = ANY SHORTEST (a)--+(b) WHERE b.w > 0"
+    " RETURN length(p) AS n, b.id AS i ORDER BY n, i LIMIT $k",
+    "MATCH (:N {id: $a})-[*WSHORTEST (e, n | e.w * e.w) v]-(b) RETURN v ORDER BY v LIMIT $k",
+    f"BOUND MATCH PATTERN WHERE CONDITION RETURN size(r) AS n, {COST} AS v ORDER BY n, v LIMIT $k",
+    "BOUND MATCH PATTERN RETURN length(p) AS n, FOLD AS v, b.id AS i ORDER BY n, v, i LIMIT $k",
+    "BOUND MATCH PATTERN WHERE CONDITION WITH a, b, p ORDER BY length(p) DIRECTION"
+    " RETURN a.id, b.id, length(head(collect(p))) AS n",
+    "BOUND MATCH PATTERN WITH b, p, length(p) AS n ORDER BY b.id, n"
+    " WITH b.w AS w, collect(nodes(p))[0] AS l RETURN w, size(l) AS n",
+    f"{PAIRS} CALL (a, b) {{ MATCH p = (a)-[*]->(m)<-[*]-(b)"
+    " RETURN length(p) AS n ORDER BY n LIMIT $k } RETURN a.id, b.id, n",
+    f"{PAIRS} WHERE a.id = $a MATCH p = (a)<-[:R*0..]-(m), q = (b)<-[:R*]-(m) WHERE m.w > 0"
+    " RETURN length(p) + length(q) AS n, m.id AS i, b.id AS j ORDER BY n, i, j LIMIT $k",
+]
 FORMS = [
+    *BY_LENGTH,
     *["BOUND MATCH PATTERN WHERE CONDITION ENDING"] * 12,
     *["BOUND OPTIONAL MATCH PATTERN WHERE CONDITION ENDING"] * 3,
     "BOUND MATCH PATTERN WHERE CONDITION AND CONDITION ENDING",
@@ -187,6 +207,9 @@ FORMS = [
 # The functions that must each have answered in a run of many questions.
 METHODS = [
     (best.BestPathsOperator, "_best"),
+    (best.BestPathsOperator, "_best_of_pairs"),
+    (best, "_after_length"),
+    (lightest.LightestSearch, "_nearest_first"),
     (corridor.Corridor, "allows"),
     (cycles.OnCycleOperator, "_on_cycles"),
     (nearby.Surroundings, "route"),
@@ -281,6 +304,7 @@ def eager_methods(seed, answered):
             (cycles, "_ROWS_MIN", 2),
             (meetings, "_FEW_PATHS", 0 if seed % 4 else 64),
             (best, "_RADII", (1, 2)),
+            (lightest, "_RADII", (0.5, 1)),
             (nearby, "_NODE_WORK", bool(seed % 3) << 40),
             (waves, "_WAVE_MOVES_MIN", seed % 3 // 2 * 128),
             (planned_summaries, "_PATHS_MIN", 0),

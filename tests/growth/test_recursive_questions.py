@@ -110,6 +110,23 @@ def answer(text, checks_max=CHECKS_MAX, **limits):
             " RETURN sum(reduce(s = 1.0, r IN q | s * r.w / 10))",
             [0.01],
         ),
+        ("MATCH p = (A)-[:R*]-(Z) RETURN COST AS c ORDER BY length(p), c LIMIT 2", [40, 41]),
+        ("MATCH p = (A)-[:R*]-(Z) RETURN COST + 30 * length(p) AS c ORDER BY c LIMIT 1", [1240]),
+        ("MATCH (A) OPTIONAL MATCH p = (a)-[:R*]-(Z) RETURN min(coalesce(length(p), 0))", [40]),
+        (
+            "MATCH p = (A)-[:R*]->(x) WITH x, p ORDER BY length(p)"
+            " WITH x, head(collect(p)) AS q RETURN sum(length(q))",
+            [820],
+        ),
+        (
+            "MATCH p = (Z)<-[:C*]-(x)-[:C*]->(:N {id: 41}) RETURN x.id ORDER BY length(p) LIMIT 1",
+            [1],
+        ),
+        (
+            "MATCH p = (A)-[:R*]->(x), q = (:N {id: 30})-[:R*]->(x)"
+            " RETURN min(length(p) + length(q))",
+            [32],
+        ),
         ("MATCH (A)-[:R*]->(x) WITH DISTINCT x SET x.seen = true RETURN count(*)", [40]),
     ],
 )
@@ -173,6 +190,22 @@ def test_a_search_for_short_cycles_stays_near_its_rows():
     with patch.object(cycles, "strong_components", wraps=cycles.strong_components) as components:
         assert plain(graph.run(text)) == [[74]]
     assert len(components.call_args.args[0].nodes) == 24
+
+
+def test_cycles_are_listed_within_their_components():
+    graph = ladder().fork()
+    graph.run("MATCH (a:N) CREATE (a)-[:R]->(:N)-[:R]->(a)")
+    transaction = graph.transaction(limits=QueryLimits(count().__next__, 400))
+    prepared = graph.engine.prepare("MATCH p = (a:N)-[:R*]->(a) RETURN count(p)")
+    assert plain(transaction.run(prepared).rows()) == [[84]]
+
+
+@pytest.mark.parametrize("more", ["[]", "[null]", "[1]"])
+def test_nodes_are_found_in_a_long_list_of_ancestors(more):
+    text = "MATCH (:N {id: 9})-[:R*..20]->(x) WITH collect(DISTINCT x) AS old"
+    text += f" WITH old + {more} AS old UNWIND range(1, 10) AS i MATCH (y:N)"
+    text += " RETURN y IN old AS found, count(*), min(y.id) ORDER BY count(*)"
+    assert answer(text) == [True, 200, 10, None if more == "[null]" else False, 220, 0]
 
 
 def test_the_states_of_a_summary_stay_charged_while_they_grow():

@@ -93,7 +93,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.Update: "items",
     p.VariableExpand: (
         "source relationship target types direction minimum maximum into "
-        "reverse test distinct_from reach mode length pooled longest end_test cost_limit"
+        "reverse test distinct_from reach mode length pooled longest end_test cost_limit any_order"
     ),
 }
 

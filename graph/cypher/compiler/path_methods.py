@@ -33,7 +33,8 @@ def _summary(compiler: Compiler, plan: p.PathSummary, outer: Columns) -> tuple[O
 
 
 def _best(compiler: Compiler, plan: p.BestPaths, outer: Columns) -> tuple[Operator, Columns]:
-    parts, columns = _parts(compiler, plan, [plan.fold], outer)
+    folds = [plan.fold] if plan.second is None else [plan.fold, plan.second]
+    parts, columns = _parts(compiler, plan, folds, outer)
     accepts = _test(compiler, plan.accepts, columns, plan.row)
     return BestPathsOperator(parts, plan, compiler.expression(plan.count, {}), accepts), columns
 

@@ -136,6 +136,7 @@ def _variable_expand(
             reverse=plan.reverse,
             walks=plan.ends_like_walks,
             pooled=plan.pooled,
+            any_order=plan.any_order,
         )
     else:
         operator = variable.VariableExpandOperator(

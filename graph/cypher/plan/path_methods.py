@@ -7,7 +7,7 @@ from enum import Enum
 
 from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.plan.patterns import VariableExpand
-from rayft.graph.cypher.syntax import Direction, Expression, Literal
+from rayft.graph.cypher.syntax import Direction, Expression, Literal, Variable
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +110,12 @@ class BestPaths(PathMethod):
     """Gives at least the first ``count`` paths in the order of a sum, for a ``Top`` above.
 
     Only the paths for which the plan ``accepts`` has a row are counted. With ``ties``, the paths
-    that are as good as the last one come, too.
+    that are as good as the last one come, too. ``second`` is a sum that orders paths of equal
+    length, ascending.
+
+    ``partner`` is a node from which a later expansion of the same kind leads to the target, with
+    the least length of that path. Pairs of paths are then ranked by their total length, and the
+    first path of each best pair is given.
     """
 
     accepts: Plan | None
@@ -118,6 +123,8 @@ class BestPaths(PathMethod):
     descending: bool
     count: Expression
     ties: bool
+    second: PathFold | None = None
+    partner: tuple[Variable, int] | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -90,7 +90,8 @@ class VariableExpand(FallibleStep):
     matters (a DISTINCT above), so one trail to each is enough. With ``pooled``, the input row from
     which a node is reached does not matter either. ``length`` is a column for the number of
     relationships, of which only the minimum per row and node matters. ``longest`` is an upper bound
-    on the length from a filter above, and whether that bound is inclusive.
+    on the length from a filter above, and whether that bound is inclusive. With ``any_order``, the
+    nearest nodes need not come first.
 
     Two fields repeat what filters above require, so that a listing can leave out other paths.
     ``end_test`` reads the target as ``STEP``. ``cost_limit`` has the term of a sum over ``EDGE``,
@@ -116,6 +117,7 @@ class VariableExpand(FallibleStep):
     pair_test: Expression | None = None
     end_test: Expression | None = None
     cost_limit: tuple[Expression, Expression, Expression] | None = None
+    any_order: bool = False
 
     @property
     def is_short(self) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from itertools import pairwise
 
 import numpy as np
 
@@ -32,6 +33,8 @@ __all__ = ["LightestSearch"]
 _BLOCK_ROWS = 8192
 # The work of a search by SciPy, for each node and entry of a subgraph.
 _DIJKSTRA_WORK = 20
+# Below a LIMIT, searches go this far at first, in multiples of the heaviest first step.
+_RADII = (8, 32)
 _INTEGER_LIMIT = 2.0**63
 
 
@@ -63,6 +66,9 @@ class LightestSearch:
             found = self._enumerated(origin, target)
         elif target is not None and not (every or self._needs_rounds):
             found = self._route(origin, target)
+        elif self._execution.soon and not (every or self._needs_rounds):
+            yield from self._nearest_first(origin)
+            return
         else:
             tree, places = self.tree(origin, target, ties=every)
             if not len(places):
@@ -75,6 +81,16 @@ class LightestSearch:
             nodes = walks.nodes
             steps = nodes[:, :-1].ravel(), walks.relationships.ravel(), nodes[:, 1:].ravel()
             yield self._with_totals(FoundPaths.of_walks(walks), costs, steps)
+
+    def _nearest_first(self, origin: int) -> Iterator[FoundPaths]:
+        """The paths to all nodes, by searches within a growing radius, which a LIMIT may end."""
+        step = max(self._network.weighted(origin)[2], default=0.0)
+        radii = [n * step for n in _RADII if n * step < self._cost_max]
+        for done, radius in pairwise([-1.0, *radii, self._cost_max]):
+            tree = CheapestPaths(self._network, radius).tree(origin)
+            places = ((tree.costs > done) & (tree.nodes != origin)).nonzero()[0]
+            if len(places):
+                yield self._of_tree(origin, tree, places[tree.costs[places].argsort(kind="stable")])
 
     def _route(self, origin: int, target: int) -> Iterator[tuple[Walks, FloatArray]]:
         if (route := self._cheapest.route(origin, target)) is not None:

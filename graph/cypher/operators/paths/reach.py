@@ -30,7 +30,7 @@ from rayft.graph.cypher.operators.base import Execution, Operator, arange, entit
 from rayft.graph.cypher.operators.deferred_errors import (
     has_deferred_error,
 )
-from rayft.graph.cypher.operators.paths.shared_end import SharedEnd
+from rayft.graph.cypher.operators.paths.shared_end import SharedEnd, walk_ends
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import spans
@@ -71,9 +71,11 @@ class ReachOperator(Operator):
     A row and a node may come a few times, once with the least ``length``. ``walks``: each walk's
     end is also a trail's end, or walks are wanted.
     ``pooled``: nobody asks which input row a node was reached from.
+    ``any_order``: the nearest nodes need not come first.
     """
 
     __slots__ = (
+        "any_order",
         "input",
         "into",
         "length",
@@ -96,6 +98,7 @@ class ReachOperator(Operator):
         reverse: bool,
         walks: bool,
         pooled: bool,
+        any_order: bool,
     ) -> None:
         assert not steps.greedy and (not pooled or (walks and steps.alike and not into))
         self.input = input
@@ -106,6 +109,7 @@ class ReachOperator(Operator):
         self.reverse = reverse
         self.walks = walks
         self.pooled = pooled
+        self.any_order = any_order
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         size = searches_max(execution.context.root)
@@ -135,8 +139,14 @@ class ReachOperator(Operator):
                 rows = rows[lengths >= 0]
                 yield rows, targets[rows], lengths[lengths >= 0]
                 return
-        stepper = self.steps.bounded(execution).stepper(execution, chunk, self.reverse)
-        lazy = execution.soon > 0
+        steps, lazy = self.steps.bounded(execution), execution.soon > 0
+        is_plain = self.walks and steps.minimum <= 1 and not self.into and self.length is None
+        if self.any_order and is_plain and len(rows) == 1 and not lazy:
+            network = steps.network(execution, chunk, rows.item(), self.reverse)
+            tree = walk_ends(network, sources.item(rows.item()), steps.minimum, steps.maximum)
+            yield np.broadcast_to(rows, len(tree.nodes)), tree.nodes, NO_PAIRS
+            return
+        stepper = steps.stepper(execution, chunk, self.reverse)
         # A recheck must see which input row has reached a node.
         is_pooled = self.pooled and not has_deferred_error(execution)
         if is_pooled and len(rows) > 1 and execution.argument.length == 1:
@@ -169,7 +179,7 @@ class ReachOperator(Operator):
             # The search also serves later chunks, for which a failed step may lie on a match.
             network = replace(steps, recovery=None).network(execution, chunk, 0, self.reverse)
             network = network.reversed() if backwards else network
-            kept = end, SharedEnd(network, end[0], steps.minimum, steps.maximum)
+            kept = end, SharedEnd(network, end[0], steps, with_lengths=self.length is not None)
             cache[self, SharedEnd] = kept
         try:
             return kept[1].lengths(far)

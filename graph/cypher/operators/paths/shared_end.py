@@ -4,31 +4,40 @@ from __future__ import annotations
 
 import numpy as np
 
-from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.traversal.breadth import reachable
+from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.traversal.breadth import breadth_first_tree
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.numbering import NodeNumbers
 from rayft.graph.traversal.subgraph import NO_IDS
+from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["SharedEnd"]
+__all__ = ["SharedEnd", "walk_ends"]
+
+
+def walk_ends(network: Network, node: int, minimum: int, maximum: int | None) -> SearchTree:
+    """The ends of the walks from a node. Their depths count from ``minimum``, which is 0 or 1."""
+    starts = np.array([node])
+    if minimum:
+        steps = () if maximum == 0 else network.expand(starts)
+        starts = np.concatenate([NO_IDS, *[ends for _, _, ends in steps]])
+    return breadth_first_tree(network, starts, maximum and maximum - minimum, with_paths=False)
 
 
 class SharedEnd:
-    """The least lengths of the walks from one node. ``minimum`` is 0 or 1."""
+    """The ``walk_ends`` of one node, for lookups."""
 
-    def __init__(self, network: Network, node: int, minimum: int, maximum: int | None) -> None:
-        starts = np.array([node])
-        if minimum:
-            steps = () if maximum == 0 else network.expand(starts)
-            starts = distinct(np.concatenate([NO_IDS, *[ends for _, _, ends in steps]]))
-        nodes, depths = reachable(network, starts, maximum and maximum - minimum)
+    def __init__(self, network: Network, node: int, steps: Steps, *, with_lengths: bool) -> None:
+        tree = walk_ends(network, node, steps.minimum, steps.maximum)
         self._numbers, self._held = NodeNumbers(network), HeldMemory(network.budget)
-        self._numbers.add(nodes)
-        self._held.add(depths.nbytes)
-        self._lengths = np.append(depths + minimum, -1)
+        self._numbers.add_new(tree.nodes)
+        self._lengths = None
+        if with_lengths:
+            self._held.add(tree.depths.nbytes)
+            self._lengths = np.append(tree.depths + steps.minimum, -1)
 
     def lengths(self, nodes: IntArray) -> IntArray:
-        """The least length for each node, or -1 if no walk leads there."""
-        return self._lengths.take(self._numbers.find(nodes))
+        """-1 for each node that no walk leads to. The others have their least lengths, if kept."""
+        numbers = self._numbers.find(nodes)
+        return numbers if self._lengths is None else self._lengths.take(numbers)

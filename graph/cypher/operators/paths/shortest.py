@@ -122,6 +122,7 @@ class ShortestPathOperator(Operator):
         def alone(rows: list[int]) -> Iterator[Chunk]:
             parts: list[_Piece] = []
             count, search = 0, None
+            rows_max = 1 if execution.soon and len(rows) == 1 else execution.chunk_rows
             for row in rows:
                 execution.budget.check()
                 if search is None or not self.steps.alike:
@@ -129,7 +130,7 @@ class ShortestPathOperator(Operator):
                 wanted = path_count(self.count, chunk, row, execution) if self.count else None
                 for paths in search.paths(sources[row], targets[row], wanted):
                     parts.append((np.full(len(paths.lengths), row), paths))
-                    if (count := count + len(paths.lengths)) >= execution.chunk_rows:
+                    if (count := count + len(paths.lengths)) >= rows_max:
                         yield self._columns(parts)
                         parts, count = [], 0
             if count:
@@ -270,8 +271,8 @@ class _RowSearch:
         elif (path := self._pairs.path(origin, target)) and len(path.nodes) > steps.minimum:
             yield FoundPaths.of_walks(Walks(np.array([path.nodes]), np.array([path.relationships])))
 
-    def _everywhere(self, origin: int) -> Iterator[FoundPaths]:
-        """The shortest paths from the origin to all other nodes, by ascending length."""
+    def _everywhere(self, origin: int, cycle: FoundPaths | None = None) -> Iterator[FoundPaths]:
+        """The shortest paths from the origin to all other nodes, and ``cycle``, by length."""
         steps, network, start = self._steps, self._network, np.array([origin])
         trees = growing_trees(network, start, steps.maximum, with_paths=True, lazy=self._is_lazy)
         for tree, first in trees:
@@ -279,6 +280,12 @@ class _RowSearch:
             if first == len(tree.nodes):
                 continue
             if not self._every:
+                if cycle is not None and cycle.lengths[0] <= tree.depths[-1]:
+                    middle = max(int(tree.depths.searchsorted(cycle.lengths[0])), first)
+                    if first < middle:
+                        yield FoundPaths.of_tree(origin, tree, np.arange(first, middle))
+                    yield cycle
+                    first, cycle = middle, None
                 yield FoundPaths.of_tree(origin, tree, np.arange(first, len(tree.nodes)))
                 continue
             shortest = ShortestSteps(network, tree)
@@ -286,6 +293,8 @@ class _RowSearch:
                 level = tree.nodes[slice(*tree.depths.searchsorted([depth, depth + 1]))]
                 for walks in shortest.back(Walks.of_length_zero(level), depth):
                     yield FoundPaths.of_walks(walks.turned())
+        if cycle is not None:
+            yield cycle
 
     def _selected(self, origin: int, target: int | None, count: int) -> Iterator[FoundPaths]:
         """The paths that a selector such as SHORTEST 2 asks for: ways round are paths too."""
@@ -294,7 +303,11 @@ class _RowSearch:
             yield from self._trails(origin, target, count)
             return
         if self._steps.minimum == 1 and target in (None, origin):
-            yield from self._trails(origin, origin, 1)
+            cycles = self._trails(origin, origin, 1)
+            if target is None and not self._every and not self._steps.greedy:
+                yield from self._everywhere(origin, next(cycles, None))
+                return
+            yield from cycles
         yield from self._shortest(origin, target)
 
     def _trails(self, origin: int, target: int, count: int) -> Iterator[FoundPaths]:

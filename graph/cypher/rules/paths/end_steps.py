@@ -1,7 +1,8 @@
 """If a statement reads only the first or the last step of a path, that step is matched by itself.
 
 ``(a)-[r*]->(b)`` with ``last(r)`` becomes ``(a)-[*0..]->()-[e]->(b)`` with ``e``. Nobody then reads
-the rest of the path, so it need not be listed.
+the rest of the path, so it need not be listed. If only the length of each path is read, the
+listing gives that in place of the relationships.
 """
 
 from __future__ import annotations
@@ -12,12 +13,14 @@ from functools import partial
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.effects import is_row_wise
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.rules.paths.readers import Exit, needed_below
 from rayft.graph.cypher.rules.paths.uses import with_expressions
 from rayft.graph.cypher.syntax.trees import substitute
 
-__all__ = ["with_end_step"]
+__all__ = ["with_end_step", "with_length_column"]
 
 
 def with_end_step(
@@ -40,6 +43,24 @@ def with_end_step(
             changed = _substituted(own, values | {length: s.Binary("+", length, s.Literal(1))})
             return [*_split(step, link, middle, is_near=is_first != step.reverse), *changed, *rest]
     return None
+
+
+def with_length_column(
+    step: p.VariableExpand, readers: list[p.Plan], fresh: Callable[[str], str]
+) -> tuple[p.VariableExpand, list[p.Plan]]:
+    """The expansion and its readers, with a column for the length if that is all they read."""
+    ends = [at for at, each in enumerate(readers) if isinstance(each, (Exit, p.Project))]
+    if not ends or not isinstance(last := readers[ends[0]], p.Project):
+        return step, readers
+    own, rest = readers[: ends[0] + 1], readers[ends[0] + 1 :]
+    if not all(is_row_wise(each) and step.relationship not in bound_by(each) for each in own):
+        return step, readers
+    name = fresh(f"{p.HIDDEN}length")
+    own = _substituted(own, {call("size", s.Variable(str(step.relationship))): s.Variable(name)})
+    needed = needed_below(own, frozenset(dict(last.items)))
+    if step.relationship in needed or name not in needed:
+        return step, readers
+    return replace(step, length=name), [*own, *rest]
 
 
 def _substituted(steps: Sequence[p.Plan], values: dict[s.Expression, s.Expression]) -> list[p.Plan]:

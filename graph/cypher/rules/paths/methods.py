@@ -35,13 +35,19 @@ from rayft.graph.cypher.plan.walk import (
     stacked,
     with_inner_plans,
 )
-from rayft.graph.cypher.rules.paths.end_steps import with_end_step
+from rayft.graph.cypher.rules.paths.end_steps import with_end_step, with_length_column
 from rayft.graph.cypher.rules.paths.goals import with_bounds, with_goal
+from rayft.graph.cypher.rules.paths.nearest import (
+    nearest_meetings,
+    shortest_of_groups,
+    with_presorted_top,
+)
 from rayft.graph.cypher.rules.paths.needs import PathNeeds, needs_of
 from rayft.graph.cypher.rules.paths.ranking import ranked
 from rayft.graph.cypher.rules.paths.readers import (
     Exit,
     counting_paths_once,
+    ignores_order,
     outer_rows,
     until_consumer,
     until_reduced,
@@ -95,6 +101,7 @@ class _MethodChooser:
                 plan, readers = self._visit_inner(replace(plan, reach=True), readers)
             elif isinstance(plan, p.ShortestPath):
                 plan = with_bounds(plan, readers)
+                readers = with_presorted_top(plan, readers) if self._one_row else readers
             else:
                 plan, readers = self._visit_inner(plan, readers)
         return plan, readers
@@ -114,11 +121,13 @@ class _MethodChooser:
         if not step.is_short:
             step = with_goal(on_cycles(step, readers) if is_many else step, readers, self._fresh)
         _, consumer = until_consumer(readers)
+        if consumer is None and not step.is_short:
+            return with_length_column(step, readers, self._fresh)
         if consumer is None or step.pair_test is not None:
             return step, readers
         if step.is_short:
             return self._reduced(step, readers, is_many=False) or (step, readers)
-        if (search := first_match(step, readers)) is not None:
+        if (search := first_match(step, readers) or shortest_of_groups(step, readers)) is not None:
             return search, readers
         runs_once = self._one_row and is_single(step.input)
         readers = counting_paths_once(step, readers) if runs_once else readers
@@ -127,7 +136,7 @@ class _MethodChooser:
             found = self._reduced(step, readers, is_many=is_many) or common_ends(step, readers)
             if found is not None:
                 return found
-        if best is not None:
+        if (best := best or nearest_meetings(step, readers, self._fresh)) is not None:
             return self._with_tests(best), readers
         is_reduced = isinstance(consumer, (p.Aggregation, p.Distinct))
         split = with_end_step(step, readers, self._fresh) if is_reduced else None
@@ -141,6 +150,7 @@ class _MethodChooser:
         if consumer is None:
             return None
         own, rest = [*passed, consumer], readers[len(passed) :]
+        step = replace(step, any_order=ignores_order(consumer))
         needs = needs_of(PathUses(step, own, self._fresh))
         if needs is None or (isinstance(rest[0], p.Top) and not _suits_sort(needs, rest[0])):
             return None

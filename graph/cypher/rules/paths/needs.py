@@ -24,7 +24,13 @@ from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan import Wanted
 from rayft.graph.cypher.plan.walk import is_recheck
 from rayft.graph.cypher.rules.paths.readers import Exit, ignores_duplicates, needed_below
-from rayft.graph.cypher.rules.paths.uses import MEASURE, PathUses, carrying, with_expressions
+from rayft.graph.cypher.rules.paths.uses import (
+    LENGTH,
+    MEASURE,
+    PathUses,
+    carrying,
+    with_expressions,
+)
 from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 from rayft.graph.values.vector import Kind
@@ -197,6 +203,8 @@ def _of_operand(value: s.Expression, at: int, wanted: Wanted) -> Wanted:
             return wanted
         case s.FunctionCall(name) if name in _ROUNDING and at == 0:
             return same
+        case s.FunctionCall("coalesce", (s.Variable(name), _)) if name.startswith(LENGTH):
+            return Wanted.EACH if at else same
         case s.Unary("-"):
             return _OPPOSITE.get(wanted, wanted)
         case s.Binary("<" | "<=" | ">" | ">=" as operator):

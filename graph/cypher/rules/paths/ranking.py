@@ -23,7 +23,7 @@ from rayft.graph.cypher.rules.paths.uses import PathUses
 from rayft.graph.cypher.rules.top import rows_wanted
 from rayft.graph.cypher.rules.turned_patterns import turned
 
-__all__ = ["ranked"]
+__all__ = ["filters_of_target", "ranked", "shortest"]
 
 _FILTERS = (p.Filter, p.SemiApply)
 
@@ -53,7 +53,8 @@ def ranked(
         return None  # the best paths may be far from any that another expansion can go on from
     if any(is_random_step(each) or asserts(own_parts(each)) for each in passed):
         return None
-    if (order := _order_of(PathUses(step, passed, fresh), top)) is None:
+    uses = PathUses(step, passed, fresh)
+    if (order := _order_of(uses, top)) is None:
         return None
     fold, descending = order
     if fold.operator not in ("+", "*"):
@@ -61,8 +62,9 @@ def ranked(
     ties = len(top.items) > 1
     is_plain = step.into and step.mode is None and step.relationship not in needed_below(tests)
     if is_plain and (fold, descending, count, ties) == (p.PATH_LENGTH, False, s.Literal(1), False):
-        return _shortest(step)
-    ends = [] if step.into else _filters_of_target(step, tests)
+        return shortest(step)
+    second = _second_sum(uses, top) if order == (p.PATH_LENGTH, False) else None
+    ends = [] if step.into else filters_of_target(step, tests)
     is_decided = all(each in ends or drops_no_rows(each) for each in tests)
     return p.BestPaths(
         input=step.input,
@@ -73,7 +75,8 @@ def ranked(
         fold=fold,
         descending=descending,
         count=count,
-        ties=ties,
+        ties=ties if second is None else len(top.items) > 2,
+        second=second,
         rows=step.rows,
     )
 
@@ -92,8 +95,18 @@ def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
     return None
 
 
-def _shortest(step: p.VariableExpand) -> p.ShortestPath:
-    """The search of ``SHORTEST 1``, which goes from both ends."""
+def _second_sum(uses: PathUses, top: p.Top) -> p.PathFold | None:
+    """The fold of the second sort key, if that is an ascending sum."""
+    if len(top.items) < 2 or top.items[1][1]:
+        return None
+    key = uses.values.get(s.Variable(top.items[1][0]))
+    fold = uses.folds.get(key.name) if isinstance(key, s.Variable) else None
+    return fold if fold is not None and fold.operator == "+" else None
+
+
+def shortest(step: p.VariableExpand) -> p.ShortestPath:
+    """The search of ``SHORTEST 1`` for each target."""
+    bound = (step.into, True) if step.reverse else (True, step.into)
     step = turned(step) if step.reverse else step
     return p.ShortestPath(
         step.input,
@@ -109,11 +122,12 @@ def _shortest(step: p.VariableExpand) -> p.ShortestPath:
         remainder=step.remainder,
         distinct_from=step.distinct_from,
         count=s.Literal(1),
-        rows=step.input.rows,
+        bound=bound,
+        rows=step.input.rows if step.into else step.rows,
     )
 
 
-def _filters_of_target(step: p.VariableExpand, readers: Sequence[p.Plan]) -> list[p.Plan]:
+def filters_of_target(step: p.VariableExpand, readers: Sequence[p.Plan]) -> list[p.Plan]:
     """The filters that read nothing but the expansion's input and its target."""
     later, found = {str(step.relationship)}, list[p.Plan]()
     for each in readers:

@@ -23,6 +23,7 @@ __all__ = [
     "Exit",
     "counting_paths_once",
     "ignores_duplicates",
+    "ignores_order",
     "needed_below",
     "outer_rows",
     "until_consumer",
@@ -42,6 +43,13 @@ def ignores_duplicates(plan: p.Plan) -> bool:
     if isinstance(plan, p.Aggregation):
         return not any(map(heeds_duplicates, plan.aggregates)) and not tells_duplicates_apart(plan)
     return isinstance(plan, p.Distinct)
+
+
+def ignores_order(plan: p.Plan) -> bool:
+    """Whether a step reduces its input to one row of counts, totals and extremes."""
+    if not isinstance(plan, p.Aggregation) or plan.keys:
+        return False
+    return all(item.function in ("avg", "count", "max", "min", "sum") for item in plan.aggregates)
 
 
 def until_consumer(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | None]:

@@ -20,7 +20,15 @@ from rayft.graph.cypher.rules.paths.readers import (
 )
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["common_ends", "cycle_test", "follows_paths", "go_on", "is_alike", "on_cycles"]
+__all__ = [
+    "common_ends",
+    "cycle_test",
+    "follows_paths",
+    "go_on",
+    "is_alike",
+    "on_cycles",
+    "partner_of",
+]
 
 _Link = p.Expand | p.RelationshipScan | p.VariableExpand
 
@@ -96,19 +104,28 @@ def cycle_test(step: p.VariableExpand, below: p.Plan) -> p.OnCycle:
     )
 
 
+def partner_of(step: p.VariableExpand, other: p.VariableExpand) -> str | None:
+    """The bound node ``b``, if two plain expansions are ``(a)-[*]->(x)<-[*]-(b)``."""
+    if not other.into or step.into or step.distinct_from:
+        return None
+    partner, end = _along(step, other) or (None, None)
+    if partner == end or end != step.target or other.distinct_from != (step.relationship,):
+        return None
+    extras = [e.maximum is not None or e.longest or e.mode or e.pair_test for e in (step, other)]
+    if any(extras) or not _allows(other, step) or max(step.minimum, other.minimum) > 1:
+        return None
+    return partner
+
+
 def common_ends(
     step: p.VariableExpand, readers: Sequence[p.Plan]
 ) -> tuple[p.Plan, list[p.Plan]] | None:
     """One step for ``(a)-[*]->(x)<-[*]-(b)``, and its readers, if they need only each ``x``."""
     filters = [*takewhile(lambda each: isinstance(each, p.Filter), readers)]
     other, *rest = readers[len(filters) :]
-    if not isinstance(other, p.VariableExpand) or not other.into or step.into or step.distinct_from:
+    if not isinstance(other, p.VariableExpand) or step.minimum != other.minimum:
         return None
-    partner, end = _along(step, other) or (None, None)
-    if partner in (None, end) or end != step.target or other.distinct_from != (step.relationship,):
-        return None
-    extras = [e.maximum is not None or e.longest or e.mode or e.pair_test for e in (step, other)]
-    if any(extras) or not _allows(other, step) or not step.minimum == other.minimum <= 1:
+    if (partner := partner_of(step, other)) is None:
         return None
     passed, consumer = until_reduced([*filters, *rest])
     if consumer is None or not ignores_duplicates(consumer):
@@ -116,7 +133,7 @@ def common_ends(
     if needed_below([*passed, consumer]) & {step.relationship, other.relationship}:
         return None
     listing = stacked([step, replace(other, relationship=None, reach=True)], p.Argument())
-    sources = step.source, str(partner)
+    sources = step.source, partner
     both = p.CommonEnds(
         step.input, listing, sources, step.target, step.types, step.direction, step.minimum
     )

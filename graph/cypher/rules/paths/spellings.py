@@ -103,6 +103,22 @@ class PathScope:
                 for whole, operand in ((left, right), (right, left)):
                     if free_variables(operand) == {self.expansion.target}:
                         return self._with_target(self.fold_of(whole), operator, operand)
+                    if operator == "+" and (penalty := self._per_step(operand)) is not None:
+                        return _with_penalty(self.fold_of(whole), penalty)
+        return None
+
+    def _per_step(self, value: s.Expression) -> s.Literal | None:
+        """The number that each step adds to an expression such as ``30 * length(p)``."""
+        match value:
+            case s.FunctionCall() if self.fold_of(value) == p.PATH_LENGTH:
+                return _ONE
+            case s.Binary("*", s.Literal() as factor, length) | s.Binary(
+                "*", length, s.Literal() as factor
+            ):
+                # Without a step, no term would make the sum a float.
+                types = (int, float) if self.expansion.minimum else (int,)
+                if type(factor.value) in types and self.fold_of(length) == p.PATH_LENGTH:
+                    return factor
         return None
 
     def fold_of_condition(self, test: s.Expression) -> p.PathFold | None:
@@ -178,6 +194,12 @@ class PathScope:
         if s.CaseSubject in map(type, descendants(values)) or is_random(values) or asserts(values):
             return False
         return names.isdisjoint(self.later | self.names)
+
+
+def _with_penalty(fold: p.PathFold | None, penalty: s.Literal) -> p.PathFold | None:
+    if fold is None or fold.operator != "+":
+        return None
+    return replace(fold, term=s.Binary("+", fold.term, penalty), in_order=False)
 
 
 def _may_be_number(value: s.Expression) -> bool:

@@ -23,10 +23,12 @@ from rayft.graph.cypher.syntax.trees import bound_variables, rebuild, substitute
 from rayft.graph.cypher.syntax.variables import free_variables, rewrite
 from rayft.graph.values.vector import Kind
 
-__all__ = ["MEASURE", "PathUses", "carrying", "with_expressions"]
+__all__ = ["LENGTH", "MEASURE", "PathUses", "carrying", "with_expressions"]
 
 # The beginning of the name of each column that holds a fold.
 MEASURE = f"{p.HIDDEN}measure"
+# The same for a length, which is null only in a row without a path.
+LENGTH = f"{MEASURE}_length"
 _ONE = s.Literal(1)
 _NODE_COUNT = p.PathFold("+", _ONE, (s.Literal(0), _ONE))
 
@@ -184,7 +186,7 @@ class PathUses:
         return value if bound_variables(value) else rebuild(value, self._measured)
 
     def _column(self, fold: p.PathFold, written: s.Expression) -> s.Variable:
-        column = s.Variable(self._fresh(MEASURE))
+        column = s.Variable(self._fresh(LENGTH if fold == p.PATH_LENGTH else MEASURE))
         self.folds[column.name] = fold
         if fold != p.PATH_LENGTH:
             self._guards[column] = call("coalesce", column, written)

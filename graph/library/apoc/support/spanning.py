@@ -32,7 +32,7 @@ __all__ = ["expanded_nodes", "expanded_paths"]
 # Paths become objects in pieces of this many steps.
 _PIECE_STEPS_MAX = 1 << 14
 # Listing this many steps costs about as much as the smallest search with filters.
-_LISTED_STEPS_MAX = 64
+_LISTED_STEPS_MAX = 320
 
 
 def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[PathRef]:

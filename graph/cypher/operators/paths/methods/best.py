@@ -9,16 +9,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from math import inf
+from typing import NamedTuple
 
 import numpy as np
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators.base import Execution, pick, slices
 from rayft.graph.cypher.operators.paths.methods.base import MethodParts, PathMethodOperator, RowTest
-from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
+from rayft.graph.cypher.operators.paths.methods.inputs import groups_of, rows_with_nodes
+from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.traversal.best_first import CheapestFirst, RankedPath
-from rayft.graph.traversal.path_sets import Fold, MustListError, PathSet
+from rayft.graph.traversal.breadth import reached_subgraph
+from rayft.graph.traversal.meeting_paths import MeetingPaths
+from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX, Fold, MustListError, PathSet
 from rayft.graph.traversal.subgraph import Subgraph
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import Chunk, Kind, Vector
@@ -34,6 +38,14 @@ _RADII, _SAMPLED_WEIGHTS = (8, 32), 64
 _BATCH_PATHS_MAX = 1_024
 
 
+class _Wanted(NamedTuple):
+    """The first ``paths`` up to ``cost_max``; with ``ties``, also those as good as the last."""
+
+    paths: int
+    cost_max: float
+    ties: bool
+
+
 class BestPathsOperator(PathMethodOperator):
     """Input rows with their best paths."""
 
@@ -46,22 +58,51 @@ class BestPathsOperator(PathMethodOperator):
         self.plan, self.count, self.accepts = plan, count, accepts
 
     def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        if self.plan.partner is not None:
+            chunk = rows_with_nodes(execution, chunk, [self.plan.partner[0].name])
+            return self.by_groups(execution, chunk, np.arange(chunk.length), self._best_of_pairs)
         step = self.parts.expansion
         names = [*self.parts.context, *execution.carried, *([step.target] if step.into else [])]
         return self.by_groups(execution, chunk, groups_of(chunk, names), self._best)
 
-    def _best(self, execution: Execution, group: Chunk) -> Iterable[Chunk]:
+    def _wanted(self, execution: Execution) -> int:
         count = self.count.value(execution.context)
         if type(count) is not int:
             raise MustListError
-        sources = group.columns[self.parts.expansion.source].data
-        count = max(count, 1)
+        return max(count, 1)
+
+    def _best_of_pairs(self, execution: Execution, row: Chunk) -> Iterable[Chunk]:
+        """The first paths of the shortest pairs of paths that meet."""
+        assert self.plan.partner is not None
+        step, count = self.parts.expansion, self._wanted(execution)
+        partner, minimum = self.plan.partner
+        sources, partners = (row.columns[name].data for name in (step.source, partner.name))
+        network = self.parts.listing.steps.network(execution, row, 0)
+        for hops in (*_LENGTHS, None):
+            paths = self.path_set(execution, row, sources, hops)
+            other = reached_subgraph(network, partners, hops)
+            pairs = MeetingPaths(paths, other, other.position(partners.item()), minimum)
+            wanted = _Wanted(count, hops or inf, self.plan.ties)
+            best = self._first(execution, row, pairs.paths, pairs.lengths, wanted)
+            if len(best) >= count:
+                break
+        return slices(self._rows(row, paths, pairs.first_paths(best)), execution.chunk_rows)
+
+    def _best(self, execution: Execution, group: Chunk) -> Iterable[Chunk]:
+        count, sources = self._wanted(execution), group.columns[self.parts.expansion.source].data
         stages = [(None, inf)] if self.plan.descending else self._stages(execution, group, count)
         for within, cost_max in stages:
             paths = self.path_set(execution, group, sources, within)
             paths = paths.trimmed() if self.plan.descending and not paths.ends.all() else paths
             fold = self.fold_of(execution, group, paths, 0)
-            best = self._first(execution, group, paths, fold, count, cost_max)
+            ties = self.plan.ties
+            if self.plan.second is not None:
+                with Attempt(execution.budget):  # or else all paths of the last length are given
+                    ties = True
+                    second = self.fold_of(execution, group, paths, 1)
+                    fold = _after_length(second, paths)
+                    ties = self.plan.ties or second.has_fractions
+            best = self._first(execution, group, paths, fold, _Wanted(count, cost_max, ties))
             if len(best) >= count:
                 break
         if len(best) < count and fold.has_nulls:  # the paths that cost null come next
@@ -92,10 +133,10 @@ class BestPathsOperator(PathMethodOperator):
         group: Chunk,
         paths: PathSet,
         fold: Fold,
-        count: int,
-        cost_max: float,
+        wanted: _Wanted,
     ) -> list[RankedPath]:
-        """At least the first ``count`` accepted paths, if there are that many."""
+        """At least the wanted number of accepted paths, if there are that many."""
+        count, cost_max, ties = wanted
         order = CheapestFirst(cost_max)
         ranked = order.search(paths, _as_costs(fold, descending=self.plan.descending))
         best: list[RankedPath] = []
@@ -110,9 +151,9 @@ class BestPathsOperator(PathMethodOperator):
                 batch = [batch[at] for at in passed.nonzero()[0]]
             best += batch
         is_exact, last = fold.operator == "+" and not fold.has_fractions, best[count - 1].cost
-        if self.plan.ties or not is_exact:
+        if ties or not is_exact:
             order.ceiling = last if is_exact else last + _ROUNDING * (1 + abs(last))
-            best += islice(ranked, None if self.plan.ties else _NEAR_TIES_MAX)
+            best += islice(ranked, None if ties else _NEAR_TIES_MAX)
         return best
 
     def _rows(self, group: Chunk, paths: PathSet, found: list[RankedPath]) -> Chunk:
@@ -126,6 +167,20 @@ class BestPathsOperator(PathMethodOperator):
             sizes = np.fromiter(map(len, lists), np.int64)
             added[step.relationship] = ListVector.of_elements(sizes, ids)
         return pick(group, np.array([path.origin for path in found], dtype=np.int64), added)
+
+
+def _after_length(fold: Fold, paths: PathSet) -> Fold:
+    """A sum that orders paths by their length, and then by ``fold``.
+
+    Each step costs more than the greatest difference between two values of the fold.
+    """
+    operands = [each.astype(np.float64) for each in fold.operands]
+    uses = (paths.maximum or inf) if paths.unique == "nothing" else 1
+    step_cost = np.ceil(2 * uses * sum([np.abs(each).sum() for each in operands])) + 1
+    if not step_cost * uses * (len(fold.terms) + 1) < EXACT_FLOAT_MAX:  # a null gives NaN
+        raise MustListError
+    first, terms, *last = operands
+    return Fold("+", first, terms + step_cost, *last)
 
 
 def _as_costs(fold: Fold, *, descending: bool) -> Fold:

@@ -187,7 +187,7 @@ class PathSummaryOperator(PathMethodOperator):
         found = Chunk(columns, len(nodes))
         if key is None:
             found = found.with_columns({step.target: Vector(Kind.NODE, nodes)})
-            if found.length > 1:
+            if found.length > 1 and not step.any_order:
                 found = self._nearest_first(found, paths, summary.positions)
         group = group.slice(0, 1) if way is _Sharing.POOLED else group
         on = (

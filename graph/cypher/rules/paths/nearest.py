@@ -1,0 +1,184 @@
+"""Sorts by length that need only the shortest paths, beyond those of ``ranking.py``.
+
+As there, the readers stay as they are, and the expansion leaves out paths that cannot come first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from itertools import pairwise
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import assigned_by, bound_by, read_for, value_below
+from rayft.graph.cypher.algebra.effects import asserts, is_random_step
+from rayft.graph.cypher.algebra.properties import is_single, keeps_order
+from rayft.graph.cypher.algebra.types import call
+from rayft.graph.cypher.plan.walk import own_parts, stacked
+from rayft.graph.cypher.rules.paths.ranking import filters_of_target, shortest
+from rayft.graph.cypher.rules.paths.readers import Exit, until_consumer
+from rayft.graph.cypher.rules.paths.shapes import partner_of
+from rayft.graph.cypher.rules.top import rows_wanted
+from rayft.graph.cypher.syntax.trees import substitute
+from rayft.graph.cypher.syntax.variables import free_variables
+
+__all__ = ["nearest_meetings", "shortest_of_groups", "with_presorted_top"]
+
+_FILTERS = (p.Filter, p.SemiApply)
+
+
+class _PathColumns:
+    """Follows the columns that depend on some lists of relationships through projections.
+
+    ``_parts`` has the lists that make up each path or list, and ``_lengths`` those whose sizes a
+    column adds up.
+    """
+
+    def __init__(self, *lists: str) -> None:
+        self.names = {*lists}
+        self._parts: dict[str, tuple[str, ...]] = {name: (name,) for name in lists}
+        self._lengths: dict[str, tuple[str, ...]] = {}
+
+    def follow(self, step: p.Plan) -> bool:
+        """Take in a reader. Returns False unless it keeps or drops all paths to a node alike."""
+        if not isinstance(step, (p.BuildPath, p.Extend, p.Project, *_FILTERS)):
+            return False
+        if is_random_step(step) or asserts(own_parts(step)):
+            return False
+        if isinstance(step, p.BuildPath):
+            self.names.add(step.variable)
+            self._parts[step.variable] = step.relationships
+            return not step.acyclic
+        if isinstance(step, _FILTERS):
+            return self.names.isdisjoint(read_for(step, ()))
+        dependent = {name for name, value in step.items if self.names & free_variables(value)}
+        lengths = {name: self.length_of(value) for name, value in step.items}
+        self._parts |= {name: self._parts_of(value) for name, value in step.items}
+        self._lengths |= lengths
+        self.names = (self.names - assigned_by(step)) | dependent
+        return True
+
+    def _parts_of(self, value: s.Expression) -> tuple[str, ...]:
+        return self._parts.get(value.name, ()) if isinstance(value, s.Variable) else ()
+
+    def length_of(self, value: s.Expression) -> tuple[str, ...]:
+        """The lists whose total size an expression is, or none."""
+        match value:
+            case s.Variable(name):
+                return self._lengths.get(name, ())
+            case s.FunctionCall("length" | "size", (whole,)):
+                return self._parts_of(whole)
+            case s.Binary("+", left, right):
+                first, second = self.length_of(left), self.length_of(right)
+                return first + second if first and second else ()
+        return ()
+
+    def is_never_null(self, value: s.Expression) -> bool:
+        match value:
+            case s.FunctionCall("nodes" | "relationships", (whole,)) | s.ListComprehension(
+                _, whole
+            ):
+                return self.is_never_null(whole)
+            case s.ListLiteral() | s.MapLiteral():
+                return True
+        return bool(self._parts_of(value) or self.length_of(value))
+
+
+def nearest_meetings(
+    step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
+) -> p.BestPaths | None:
+    """The first expansion of ``p = (a)-[*]->(x)<-[*]-(b)``, for ``ORDER BY length(p) LIMIT``."""
+    passed, top = until_consumer(readers)
+    other = next((each for each in passed if isinstance(each, p.VariableExpand)), None)
+    if other is None or (partner := partner_of(step, other)) is None:
+        return None
+    lists = str(step.relationship), str(other.relationship)
+    columns = _PathColumns(*lists)
+    if not all(columns.follow(each) for each in passed if each is not other):
+        return None
+    match top:
+        case p.Aggregation(_, (), (p.AggregateItem(_, "min", (key,)),)):
+            count: s.Expression | None = s.Literal(1)
+        case p.Top(_, ((name, False), *_)):
+            key, count = s.Variable(name), rows_wanted(top)
+        case _:
+            return None
+    ends = filters_of_target(step, passed)
+    if count is None or sorted(columns.length_of(key)) != sorted(lists):
+        return None
+    if len(ends) < sum(isinstance(each, _FILTERS) for each in passed):
+        return None
+    if any(partner in bound_by(each) for each in passed[: passed.index(other)]):
+        return None
+    return p.BestPaths(
+        input=step.input,
+        listing=replace(step, input=p.Argument()),
+        ends=stacked(ends, p.Argument()) if ends else None,
+        row=fresh(f"{p.HIDDEN}row"),
+        accepts=None,
+        fold=p.PATH_LENGTH,
+        descending=False,
+        count=count,
+        ties=isinstance(top, p.Top) and len(top.items) > 1,
+        partner=(s.Variable(partner), other.minimum),
+        rows=step.rows,
+    )
+
+
+def shortest_of_groups(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.ShortestPath | None:
+    """One path to each target, for ``ORDER BY length(p) WITH x, head(collect(p))``."""
+    if step.mode is not None or step.minimum > 1:
+        return None
+    columns, is_sorted = _PathColumns(str(step.relationship)), False
+    for each, following in pairwise(readers):
+        if isinstance(each, p.Sort):
+            keys = [key for key in each.items if key[0] in columns.names]
+            order = [(columns.length_of(s.Variable(name)), descending) for name, descending in keys]
+            is_sorted = order == [((step.relationship,), False)]
+        elif isinstance(each, p.Aggregation):
+            return shortest(step) if is_sorted and _takes_heads(each, following, columns) else None
+        elif not columns.follow(each):
+            break
+    return None
+
+
+def _takes_heads(groups: p.Aggregation, following: p.Plan, columns: _PathColumns) -> bool:
+    """Whether all aggregates are lists, of which the next step reads only the first elements."""
+    if not isinstance(following, p.Project) or columns.names & free_variables(groups.keys):
+        return False
+    heads: dict[s.Expression, s.Expression] = {}
+    for item in groups.aggregates:
+        if item.function != "collect" or not columns.is_never_null(item.arguments[0]):
+            return False
+        whole = s.Variable(item.name)
+        heads |= dict.fromkeys((call("head", whole), s.Index(whole, s.Literal(0))), s.Literal(None))
+    read = free_variables(tuple(substitute(value, heads) for _, value in following.items))
+    is_plain = not is_random_step(groups) and not asserts(own_parts(groups))
+    return is_plain and read.isdisjoint(item.name for item in groups.aggregates)
+
+
+def with_presorted_top(step: p.ShortestPath, readers: list[p.Plan]) -> list[p.Plan]:
+    """The readers of a search from one node, with a sort that stops after the nearest ends."""
+    passed, top = until_consumer(readers)
+    if not isinstance(top, p.Top) or top.items[0][1] or Exit in map(type, readers):
+        return readers
+    if step.bound != (True, False) or step.every or not is_single(step.input):
+        return readers
+    if {p.WALKED, p.WEIGHT} & free_variables(step.test):
+        return readers
+    key: s.Expression | None = s.Variable(top.items[0][0])
+    for each in reversed(passed):
+        if not isinstance(each, (p.Extend, p.Project, *_FILTERS)) or not keeps_order(each):
+            return readers
+        if is_random_step(each) or asserts(own_parts(each)):
+            return readers
+        if isinstance(key, s.Variable):
+            key = value_below(each, key)
+        elif free_variables(key) & assigned_by(each):
+            return readers
+    path, ids, total = (s.Variable(str(e)) for e in (step.path, step.relationship, step.total))
+    ascending = (call("length", path), call("size", ids)) if step.weight is None else (total,)
+    if key not in ascending:
+        return readers
+    return [*passed, replace(top, presorted=1), *readers[len(passed) + 1 :]]
