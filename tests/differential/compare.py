@@ -172,7 +172,9 @@ def always_counting(*, tiny: bool = False) -> Iterator[None]:
     """Count the matches of small graphs as those of large ones; ``tiny``: in the least pieces."""
     with ExitStack() as stack:
         stack.enter_context(
-            patch.multiple(count_matches, _FIXED_ROWS=0, _FEW_SOURCES=0, _MEASURED_ROWS=0)
+            patch.multiple(
+                count_matches, _FIXED_ROWS=0, _FEW_SOURCES=0, _MEASURED_ROWS=0, _REPEATED_SHARE=0
+            )
         )
         stack.enter_context(patch.multiple(separate_aggregates, _ROWS_MIN=0, _GAIN_MIN=0))
         stack.enter_context(patch.multiple(lengths, _PATHS_MIN=0, _ROWS_MIN=0))

@@ -17,7 +17,8 @@ def has_many_paths(listing: p.Plan, runs: float) -> bool:
     """Whether a plan that lists paths for ``runs`` outer rows is worth replacing by counts."""
     steps = steps_of(listing)
     fans_out = any(
-        isinstance(step, p.VariableExpand) and step.rows >= _PATHS_MIN * max(step.input.rows, 1.0)
+        isinstance(step, (p.Repeat, p.VariableExpand))
+        and step.rows >= _PATHS_MIN * max(step.input.rows, 1.0)
         for step in steps
     )
     return fans_out and runs * max(step.rows for step in steps) >= _ROWS_MIN

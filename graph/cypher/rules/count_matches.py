@@ -48,7 +48,7 @@ from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.counted_patterns import Gathered, only_narrows
 from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.turned_patterns import node_scan
-from rayft.graph.cypher.rules.weighted_aggregates import measurable, with_weights
+from rayft.graph.cypher.rules.weighted_aggregates import has_path_weight, measurable, with_weights
 from rayft.graph.cypher.syntax.variables import Names
 from rayft.graph.values.vector import Kind
 
@@ -64,6 +64,8 @@ _MANY_MATCHES = 500
 _MEASURED_ROWS = 3
 # Below this selectivity, a hash join is faster than testing the equality on each counted pair.
 _JOINED_SHARE = 0.05
+# An expansion that follows less than this share of a type's relationships seldom repeats one.
+_REPEATED_SHARE = 0.25
 # The steps whose variables are never null.
 _MATCHING: tuple[type, ...] = (p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)
 _MATCHING += (p.BuildPath, p.Expand, p.VariableExpand)
@@ -151,7 +153,8 @@ class _Rewriter:
             plan = self._without_optional(_fused(plan))
         items = plan.aggregates if isinstance(plan, p.Aggregation) else ()
         counts = any(map(heeds_duplicates, items))
-        may_count = not is_random_step(plan) and all(map(takes_weights, items))
+        may_weigh = all(takes_weights(item) or has_path_weight(item) for item in items)
+        may_count = may_weigh and not is_random_step(plan)
         if may_count and (counts or not _has_few_sources(plan)):
             if isinstance(plan, p.Distinct):
                 rows = self._weighted(plan.input, frozenset(plan.names), False, place)
@@ -406,6 +409,8 @@ def _run_of(
         return None
     if len(axes) > p.OUTPUTS_MAX or len(axes) == len(pattern.nodes):
         return None
+    if _lists_last_link(listed[-1], axes, asked.statistics, work * place.rows):
+        return None
     outputs = tuple(name for name in pattern.nodes if name in needed & axes)
     given, rows = run[0].input, run[-1].rows if axes else 1.0
     rows_min = int(fixed * given.rows / work) if anchored and fixed else 0
@@ -414,6 +419,17 @@ def _run_of(
     )
     parts = {node: tuple(own) for node, own in gathered.parts.items()}
     return _PatternSteps(run, shape, parts)
+
+
+def _lists_last_link(last: p.Step, axes: set[str], statistics: Statistics, work: float) -> bool:
+    """Whether counting by ``axes`` would still give about one row for each match.
+
+    That is the case if the axes are the ends of the last expansion, and that follows too few
+    relationships to meet many of them twice. The steps before it may be counted instead.
+    """
+    if not isinstance(last, p.Expand) or last.into or axes != {last.source, last.target}:
+        return False
+    return work < _REPEATED_SHARE * statistics.relationships_of(last.types)
 
 
 def _as_degree(gathered: Gathered, first: p.Step, needed: Names) -> p.Degree | None:

@@ -9,9 +9,9 @@
     VarLengthExpand(All) (a)-[r*1..]->(b)      VarLengthExpand(All) (a)-[r*1..]->(b)
     NodeByLabelScan a:User                     NodeByLabelScan a:User
 
-``columns.py`` then drops this ``BuildPath``. An expansion gives its lists of relationships without
-making them (``values/nested/``), so ``size(r)`` costs the same for any length. The nodes and
-relationships of a fixed path are lists of its variables.
+``column_lifetimes.py`` then drops this ``BuildPath``. An expansion gives its lists of relationships
+without making them (``values/nested/``), so ``size(r)`` costs the same for any length. The nodes
+and relationships of a fixed path are lists of its variables.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.plan.walk import bottom_up, walk
 from rayft.graph.cypher.planner.context import Statistics
-from rayft.graph.cypher.rules.columns import prune_columns
+from rayft.graph.cypher.rules.column_lifetimes import column_lifetimes
 from rayft.graph.cypher.rules.consecutive_creates import consecutive_creates
 from rayft.graph.cypher.rules.count_matches import count_matches
 from rayft.graph.cypher.rules.count_store import count_store
@@ -81,7 +81,7 @@ RULES: dict[str, _Rule] = {
         p.ShortestPath,
         p.VariableExpand,
     ),
-    "prune_columns": lambda plan, given: prune_columns(plan, given.names),
+    "column_lifetimes": lambda plan, given: column_lifetimes(plan, given.names),
     "unread_optionals": _with_any(lambda plan, _: unread_optionals(plan), p.Optional),
     "known_distinct": _after_one_row(known_distinct, p.Aggregation),
     "count_matches": _with_any(

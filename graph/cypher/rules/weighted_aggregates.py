@@ -18,10 +18,32 @@ from rayft.graph.cypher.algebra.aggregates import (
 )
 from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.functions.aggregates import definition_of
-from rayft.graph.cypher.syntax import Expression, Literal, Variable
+from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["measurable", "with_weights"]
+__all__ = ["has_path_weight", "measurable", "with_weights"]
+
+
+def has_path_weight(item: p.AggregateItem) -> bool:
+    """Whether a sum or average is already weighted by the path count of a ``PathSummary``."""
+    match item.arguments:
+        case (_, FunctionCall("@path_count")):
+            return item.function in ("avg", "sum")
+    return False
+
+
+def _measured(item: p.AggregateItem) -> p.AggregateItem:
+    """The aggregate that a measure would compute. A sum can apply its path weight afterwards."""
+    if item.function == "sum" and has_path_weight(item):
+        return replace(item, arguments=item.arguments[:1])
+    return item
+
+
+def _with_weight(item: p.AggregateItem, weight: Expression) -> p.AggregateItem:
+    if not has_path_weight(item):
+        return weighted(item, weight)
+    value, paths = item.arguments
+    return replace(item, arguments=(value, Binary("*", paths, weight)))
 
 
 def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool) -> frozenset[str]:
@@ -31,7 +53,7 @@ def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool)
     """
     found, others = set[str](), free_variables(tuple(key for _, key in plan.keys))
     for item in plan.aggregates:
-        names = free_variables(item.arguments)
+        names = free_variables(_measured(item).arguments)
         subject = _subject(names, pattern)
         if is_tree:
             fits = heeds_duplicates(item) or definition_of(item.function).ignores_duplicates
@@ -54,12 +76,14 @@ def _subject(names: frozenset[str], pattern: p.CountedPattern) -> str | None:
 
 def with_weights(plan: p.Aggregation, rows: p.Plan, weight: str | None) -> p.Aggregation:
     """The aggregation over ``rows``. It measures the variables of their pattern that they lack."""
-    items = [i if weight is None else weighted(i, Variable(weight)) for i in plan.aggregates]
+    items = [i if weight is None else _with_weight(i, Variable(weight)) for i in plan.aggregates]
     if isinstance(rows, p.CountMatches):
         pattern, partials = rows.pattern, list[p.AggregateItem]()
         hidden = {*pattern.nodes, *(link.relationship for link in pattern.links)} - {*rows.outputs}
         for at, item in enumerate(plan.aggregates):
-            items[at] = decomposed(item, partials) if hidden & free_variables(item) else items[at]
+            if hidden & free_variables(item):
+                merged = decomposed(_measured(item), partials)
+                items[at] = weighted(merged, item.arguments[1]) if has_path_weight(item) else merged
         measures = tuple(
             p.Measure(i.name, i.function, str(_subject(free_variables(i), pattern)), *i.arguments)
             for i in partials

@@ -12,7 +12,8 @@ from collections.abc import Sequence, Set
 from rayft.graph.cypher.algebra.effects import asserts, is_random
 from rayft.graph.cypher.algebra.failures import predicate_can_fail
 from rayft.graph.cypher.algebra.types import NODE, pattern_types
-from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Match, PathPattern, Unary
+from rayft.graph.cypher.planner.logical.operators import is_recursive
+from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Match, Unary
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
@@ -67,20 +68,14 @@ def _is_bound(condition: Expression) -> bool:
     return compares and not any(isinstance(part, FunctionCall) for part in walk(condition))
 
 
-def _searches(path: PathPattern) -> bool:
-    """Whether a path pattern matches paths of several lengths."""
-    repeats = any(step.hops is not None for step in path.relationships)
-    return repeats or path.selector is not None or path.shortest is not None
-
-
 def continues_pattern(before: Sequence[Match], clause: Match) -> bool:
     """Whether a MATCH goes on from the nodes of those before it, and can be planned with them."""
     matches = (*before, clause)
     # Within a longer pattern, a subquery might run for far more rows.
     if not all(map(may_join, matches)) or has_pattern(tuple(before)):
         return False
-    is_recursive = any(_searches(path) for match in matches for path in match.patterns)
-    if is_recursive and (asserts(matches) or is_random(matches)):
+    has_recursion = any(is_recursive(path) for match in matches for path in match.patterns)
+    if has_recursion and (asserts(matches) or is_random(matches)):
         return False
     names = free_variables(tuple(match.patterns for match in before))
     again = free_variables(clause.patterns) & names

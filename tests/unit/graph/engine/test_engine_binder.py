@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 from engine_support import Graph
 
+from rayft.graph.cypher.binder.clauses import bind
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.planner.access_paths.sort_keys import limited_sort_keys
+from rayft.graph.cypher.planner.logical import pushdown
 from rayft.graph.engine import Engine
 
 
@@ -124,6 +130,42 @@ def test_a_star_in_a_subquery_reads_no_variable_that_a_grouping_has_dropped(grap
     start = "MATCH (u {id: 3}) WITH DISTINCT u.team AS t"
     assert graph.column(f"{start} WHERE COUNT {{ {inner} }} = {rows} RETURN t") == [2]
     assert graph.column(f"{start}, count(*) * COUNT {{ {inner} }} AS c RETURN c") == [rows]
+
+
+@pytest.mark.parametrize(
+    ("rest", "expected"),
+    [
+        ("RETURN a.k AS x ORDER BY x LIMIT 1", {"a.k"}),
+        ("WITH b AS c RETURN c {.k} AS m ORDER BY m.k LIMIT 1", {"m.k", "c.k", "b.k"}),
+        ("WITH a.k AS x, b WITH b.j AS x RETURN min(x)", {"b.j"}),
+        ("RETURN a ORDER BY a.k", set()),
+    ],
+)
+def test_a_limited_sort_key_belongs_to_its_variable(rest, expected):
+    query = bind(parse(f"MATCH (a)-->(b) {rest}").parts[0], {})
+    assert {f"{key.subject.name}.{key.key}" for key in limited_sort_keys(query)} == expected
+
+
+def test_pushdown_takes_linear_work_in_a_chain_of_selections(graph):
+    chain = "WITH x + 1 AS x WHERE x > 2 " * 30
+    with patch.object(pushdown, "inlined", wraps=pushdown.inlined) as inlined:
+        assert graph.value(f"MATCH (u:User) WITH u.id AS x {chain} RETURN sum(x)") == 65
+    assert inlined.call_count < 100
+
+
+@pytest.mark.parametrize(
+    ("call", "rows"),
+    [
+        ("CALL (u) { UNWIND [1, 2] AS x RETURN DISTINCT x, 0 AS y }", 6),
+        ("CALL (u) { RETURN 1 AS x UNION RETURN 2 AS x }", 6),
+        ("CALL (u) { RETURN 1 AS x UNION ALL RETURN 1 AS x }", 6),
+        ("CALL (u) { MATCH (u)-->(v) RETURN collect(v) AS x }", 3),
+        ("CALL () { MATCH (v) RETURN v.id AS x ORDER BY x LIMIT 2 }", 6),
+        ("OPTIONAL CALL (u) { MATCH (u)-->(v) RETURN v }", 3),
+    ],
+)
+def test_a_subquery_whose_columns_are_unread_keeps_its_rows(graph, call, rows):
+    assert graph.value(f"MATCH (u:User) {call} RETURN count(*)") == rows
 
 
 _FIRST = "AS l WITH size(l) AS n, l[0] AS l"

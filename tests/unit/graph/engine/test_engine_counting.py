@@ -20,7 +20,7 @@ from rayft.graph.cypher.operators.counting import cycles, operator
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.counting.room import CannotCountError
 from rayft.graph.cypher.plan.walk import walk
-from rayft.graph.cypher.planner import samples
+from rayft.graph.cypher.planner import planner, samples
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.engine import Engine, QueryLimits
@@ -107,6 +107,56 @@ def test_paths_through_a_hub_get_no_row_each(text, expected):
     result = _own(_hub()).result(f"PROFILE {text}")
     assert result.rows() == [(expected,)]
     assert _most_rows(result.plan) <= 2 * HUB + 1
+
+
+@cache
+def _diamonds():
+    """Several paths lead to most nodes. One relationship is doubled, and S has cycles."""
+    return Graph(
+        "UNWIND range(0, 6) AS i CREATE (:A {i: i})",
+        "MATCH (a), (b) WHERE b.i - a.i IN [1, 2] CREATE (a)-[:R]->(b)",
+        "MATCH (a {i: 0}), (b {i: 1}) CREATE (a)-[:R]->(b)",
+        "MATCH (a), (b) WHERE (a.i * b.i) % 5 = 1 CREATE (a)-[:S {w: a.i}]->(b)",
+    )
+
+
+def _check_counted(text, step, monkeypatch):
+    """The plan counts, has a step of some class, and gives the rows of a plan that lists."""
+    with always_counting():
+        graph = _own(_diamonds())
+        assert {p.CountMatches, step} <= {*map(type, _plan(graph, text))}
+        counted = graph.result(text).rows()
+    monkeypatch.setattr(planner, "split_by_length", lambda _: [])
+    for rule in ("count_matches", "path_methods"):
+        monkeypatch.setitem(rewrite.RULES, rule, lambda plan, _: plan)
+    assert sorted(counted) == sorted(_own(_diamonds()).result(text).rows())
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "MATCH p = (a)-[r:S*1..3]-(b) RETURN a.i, count(b)",
+        "MATCH (a)-[:S]->(b), (b)-[:S*1..2]-(c) WHERE 12 / c.i > 2 RETURN sum(c.i), count(a)",
+        "MATCH (a)-[:S]->(b) MATCH (b)-[:S*1..2]-(c) RETURN count(*)",
+        "MATCH (a)-[:S*2..3 {w: 1}]-(b) RETURN count(*)",
+        "MATCH (a) (()-[:R]->()-[:S]->()){1,2} (b) RETURN b.i, count(*)",
+        "MATCH (a) RETURN a.i, COUNT { (a)-[:S]-{1,3}() }",
+        "MATCH (a) OPTIONAL MATCH (a)-[:R*2..3]->(b) RETURN a.i, count(b), count(*)",
+        "MATCH (a) CALL (a) { MATCH (a)-[:R*2..3]->() WITH count(*) AS n RETURN n + a.i AS m }"
+        " RETURN a.i, m",
+        "MATCH (a) RETURN a.i, COUNT { MATCH (a)-->()-->(b) RETURN b UNION ALL RETURN a AS b }",
+    ],
+)
+def test_each_branch_of_a_union_of_lengths_is_counted(text, monkeypatch):
+    _check_counted(text, p.Union, monkeypatch)
+
+
+@pytest.mark.parametrize(
+    "result", ["sum(c.i)", "sum(s.w), count(*)", "avg(c.i)", "sum(c.i), count(c.i), max(c.i)"]
+)
+def test_a_pattern_after_counted_paths_is_counted_too(result, monkeypatch):
+    text = f"MATCH (a)-[:R*0..]->(b) MATCH (b)-[:S]->()-[s:S]->(c) RETURN a.i, {result}"
+    _check_counted(text, p.PathSummary, monkeypatch)
 
 
 def test_a_small_statement_keeps_its_plan():

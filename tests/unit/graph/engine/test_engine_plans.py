@@ -361,7 +361,7 @@ def test_limits_are_checked() -> None:
         QueryLimits(chunk_rows=0),
         QueryLimits(deadline_s=1.0),
     ):
-        with pytest.raises(ValueError, match=r"must|needs"):
+        with pytest.raises(ValueError, match=r"must|need"):
             wrong.validate()
     QueryLimits().validate()
 

@@ -32,7 +32,6 @@ _LIMITS = ("top", "limit_early", "top_below_joins")  # in the order of their exa
 _MODULES = {
     "path_methods": "paths.methods",
     "by_value": "values",
-    "prune_columns": "columns",
     **dict.fromkeys(_LIMITS, "top"),
 }
 _EXAMPLE = re.compile(r"^``((?s:[^`])+)``::\n\n((?:    .*(?:\n|$))+)", re.MULTILINE)

@@ -78,7 +78,7 @@ STATEMENTS = {
         "MATCH (m:M) RETURN counter('c', 0) SKIP 2",
         "MATCH (m:M) RETURN [(m)-->() | counter('c', 0)] SKIP 2",
     ],
-    "prune_columns": ["MATCH (m:M) WITH m, @ AS u MATCH (m)--(x) RETURN count(DISTINCT u)"],
+    "column_lifetimes": ["MATCH (m:M) WITH m, @ AS u MATCH (m)--(x) RETURN count(DISTINCT u)"],
     "path_methods": [
         f"{PATHS} WITH t, @ AS u, min(length(p)) AS least RETURN least",
         f"{PATHS} WITH t, @ AS u, count(*) AS paths RETURN paths",

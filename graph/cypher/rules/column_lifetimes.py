@@ -1,4 +1,4 @@
-"""Column pruning: unused columns are dropped before rows are multiplied.
+"""Column lifetimes: a column is released after the last step that reads it.
 
 ``MATCH (u:User) WITH u, -u.age AS up MATCH (u)-[r:KNOWS]->(f) RETURN f``::
 
@@ -8,10 +8,12 @@
     NodeByLabelScan u:User              Projection u, -u.age AS up
                                         NodeByLabelScan u:User
 
-The rule goes from the result down with the set of names that are needed, and puts a ``Prune``
-under every node that copies rows (an expansion copies each input row once for every relationship).
-An ``Expand`` does not even make columns that nobody needs, and a path that nobody needs is not
-built. The compiler leaves out a ``Prune`` that has nothing to drop.
+``planner/logical/pruning.py`` has already removed the items that nothing reads. The last reader of
+the other columns depends on the join order and on earlier rules, so it is only known here.
+
+The rule puts a ``Prune`` under every step that copies rows. A step does not produce a column whose
+lifetime is empty, such as an anonymous relationship, or a path whose readers a rule has replaced.
+The compiler omits a ``Prune`` that has nothing to drop.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ from rayft.graph.cypher.algebra.effects import WRITES
 from rayft.graph.cypher.plan.walk import split_chain, stacked, with_inner_plans
 from rayft.graph.cypher.syntax.variables import Names
 
-__all__ = ["prune_columns"]
+__all__ = ["column_lifetimes"]
 
 _Node = TypeVar("_Node", bound=p.Plan)
 
@@ -44,8 +46,8 @@ _COPYING += (p.BestPaths, p.CommonEnds, p.OnCycle, p.PathSummary)
 _COPYING += (p.ProcedureCall, p.VariableExpand)
 
 
-def prune_columns(plan: p.Plan, names: Iterable[str]) -> p.Plan:
-    """Drop the unused columns of a plan. ``names`` are the columns of the result."""
+def column_lifetimes(plan: p.Plan, names: Iterable[str]) -> p.Plan:
+    """Release each column after its last use. ``names`` are the columns of the result."""
     return _pruned(plan, frozenset(names))[0]
 
 
