@@ -172,6 +172,8 @@ class PlannerContext:
     in_semi_join: bool = False
     # The way by which clauses before have found each node, for estimates.
     reached: dict[str, Way] = field(default_factory=dict)
+    # The nodes whose distinct values are all that is read of their pattern, for estimates.
+    distinct_ends: set[str] = field(default_factory=set)
     # Whether a clause that is planned already may delete what a variable holds.
     has_deleted: bool = False
     # The estimated number of outer rows for which the current subquery runs.

@@ -16,6 +16,7 @@ from functools import cache, partial
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.binder.clauses import BoundQuery, bind, may_delete
+from rayft.graph.cypher.functions.aggregates import definition_of
 from rayft.graph.cypher.planner.access_paths.sort_keys import limited_sort_keys
 from rayft.graph.cypher.planner.context import (
     PLAIN,
@@ -39,7 +40,7 @@ from rayft.graph.cypher.planner.subqueries import applied, plan_call, plan_forea
 from rayft.graph.cypher.planner.writes import plan_create, plan_delete, plan_merge, plan_update
 from rayft.graph.cypher.runtime.procedure import Procedures, find_procedure
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import Names, all_of
+from rayft.graph.cypher.syntax.variables import Names, all_of, free_variables
 from rayft.graph.values.vector import Kind
 
 __all__ = ["context_of", "plan_query"]
@@ -108,6 +109,9 @@ def _plan_operators(
         is_join = isinstance(operator, (logical.MultiJoin, logical.PatternJoin))
         if lost and (is_join or not operator.reads.isdisjoint(lost)):
             plan, scope = p.Recall(plan, tuple(lost), rows=plan.rows), lost | scope
+        if isinstance(operator, (logical.MultiJoin, logical.RecursiveJoin)):
+            names = _distinct_reads(operators[at + 1 : at + 3])
+            context.distinct_ends.update(names if len(names) == 1 else ())
         if isinstance(operator, logical.Projecting):
             live = tuple([name for name in scope if last_reads.get(name, 0) > at])
             plan, scope = plan_projection(context, plan, operator.items, live, scope)
@@ -140,6 +144,22 @@ def _by_length(
     kept = {name: kind for name, kind in scope.items() if name in needed}
     parts = [_plan_operators(context, each, given, {}, needed)[0] for each in lengths]
     return p.Union(tuple(parts), tuple(kept), rows=plan.rows), kept
+
+
+def _distinct_reads(readers: list[logical.LogicalOperator]) -> Names:
+    """The variables that the next operators read, if these ignore duplicate rows; else none."""
+    match readers:
+        case [logical.Deduplication() as first, *_]:
+            return first.reads
+        case [logical.Projecting(items), logical.Deduplication() as second]:
+            return free_variables(items) | second.reads.difference(dict(items))
+        case [logical.Grouping(_, aggregates) as first, *_] if all(
+            isinstance(call, s.FunctionCall)
+            and (call.distinct or definition_of(call.name).ignores_duplicates)
+            for _, call in aggregates
+        ):
+            return first.reads
+    return frozenset()
 
 
 def _rewritten(

@@ -18,7 +18,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from itertools import filterfalse
-from math import prod
+from math import inf, prod
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -615,7 +615,24 @@ class PatternSolver:
             elif start.variable in edge.parts and {edge.left, edge.right} - self.bound == found:
                 cost += kept * min(self.estimates.fan_out(edge, end) for end in edge.ends)
                 kept *= self.estimates.closing(edge)
-        return cost + kept * self._cost_of(self.bound | found)
+        onward = kept * self._cost_of(self.bound | found)
+        return cost + min(onward, self._pooled_cost(start.variable))
+
+    def _pooled_cost(self, source: str) -> float:
+        """The most that a search from all sources at once costs; infinite if it cannot answer."""
+        if len(self.graph.edges) != 1 or not self.context.distinct_ends:
+            return inf
+        edge = self.graph.edges[0]
+        if not edge.many or edge.searched or edge.group or edge.needs or source not in edge.ends:
+            return inf
+        target, sides = edge.other(source), 1 + (edge.direction is s.Direction.BOTH)
+        is_walk = edge.minimum == 0 or edge.minimum == sides == 1
+        is_apart = all(
+            t.variables <= {source} or t.variables == {target} for t in self.graph.predicates
+        )
+        if not is_walk or not is_apart or target not in self.context.distinct_ends - self.bound:
+            return inf
+        return sides * self.context.statistics.relationships_of(edge.types)
 
     def _cost_of(self, bound: set[str]) -> float:
         """The cost, for one row, of following all edges that can be reached from ``bound``."""

@@ -122,3 +122,9 @@ def test_a_cached_plan_keeps_no_sampled_value(graph):
         if id(held) not in seen and not callable(held):
             seen.add(id(held))
             pending += [*held.flat] if isinstance(held, np.ndarray) else gc.get_referents(held)
+
+
+@pytest.mark.parametrize("result", ["count(DISTINCT {})", "DISTINCT {}.age", "max({}.age)"])
+@pytest.mark.parametrize(("start", "end"), ["ab", "ba"])
+def test_a_search_goes_towards_the_end_whose_distinct_values_are_read(graph, result, start, end):
+    assert start_of(graph, f"MATCH (a:P)-[:KNOWS*0..2]->(b:P) RETURN {result.format(end)}") == start
