@@ -180,6 +180,10 @@ class TrailsOperator(Operator):
         """A test of which trails are worth following. A listing asks for it once they are many."""
         return None
 
+    def postpones_pruning(self, execution: Execution, block: TrailBlock, trails: int) -> bool:
+        """Whether ``pruning`` would still cost more than it saves, after listing some trails."""
+        return False
+
     def plain_network(
         self, execution: Execution, chunk: Chunk, block: TrailBlock
     ) -> Network | None:
@@ -226,7 +230,9 @@ class TrailsOperator(Operator):
                 block = top
             elif (block := next(top, None)) is not None:
                 stack.append(top)
-            if trails >= many:
+            if trails >= many > 0 and block and self.postpones_pruning(execution, block, trails):
+                many = 2 * trails
+            elif trails >= many and block:
                 many, budget.advice = inf, LISTING_ADVICE
                 may_prune = work_max == inf or self.source == self.target
                 is_useful = self.pruning(execution, chunk) if may_prune else None

@@ -26,12 +26,16 @@ from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.operators.paths.walks import path_vector
 from rayft.graph.cypher.plan import EDGE, PREVIOUS, WALKED
 from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.traversal.network import Network
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["VariableExpandOperator"]
 
 _BLOCK_ROWS = 8192
+# A listing builds its corridor once its trails, in all or for each node, exceed these numbers.
+_UNPRUNED_TRAILS_MAX, _TRAILS_PER_NODE_MAX = 1 << 20, 8
 
 
 class VariableExpandOperator(TrailsOperator):
@@ -68,6 +72,14 @@ class VariableExpandOperator(TrailsOperator):
                 corridor = Corridor(execution, chunk, self.steps.bounded(execution), self.goal)
                 return lambda block: corridor.allows(block.rows, block.nodes, block.trail)
         return None
+
+    def postpones_pruning(self, execution: Execution, block: TrailBlock, trails: int) -> bool:
+        # While bounded trails seldom meet, a corridor has about as many steps as the listing.
+        if self.goal is None or self.goal.cost_limit is not None or self.steps.maximum is None:
+            return False
+        steps_max = 2 * counts_of(execution.context.root).relationship_count
+        is_spreading = _TRAILS_PER_NODE_MAX * len(distinct(block.nodes)) > len(block.nodes)
+        return is_spreading and trails < min(steps_max, _UNPRUNED_TRAILS_MAX)
 
     def plain_network(
         self, execution: Execution, chunk: Chunk, block: TrailBlock
