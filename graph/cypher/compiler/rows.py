@@ -18,6 +18,8 @@ from rayft.graph.cypher.operators import sort as sorting
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.call import ProcedureCallOperator
 from rayft.graph.cypher.operators.expand import ExpandOperator
+from rayft.graph.cypher.operators.row_counts import PredicateEstimate
+from rayft.graph.cypher.plan.walk import is_recheck
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.procedure import find_procedure
 from rayft.graph.cypher.syntax import (
@@ -35,7 +37,9 @@ __all__ = ["METHODS"]
 def _filter(compiler: Compiler, plan: p.Filter, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
     predicate = compiler.expression(plan.predicate, columns)
-    return rows.FilterOperator(source, predicate, plan.timing), columns
+    share = plan.rows / plan.input.rows if plan.rows < plan.input.rows else 1.0
+    estimate = PredicateEstimate(plan.predicate, 1.0 if is_recheck(plan) else share)
+    return rows.FilterOperator(source, predicate, plan.timing, estimate), columns
 
 
 def _extend(compiler: Compiler, plan: p.Extend, outer: Columns) -> tuple[Operator, Columns]:

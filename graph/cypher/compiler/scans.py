@@ -17,6 +17,7 @@ from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.gather import GatherOperator
 from rayft.graph.cypher.operators.index_scans import IndexTarget
 from rayft.graph.cypher.operators.parts import InPartOperator
+from rayft.graph.cypher.operators.row_counts import PredicateEstimate
 from rayft.graph.storage.schema import POINT, RANGE
 from rayft.graph.values.vector import Kind
 
@@ -80,7 +81,9 @@ def _index_seek(compiler: Compiler, plan: p.IndexSeek, outer: Columns) -> tuple[
     source, columns = guarded_input(compiler, plan, outer)
     values = tuple(compiler.expression(value, columns) for value in plan.values)
     members = _members(compiler, plan, *plan.keys)
-    operator = index_scans.IndexSeekOperator(source, members, values)
+    rows_per_input = plan.rows / max(plan.input.rows, 1.0)
+    estimate = None if plan.unique else PredicateEstimate(plan.predicate, rows_per_input)
+    operator = index_scans.IndexSeekOperator(source, members, values, estimate)
     return operator, {**columns, plan.variable: members.vector}
 
 

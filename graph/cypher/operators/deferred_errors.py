@@ -144,7 +144,9 @@ class KeyGuardOperator(Operator):
         remainder: RemainderCheck | None,
     ) -> None:
         self.input, self.keys, self.labels, self.remainder = input, keys, labels, remainder
-        self.number = -1  # it has no node in the plan
+
+    def stream(self, execution: Execution) -> Iterator[Chunk]:
+        return self.run(execution)  # it has no node in the plan, so PROFILE leaves it out
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         context, budget = execution.context, execution.budget

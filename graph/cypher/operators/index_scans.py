@@ -32,6 +32,7 @@ from rayft.graph.cypher.operators.deferred_errors import (
     lookup_values,
 )
 from rayft.graph.cypher.operators.remainders import RemainderCheck
+from rayft.graph.cypher.operators.row_counts import COUNTED_ROWS_MIN, PredicateEstimate
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled
@@ -163,7 +164,17 @@ def _worth_paging(execution: Execution, index: IndexInfo, keys: int) -> bool:
 class IndexSeekOperator(_RowsOperator):
     """Index equality, one probe for each input row."""
 
-    __slots__ = ()
+    __slots__ = ("estimate",)
+
+    def __init__(
+        self,
+        input: Operator,
+        members: IndexTarget,
+        given: tuple[Compiled, ...],
+        estimate: PredicateEstimate | None = None,
+    ) -> None:
+        super().__init__(input, members, given)
+        self.estimate = estimate
 
     def found(
         self, execution: Execution, index: IndexInfo, values: list[Any]
@@ -194,6 +205,8 @@ class IndexSeekOperator(_RowsOperator):
             joined = pick(chunk, rows, {members.variable: Vector(members.vector, ids)})
             return slices(joined, execution.chunk_rows)
         found = context.root.index_lookup_one(index, [value.value(context) for value in self.given])
+        if len(found) >= COUNTED_ROWS_MIN and self.estimate is not None:
+            self.estimate.count(context, 1, counts_of(context.root).index_size(index), len(found))
         ids = np.array(found, dtype=np.int64)
         same = Chunk({members.variable: Vector(members.vector, ids)}, len(found))
         if chunk.length == 1 == len(found):

@@ -22,6 +22,7 @@ from rayft.graph.cypher.operators.base import (
 from rayft.graph.cypher.operators.deferred_errors import (
     passing_rows,
 )
+from rayft.graph.cypher.operators.row_counts import COUNTED_ROWS_MIN, PredicateEstimate
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context
 from rayft.graph.storage.reading.interface import GraphReads
@@ -51,9 +52,12 @@ __all__ = [
 class FilterOperator(Operator):
     """Rows for which the predicate is true."""
 
-    __slots__ = ("input", "predicate", "timing")
+    __slots__ = ("estimate", "input", "predicate", "timing")
 
-    def __init__(self, input: Operator, predicate: Compiled, timing: Timing) -> None:
+    def __init__(
+        self, input: Operator, predicate: Compiled, timing: Timing, estimate: PredicateEstimate
+    ) -> None:
+        self.estimate = estimate
         self.input = input
         self.predicate = predicate
         self.timing = timing
@@ -75,6 +79,8 @@ class FilterOperator(Operator):
                     yield chunk
                 continue
             count = int(np.count_nonzero(mask))
+            if chunk.length >= COUNTED_ROWS_MIN:
+                self.estimate.count(context, chunk.length, chunk.length, count)
             if count == chunk.length:
                 yield chunk
             elif count:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from rayft.graph.cypher.plan.base import FallibleStep, Plan, Step, Timing
-from rayft.graph.cypher.syntax import Direction, Expression
+from rayft.graph.cypher.syntax import Binary, Direction, Expression, Property, Variable
+from rayft.graph.cypher.syntax.variables import joined_by
 from rayft.graph.storage.index.ranges import RangeShape
 
 # ``equal`` is a key and its required value, which lets the scan skip nodes. A filter above rechecks
@@ -78,6 +79,12 @@ class IndexSeek(FallibleStep):
     unique: bool = False
     entity: str = "node"
     timing: Timing = Timing.WRITTEN
+
+    @property
+    def predicate(self) -> Expression:
+        """The equalities that the lookup answers."""
+        own, pairs = Variable(self.variable), zip(self.keys, self.values, strict=True)
+        return joined_by("AND", [Binary("=", Property(own, key), value) for key, value in pairs])
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ refers to that column. Hence the expression compiler never meets a pattern.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar
@@ -122,6 +122,8 @@ class Statistics:
     # (entity, label or type, key) -> whether each value of the property is likely to be common.
     few_values: Callable[[str, str | None, str], bool]
     measure: Measure = not_measured
+    # The selectivities that earlier runs have observed (``statements/observations.py``).
+    observed: Mapping[s.Expression, float] = field(default_factory=dict)
     # Gives the ``limited_sort_keys`` of the statement that is being planned.
     sort_keys: Callable[[], frozenset[s.Property]] = frozenset
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.

@@ -250,6 +250,11 @@ class Budget:
         if self._files is not None:
             self._files.close()
 
+    @property
+    def checks(self) -> int:
+        """The number of calls of ``check``: a rough measure of work that needs no clock."""
+        return self._checks
+
     def check(self) -> None:
         """Raises LimitError when the time is up or the statement was cancelled."""
         if self._clock is not None and self._clock() > self._deadline:

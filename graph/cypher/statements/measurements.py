@@ -29,7 +29,7 @@ from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
-__all__ = ["Measurement", "RunValues", "measurement_of"]
+__all__ = ["Measurement", "RunValues", "is_small", "measurement_of"]
 
 _CHEAP_PARTS = (
     s.Arithmetic,
@@ -155,7 +155,7 @@ def _are_small(values: Vector) -> bool:
         return True
     if values.kind is Kind.STRING:
         return max(map(len, filter(None, values.to_list())), default=0) <= _CHARS_MAX
-    return all(map(_is_small, values.to_list()))
+    return all(map(is_small, values.to_list()))
 
 
 def _is_cheap(expression: s.Expression) -> bool:
@@ -172,21 +172,22 @@ def _is_cheap_part(part: s.Expression) -> bool:
         case s.Variable(name):
             return name == SAMPLED_VALUE
         case s.Literal(value):
-            return _is_small(value)
+            return is_small(value)
     return isinstance(part, _CHEAP_PARTS)
 
 
 def _are_usable(names: frozenset[str], context: Context) -> bool:
     """Whether parameters are small and not null. A null turns an optional filter off."""
     values = map(context.parameters.get, names)
-    return all(value is not None and _is_small(value) for value in values)
+    return all(value is not None and is_small(value) for value in values)
 
 
-def _is_small(value: object, levels: int = 1) -> bool:
+def is_small(value: object, levels: int = 1) -> bool:
+    """Whether a value is a short scalar, or a short list or map of those."""
     if isinstance(value, (bytes, str)):
         return len(value) <= _CHARS_MAX
     if not isinstance(value, (dict, list, tuple)):
         return True
     members = value.values() if isinstance(value, dict) else value
     is_short = levels > 0 and len(members) <= _MEMBERS_MAX
-    return is_short and all(_is_small(member, levels - 1) for member in members)
+    return is_short and all(is_small(member, levels - 1) for member in members)

@@ -3,6 +3,7 @@
 ``a.id > $x`` may hold two nodes or all of them, and the best order of joins differs. Each plan
 keeps the sizes that it was made for (``planner/probes.py``). Before the operators run, these are
 measured again. If the plan is far off, another one takes its place, and is made if necessary.
+The same holds for the selectivities that earlier runs have observed (``observations.py``).
 
 A generated function runs without this check. If its plan is far off, the function exceeds its limit
 of steps, and leaves the run to the operators.
@@ -19,6 +20,8 @@ from rayft.graph.cypher.planner.probes import (
     Probe,
 )
 from rayft.graph.cypher.statements.measurements import Measurement, RunValues, measurement_of
+from rayft.graph.cypher.statements.observations import Observations
+from rayft.graph.cypher.syntax import Expression
 from rayft.graph.storage.reading.interface import GraphReads
 
 __all__ = ["PlanVariants"]
@@ -35,12 +38,14 @@ _PROBES_MAX = 16
 
 _Planned = TypeVar("_Planned")
 _Sizes = dict[Measurement, float | None]
-_Planner = Callable[[GraphReads, Measure], _Planned]
+_Shares = dict[Expression, float]
+_Planner = Callable[[GraphReads, Measure, _Shares], _Planned]
 
 
 class _Variant(NamedTuple, Generic[_Planned]):
     planned: _Planned
     assumed: _Sizes
+    observed: _Shares
 
 
 class PlanVariants(Generic[_Planned]):
@@ -49,11 +54,16 @@ class PlanVariants(Generic[_Planned]):
     Threads share it without a lock, because a lost update only makes a plan twice.
     """
 
-    __slots__ = ("_measurements", "_variants", "current")
+    __slots__ = ("_measurements", "_observations", "_variants", "current")
 
     def __init__(
-        self, plan: _Planner[_Planned], root: GraphReads, values: RunValues | None
+        self,
+        plan: _Planner[_Planned],
+        root: GraphReads,
+        values: RunValues | None,
+        observations: Observations,
     ) -> None:
+        self._observations = observations
         self._measurements: dict[Probe, Measurement] = {}
         self._variants = [self._new(plan, root, values)]  # the most recently used first
         self.current = self._variants[0].planned
@@ -62,17 +72,20 @@ class PlanVariants(Generic[_Planned]):
         self, plan: _Planner[_Planned], root: GraphReads, values: RunValues | None
     ) -> _Planned:
         """The plan for some values; with None, the one that knows no values."""
-        if not self._measurements:
-            return self.current
-        variants = self._variants
+        variants, observed = self._variants, self._observed(root, values)
+        if not (self._measurements or observed or variants[0].observed):
+            return variants[0].planned
         sizes = {each: each.size(root, values) for each in self._measurements.copy().values()}
-        best = min(variants, key=lambda variant: _error(variant.assumed, sizes))
+        best = min(variants, key=lambda variant: _error(variant, sizes, observed))
         ratio_max = _RATIO_MAX if len(variants) < _VARIANTS_MAX else _RATIO_WHEN_FULL_MAX
-        if _error(best.assumed, sizes) > ratio_max:
+        if _error(best, sizes, observed) > ratio_max:
             best = self._new(plan, root, values)
         self._variants = [best, *(each for each in variants if each is not best)][:_VARIANTS_MAX]
         self.current = best.planned
         return best.planned
+
+    def _observed(self, root: GraphReads, values: RunValues | None) -> _Shares:
+        return {} if values is None else self._observations.shares(root.database, values.parameters)
 
     def _new(
         self, plan: _Planner[_Planned], root: GraphReads, values: RunValues | None
@@ -88,12 +101,17 @@ class PlanVariants(Generic[_Planned]):
                 assumed[found] = found.size(root, values)
             return assumed[found]
 
-        return _Variant(plan(root, measure), assumed)
+        observed = self._observed(root, values)
+        return _Variant(plan(root, measure, observed), assumed, observed)
 
 
-def _error(assumed: _Sizes, sizes: _Sizes) -> float:
-    """The largest factor between a size and the one that a plan has assumed."""
-    return max((_ratio(rows, sizes[each]) for each, rows in assumed.items()), default=1.0)
+def _error(variant: _Variant[_Planned], sizes: _Sizes, observed: _Shares) -> float:
+    """The largest factor between a size or selectivity and the one that a plan has assumed."""
+    if variant.observed.keys() != observed.keys():
+        return inf
+    ratios = [_ratio(rows, sizes[each]) for each, rows in variant.assumed.items()]
+    ratios += [max(old / observed[t], observed[t] / old) for t, old in variant.observed.items()]
+    return max(ratios, default=1.0)
 
 
 def _ratio(one: float | None, other: float | None) -> float:

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import Analysed
@@ -41,8 +41,9 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.statements.division import Division
 from rayft.graph.cypher.statements.measurements import RunValues
+from rayft.graph.cypher.statements.observations import Observations
 from rayft.graph.cypher.statements.plan_variants import PlanVariants
-from rayft.graph.cypher.syntax import Mode, Query, SchemaCommand
+from rayft.graph.cypher.syntax import Expression, Mode, Query, SchemaCommand
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.reading.interface import GraphReads
@@ -80,6 +81,7 @@ class _Plans:
 
     executables: dict[Hashable, PlanVariants[Executable]] = field(default_factory=dict)
     latest: tuple[weakref.ref[Schema], Hashable, PlanVariants[Executable]] | None = None
+    observations: Observations = field(default_factory=Observations)
 
 
 def _make_room(cache: dict[Hashable, Any], size_max: int) -> None:
@@ -148,7 +150,7 @@ class Shape:
             return latest[2]
         found = plans.executables.get((magnitude, root.schema.key))
         if found is None:
-            found = PlanVariants(self._plan, root, values)
+            found = PlanVariants(self._plan, root, values, plans.observations)
             _make_room(plans.executables, _EXECUTABLES_MAX)
             magnitude = graph_magnitude(stored, self._counted)
             plans.executables[magnitude, root.schema.key] = found
@@ -166,7 +168,12 @@ class Shape:
 
     def explained(self, root: GraphReads, values: RunValues) -> Executable:
         """Make a fresh plan, since a cached one may have the counts of another database."""
-        return PlanVariants(self._plan, root, values).current
+        return PlanVariants(self._plan, root, values, self._observations(root)).current
+
+    def _observations(self, root: GraphReads) -> Observations:
+        """The selectivities that runs with the restrictions of this root have observed."""
+        plans = self._plans if root.restrictions is None else self._plans_for(root.restrictions)
+        return plans.observations
 
     def _magnitude(self, root: GraphReads) -> Hashable:
         """The ``graph_magnitude``, which is counted again only after a count may have changed."""
@@ -187,9 +194,11 @@ class Shape:
             plans = self._restricted_plans[restrictions] = _Plans()
         return plans
 
-    def _plan(self, root: GraphReads, measure: Measure) -> Executable:
+    def _plan(
+        self, root: GraphReads, measure: Measure, observed: Mapping[Expression, float]
+    ) -> Executable:
         try:
-            return self._planned(root, measure)
+            return self._planned(root, measure, observed)
         except RecursionError:
             # The parser's depth limit leaves stack for planning, unless the caller's stack is deep.
             raise CypherSemanticError(
@@ -197,16 +206,20 @@ class Shape:
                 detail="NestedTooDeeply",
             ) from None
 
-    def _planned(self, root: GraphReads, measure: Measure) -> Executable:
+    def _planned(
+        self, root: GraphReads, measure: Measure, observed: Mapping[Expression, float]
+    ) -> Executable:
         assert isinstance(self.statement, Query)
         asked: set[Counted] = set()
         statistics = statistics_of(root, measure)
         statistics = noting_counts(statistics, asked)
+        statistics = replace(statistics, observed=observed) if observed else statistics
         planned = plan_query(self.statement, statistics, self.procedures)
         plan = rewrite_plan(planned.plan, planned.fields, statistics)
         if len(asked) > 1:  # with one alone there is nothing to compare
             self._counted = tuple(sorted(asked.union(self._counted)))
         operator = compile_plan(plan, self.procedures, self.functions)
+        operator = self._observations(root).watching(plan, operator)
         if self.analysed.uses_gds:  # it needs its own caller, and may write in an aggregation
             return Executable(plan, operator, planned.fields, multiplies(plan))
         # A view counts by a scan, which a generated function could not interrupt.

@@ -157,7 +157,11 @@ class _IndexCandidate(NamedTuple):
         tests = [wanted.equal[key].test for key in keys[:length]]
         if length == len(keys):
             seek = p.IndexSeek(*self._head, keys, part.equal, index.unique, wanted.entity)
-            yield self._path(seek, index.rows_of(), *tests)
+            share = (
+                self.statistics.observed.get(seek.predicate) if self.statistics.observed else None
+            )
+            rows = max(share * index.size, 1.0) if share and not index.unique else index.rows_of()
+            yield self._path(seek, rows, *tests)
             return
         bounds = tuple(each.test for each in wanted.bounds(keys[length]))
         if part.prefix is not None and len(keys) == 1:

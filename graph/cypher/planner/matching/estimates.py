@@ -143,6 +143,8 @@ class Estimates:
 
     def share(self, predicate: s.Expression, reached: Reached) -> float:
         """The selectivity of a predicate: the estimated share of rows that pass."""
+        if (observed := self.statistics.observed) and predicate in observed:
+            return observed[predicate]
         match predicate:
             case s.HasLabels(s.Variable(name), labels) if name in reached:
                 return prod(self.statistics.share(*reached[name], label) for label in labels)

@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 from engine_support import Graph
 
+from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.plan.walk import chain_of
 from rayft.graph.cypher.statements import prepared
 from rayft.graph.cypher.statements.measurements import Measurement
@@ -128,3 +129,42 @@ def test_a_cached_plan_keeps_no_sampled_value(graph):
 @pytest.mark.parametrize(("start", "end"), ["ab", "ba"])
 def test_a_search_goes_towards_the_end_whose_distinct_values_are_read(graph, result, start, end):
     assert start_of(graph, f"MATCH (a:P)-[:KNOWS*0..2]->(b:P) RETURN {result.format(end)}") == start
+
+
+@pytest.fixture(scope="module")
+def tasks():
+    """Half of the tasks have the state 0, and each other task has a state of its own."""
+    return Graph(
+        "CREATE INDEX FOR (n:Task) ON (n.state)",
+        "CREATE INDEX FOR (n:Team) ON (n.id)",
+        "UNWIND range(0, 99) AS i CREATE (b:Team {id: i}) WITH b UNWIND range(0, 59) AS j"
+        " WITH b, b.id * 60 + j AS n CREATE (:Task {state: n % 2 * n, name: 't' + n})-[:OF]->(b)",
+    )
+
+
+def test_a_lookup_that_has_found_far_too_many_rows_gets_another_plan(tasks):
+    graph = tasks.fork()
+    graph.engine = Engine()
+    graph.engine.code_generation = NEVER
+    text = "MATCH (a:Task {state: $x})-[:OF]->(b:Team) WHERE b.id < 5 RETURN a.name"
+    with patch.object(prepared, "plan_query", wraps=prepared.plan_query) as planner:
+        starts = [start_of(graph, text, x=x) for x in (0, 0, 1, 0, 3)]
+    assert starts == ["a", "b", "a", "b", "a"]
+    assert planner.call_count == 2
+
+
+def test_a_filter_that_has_left_far_too_few_rows_gets_another_plan(graph):
+    text = "MATCH (a:P)-[:KNOWS*1..4]-(b:P {age: 3}) WHERE a.name =~ $x RETURN a.id, b.id"
+    graph.engine.code_generation = NEVER
+    assert [start_of(graph, text, x=x) for x in ("p77", "p77", "p.*", "p77")] == [*"baba"]
+
+
+def test_a_correction_is_withdrawn_if_its_plan_does_more_work(graph):
+    graph.run(
+        "UNWIND range(1, 300) AS i CREATE (n:P {name: 'island'}) WITH collect(n) AS all"
+        " UNWIND range(0, 299) AS i UNWIND [1, 2, 3, 4] AS k"
+        " WITH all[i] AS a, all[(i + k) % 300] AS b CREATE (a)-[:KNOWS]->(b)"
+    )
+    text = "MATCH (a:P)-[:KNOWS*1..4]-(b:P {age: 3}) WHERE a.name =~ 'i.*' RETURN a.id, b.id"
+    graph.engine.code_generation = NEVER
+    assert [start_of(graph, text) for _ in range(4)] == [*"babb"]

@@ -1,0 +1,44 @@
+"""Counts the rows that pass the predicates of a run, for ``statements/observations.py``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.syntax import Expression
+
+__all__ = ["COUNTED_ROWS_MIN", "PredicateCount", "PredicateEstimate", "predicate_counts"]
+
+# Smaller chunks are not counted, so that small statements pay nothing.
+COUNTED_ROWS_MIN = 128
+
+
+@dataclass(slots=True)
+class PredicateCount:
+    """The candidates that a predicate was applied to, and the actual and expected result rows."""
+
+    test: Expression
+    candidates: int = 0
+    passed: int = 0
+    expected: float = 0.0
+
+
+@dataclass(eq=False, slots=True)
+class PredicateEstimate:
+    """The predicate of a filter or lookup, with the rows that the planner expects per input row."""
+
+    test: Expression
+    rows_per_input: float
+
+    def count(self, context: Context, inputs: int, candidates: int, passed: int) -> None:
+        counts = context.cache.setdefault(PredicateCount, {})
+        count = counts.setdefault(self, PredicateCount(self.test))
+        count.candidates += candidates
+        count.passed += passed
+        count.expected += inputs * self.rows_per_input
+
+
+def predicate_counts(context: Context) -> Iterable[PredicateCount]:
+    counts: dict[PredicateEstimate, PredicateCount] = context.cache.get(PredicateCount, {})
+    return counts.values()

@@ -1,0 +1,129 @@
+"""Cardinality feedback: a run corrects the estimates of the next runs with the same values.
+
+No sample shows that one value of an index is far more common than the others, or how many rows pass
+a regular expression. So filters and lookups count their rows (``operators/row_counts.py``). If a
+count is far from its estimate, the observed selectivity is kept for the parameters of that
+predicate, and ``plan_variants.py`` chooses or makes a plan for it.
+
+A selectivity may depend on the predicate's place in the plan. So a correction is withdrawn if the
+new plan does more work than the old one did. Only hashes of the parameters are kept.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.operators.row_counts import PredicateCount, predicate_counts
+from rayft.graph.cypher.plan.walk import walk
+from rayft.graph.cypher.statements.measurements import is_small
+from rayft.graph.cypher.syntax.variables import descendants, free_variables
+from rayft.graph.values.vector import Chunk
+
+__all__ = ["Observations"]
+
+# An estimate is far off if it is wrong by this factor. Counts below ``_ROWS_MIN`` count as equal.
+_RATIO_MAX, _ROWS_MIN = 16.0, 4.0
+# With fewer candidates, a better plan would not repay its planning.
+_CANDIDATES_MIN = 4_000
+# The predicates of a statement that have corrections, and the corrections of all of them.
+_PREDICATES_MAX, _CORRECTIONS_MAX = 4, 64
+# A correction is withdrawn if the work grows by this factor.
+_GROWTH_MAX = 2
+# A plan without one of these steps has no join order to improve.
+_JOINS = (p.Cartesian, p.Expand, p.HashJoin, p.Repeat, p.ShortestPath, p.VariableExpand)
+
+_Key = tuple[s.Expression, int]  # a predicate, and the hash of its parameters and database
+
+
+class _Correction(NamedTuple):
+    """An observed selectivity, or None after a withdrawal, and the work of the run that set it."""
+
+    share: float | None
+    work: int
+
+
+class Observations:
+    """The corrections for one statement. Threads share it, and at worst lose a correction."""
+
+    __slots__ = ("_corrections", "_parameters")
+
+    def __init__(self) -> None:
+        self._parameters: dict[s.Expression, list[str]] = {}
+        self._corrections: dict[_Key, _Correction] = {}  # replaced as a whole, never changed
+
+    def shares(self, database: str, parameters: Mapping[str, object]) -> dict[s.Expression, float]:
+        """The observed selectivities that apply to a run."""
+        if not (corrections := self._corrections):
+            return {}
+        keys = [self._key(test, database, parameters) for test in self._parameters.copy()]
+        found = {key[0]: corrections[key].share for key in keys if key and key in corrections}
+        return {test: share for test, share in found.items() if share is not None}
+
+    def watching(self, plan: p.Plan, operator: Operator) -> Operator:
+        """The root operator of a plan, in a form that reports its runs to ``learn``."""
+        has_joins = any(isinstance(node, _JOINS) for node in walk(plan))
+        return _ObservedOperator(operator, self) if has_joins else operator
+
+    def learn(self, execution: Execution, work: int) -> None:
+        """Update the corrections from the counts of a run that has ended."""
+        counts = [*filter(_is_far_off, predicate_counts(execution.context))]
+        if not counts and not self._corrections:
+            return
+        given = execution.context.root.database, execution.context.parameters
+        corrections = self._corrections.copy()
+        for test in self.shares(*given):
+            key = self._key(test, *given)
+            if key and key in corrections and work > _GROWTH_MAX * corrections[key].work:
+                corrections[key] = _Correction(None, work)
+        for count in counts:
+            if len(self._parameters) < _PREDICATES_MAX:
+                parts = descendants(count.test)
+                self._parameters[count.test] = [x.name for x in parts if isinstance(x, s.Parameter)]
+            if (key := self._key(count.test, *given)) is None:
+                continue
+            old, share = corrections.get(key), max(count.passed, 0.5) / count.candidates
+            if old is not None and old.share is not None:
+                corrections[key] = old._replace(share=share)
+            elif old is None or work > old.work:
+                corrections[key] = _Correction(share, work)
+        self._corrections = dict([*corrections.items()][-_CORRECTIONS_MAX:])
+
+    def _key(
+        self, test: s.Expression, database: str, parameters: Mapping[str, object]
+    ) -> _Key | None:
+        """The key of a predicate's correction; None if it cannot have one."""
+        if (names := self._parameters.get(test)) is None:
+            return None
+        values = [*map(parameters.get, names)]
+        return (test, hash((database, repr(values)))) if all(map(is_small, values)) else None
+
+
+class _ObservedOperator(Operator):
+    """Passes on the rows of a plan, and reports the run, also if it ends at a timeout."""
+
+    __slots__ = ("_observations", "input")
+
+    def __init__(self, input: Operator, observations: Observations) -> None:
+        self.input, self._observations = input, observations
+
+    def stream(self, execution: Execution) -> Iterator[Chunk]:
+        return self.run(execution)  # it has no node in the plan, so PROFILE leaves it out
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        checks = execution.budget.checks
+        try:
+            yield from self.input.stream(execution)
+        finally:
+            self._observations.learn(execution, execution.budget.checks - checks)
+
+
+def _is_far_off(count: PredicateCount) -> bool:
+    """Whether a predicate on the properties of one variable was badly estimated."""
+    if count.candidates < _CANDIDATES_MIN or isinstance(count.test, s.HasLabels):
+        return False
+    fewer, more = sorted((count.passed, count.expected))
+    return more > _RATIO_MAX * max(fewer, _ROWS_MIN) and len(free_variables(count.test)) == 1
