@@ -221,8 +221,10 @@ def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
         return needed | free_variables(step.predicate).difference(p.STEP_COLUMNS)
     if isinstance(step, p.Project):
         return free_variables(step.items).difference(p.STEP_COLUMNS)
-    # Narrowing an expansion does not change the columns that it reads.
-    if (narrow := step if isinstance(step, p.Expand) else narrowed(step, needed)) is None:
+    if isinstance(step, p.Expand) and step.names is None:
+        new, given = _use(step)
+        return needed.difference(new) | _names(given)
+    if (narrow := narrowed(step, needed)) is None:
         return needed
     step = narrow
     bound, read = map(_names, _use(step))
@@ -237,7 +239,8 @@ def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
     for inner in inner_plans(step):
         supplied = getattr(step, "row", None), getattr(step, "begin", None)
         read |= argument_names(inner, wanted_inside(step, needed)).difference(supplied)
-    read |= free_variables(own_parts(step)).difference(p.STEP_COLUMNS)
+    if any(parts := own_parts(step)):
+        read |= free_variables(parts).difference(p.STEP_COLUMNS)
     if isinstance(step, (p.Create, p.Merge)):
         read = (read - bound).union(getattr(step, "bound", ()))
     if isinstance(step, p.PathMethod):

@@ -65,8 +65,12 @@ def named_by(predicate: s.Expression, subject: s.Variable) -> s.DynamicLabels | 
     ):
         is_repeatable = not has_pattern(test) and not is_random(test)
         return test if predicate.subject == subject and is_repeatable else None
+    if not isinstance(predicate, s.Binary):
+        return None
+    if s.FunctionCall not in (type(predicate.left), type(predicate.right)):
+        return None
     values = [value for side, value in equal_sides(predicate) if side == call("type", subject)]
-    if isinstance(predicate, s.Binary) and predicate.operator == "IN":
+    if predicate.operator == "IN":
         values += [predicate.right] if predicate.left == call("type", subject) else []
         values += [predicate.left] if predicate.right == call("labels", subject) else []
     for value in values:

@@ -134,6 +134,8 @@ class _Rewriter:
         return f"{p.HIDDEN}{word}{next(self._numbers)}"
 
     def visit(self, plan: p.Plan, place: _OuterRows) -> p.Plan:
+        if isinstance(plan, p.Argument):
+            return plan
         if isinstance(plan, (p.Aggregation, p.Distinct)):
             key = id(plan), place
             if key not in self._visited:
@@ -354,6 +356,8 @@ def _longest_run(
     for length, step in enumerate(chain, 1):
         if not gathered.take(step):
             return None if _is_join(step, gathered) else longest
+        if not place.rows and len(gathered.links) > 1:
+            break  # a small plan can only gain a degree, which has one link
         longest = _run_of(gathered, chain[:length], asked, place) or longest
     return longest
 

@@ -28,6 +28,7 @@ from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.labels import label_share, label_test, labels_in, named_by
 from rayft.graph.cypher.planner.matching.estimates import Estimates
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, named_types
+from rayft.graph.cypher.syntax.dataclass_fields import with_fields
 from rayft.graph.cypher.syntax.label_logic import alternatives, names_of
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.storage.base.nested_values import is_path
@@ -44,7 +45,8 @@ def node_access(wanted: Conditions, labels: Set[str], statistics: Statistics) ->
     """The access path with the fewest expected rows to a node that has ``labels``."""
     paths = [_by_labels(wanted, labels, statistics)]
     for test in wanted.tests:
-        paths += *_dynamic(wanted, test, statistics), *_any_label(wanted, test, statistics)
+        if not isinstance(test, s.HasLabels):
+            paths += *_dynamic(wanted, test, statistics), *_any_label(wanted, test, statistics)
 
     def branch(tests: list[s.Expression]) -> AccessPath:
         named = {*labels, *labels_in(tests, wanted.variable)}
@@ -60,7 +62,7 @@ def _by_labels(wanted: Conditions, labels: Set[str], statistics: Statistics) -> 
         alone = s.HasLabels(s.Variable(variable), (label,))
         tests = tuple(test for test in wanted.tests if test == alone)
         lookups = index_paths(wanted, label, statistics)
-        paths += [replace(path, consumed=path.consumed + tests) for path in lookups]
+        paths += [with_fields(path, {"consumed": path.consumed + tests}) for path in lookups]
         scan = p.NodeLabelScan(p.Argument(), variable, label)
         scans.append(AccessPath(variable, float(statistics.label_count(label)), False, tests, scan))
     if not paths and not scans:
@@ -115,10 +117,10 @@ def either_end(
 
 def _by_id(wanted: Conditions) -> Iterator[AccessPath]:
     """The access paths for ``=`` and ``IN`` of the variable's id, or of the variable itself."""
-    own, entity = s.Variable(wanted.variable), wanted.entity
     for subject, key, operator, value, test in wanted.comparisons:
         if key is not None or operator not in ("=", "IN"):
             continue
+        own, entity = s.Variable(wanted.variable), wanted.entity
         many, is_id = operator == "IN", subject == call("id", own)
         rows = IN_ROWS if many else 1.0 if subject == own else 0.9
         if subject == own:
@@ -135,7 +137,7 @@ def _by_id(wanted: Conditions) -> Iterator[AccessPath]:
 
 def _any_label(wanted: Conditions, test: s.Expression, counts: Statistics) -> Iterator[AccessPath]:
     """The union for a test that a node has all labels of one of several sets."""
-    named = None if isinstance(test, s.HasLabels) else label_test(test)
+    named = label_test(test)
     if named is None or named[0] != wanted.variable or has_pattern(test):
         return
     if not 2 <= len(sets := alternatives(named[1]) or ()) <= _ALTERNATIVES_MAX:

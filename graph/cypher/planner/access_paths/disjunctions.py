@@ -15,7 +15,7 @@ from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.access_paths.conditions import Conditions
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
-from rayft.graph.cypher.syntax import Expression
+from rayft.graph.cypher.syntax import Binary, Expression
 from rayft.graph.cypher.syntax.trees import conjuncts, junction_operands
 
 __all__ = ["union_of", "with_disjunctions"]
@@ -50,7 +50,9 @@ def with_disjunctions(
     wanted: Conditions, best: AccessPath | None, access: Access
 ) -> AccessPath | None:
     """``best``, or a union for an OR among the predicates if that is expected to find less."""
-    others = [each for each in wanted.tests if len(junction_operands(each, "OR")) == 1]
+    others = [each for each in wanted.tests if not _is_disjunction(each)]
+    if len(others) == len(wanted.tests):
+        return best
     guarded: list[tuple[list[AccessPath], list[Expression]]] = []
     for predicate in wanted.tests:
         branches = junction_operands(predicate, "OR")
@@ -76,6 +78,10 @@ def with_disjunctions(
         if best is not None:
             best = _with_guards(best, lookups, guards, wanted.known)
     return best
+
+
+def _is_disjunction(test: Expression) -> bool:
+    return isinstance(test, Binary) and test.operator == "OR"
 
 
 def _with_guards(
