@@ -407,10 +407,10 @@ def test_an_error_after_the_commit_is_shown_and_stops_nothing(
 )
 def test_a_trigger_has_limits(phase: str, statement: str, reason: str) -> None:
     bench = Bench(trigger(phase, statement))
-    bench.leader.configure(bytes_max=1 << 22 if reason == "longer" else 1 << 20)
+    bench.leader.configure(bytes_max=1 << 22 if reason == "time limit" else 1 << 20)
 
     def clock() -> float:
-        bench.now += 0.1 * (reason == "longer")
+        bench.now += 0.1 * (reason == "time limit")
         return bench.now
 
     bench.leader.clock = clock
