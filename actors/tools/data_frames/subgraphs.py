@@ -14,10 +14,33 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.feature_arrays import Array, feature_array
 
-__all__ = ["Features", "Subgraph", "defaults_of", "filled_feature", "id_array", "subgraph_of"]
+__all__ = [
+    "Features",
+    "RowNumbering",
+    "Subgraph",
+    "defaults_of",
+    "filled_feature",
+    "id_array",
+    "subgraph_of",
+]
 
 # The names of properties, or a mapping of each to its default or None.
 Features = str | Sequence[str] | Mapping[str, Any]
+
+
+class RowNumbering:
+    """Maps the ids of nodes or relationships to their positions in an array of ids."""
+
+    def __init__(self, ids: Array) -> None:
+        self._rows = ids.argsort(kind="stable")
+        self._sorted_ids = ids[self._rows]
+
+    def positions(self, ids: Array) -> Array:
+        """Return the position of each id, or -1 if it is unknown."""
+        if not len(self._rows):
+            return np.full(ids.shape, -1)
+        places = np.minimum(self._sorted_ids.searchsorted(ids), len(self._rows) - 1)
+        return np.where(self._sorted_ids[places] == ids, self._rows[places], -1)
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -39,11 +62,7 @@ class Subgraph:
 
     def positions(self, node_ids: Any) -> Array:
         """Return the number of each node in an array of ids, or -1 if it is not here."""
-        ids, order = id_array(node_ids), self.node_ids.argsort()
-        if not len(order):
-            return np.full(ids.shape, -1)
-        found = order.take(self.node_ids.searchsorted(ids, sorter=order), mode="clip")
-        return np.where(self.node_ids[found] == ids, found, -1)
+        return RowNumbering(self.node_ids).positions(id_array(node_ids))
 
     def adjacency(self, weight: str | None = None) -> Any:
         """Return a ``scipy.sparse.csr_array`` with sources as rows and targets as columns.

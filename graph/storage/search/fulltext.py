@@ -53,8 +53,9 @@ _COMMON_PER_SEGMENT: Final = 512
 _BRIEF_CHARS_MAX: Final = 1_024
 _BRIEF_LOOKUPS_MAX: Final = 128
 _BRIEF_POSTINGS_MAX: Final = 65_536
-# The number of blocks of scores per requested hit. Their maxima give the top-k threshold.
-_STRETCHES: Final = 4
+# To find a threshold for the best k scores without sorting all, ``_border`` cuts the scores into
+# this many slices per hit. At least k scores reach the k-th greatest of the slices' maxima.
+_SLICES_PER_HIT: Final = 4
 # Scores are rounded to 32 bits before they are compared.
 _MARGIN: Final = 1 + 1e-6
 
@@ -144,9 +145,9 @@ def _best_first(scores: Scores, size: int) -> Iterator[IntArray]:
 
 def _border(scores: Scores, count: int) -> float:
     """A score that the best ``count`` reach, and usually few others."""
-    if len(scores) <= _STRETCHES * count:
+    if len(scores) <= _SLICES_PER_HIT * count:
         return -np.inf
-    if (step := len(scores) // (_STRETCHES * count)) > _STRETCHES:
+    if (step := len(scores) // (_SLICES_PER_HIT * count)) > _SLICES_PER_HIT:
         scores = np.maximum.reduceat(scores, np.arange(0, len(scores), step))
     return float(np.partition(scores, -count)[-count])
 

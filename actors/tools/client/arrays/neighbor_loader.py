@@ -10,29 +10,21 @@ import numpy as np
 
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.frame import FrameError
-from rayft.actors.tools.data_frames.subgraphs import Subgraph
+from rayft.actors.tools.data_frames.subgraphs import RowNumbering, Subgraph
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.feature_arrays import Array
 
-__all__ = ["NeighborLoader", "RowNumbering", "seed_nodes"]
+__all__ = ["NeighborLoader", "seed_nodes"]
 
 
-class RowNumbering:
-    """Maps the ids of nodes or relationships to their rows in the whole graph's arrays."""
-
-    def __init__(self, ids: Array) -> None:
-        self._rows = ids.argsort(kind="stable")
-        self._sorted_ids = ids[self._rows]
-
-    def rows(self, ids: Array) -> Array:
-        """Return the row of each id. Raises ``FrameError`` if one is unknown."""
-        places = self._sorted_ids.searchsorted(ids)
-        if (places == len(self._rows)).any() or (self._sorted_ids[places] != ids).any():
-            raise FrameError(
-                "the graph has changed since this loader was made. Make a new loader, or use a"
-                " sampler with freeze=True"
-            )
-        return self._rows[places]
+def _known_rows(numbering: RowNumbering, ids: Array) -> Array:
+    rows = numbering.positions(ids)
+    if (rows < 0).any():
+        raise FrameError(
+            "the graph has changed since this loader was made. Make a new loader, or use a"
+            " sampler with freeze=True"
+        )
+    return rows
 
 
 def seed_nodes(input_nodes: Any, node_ids: Array) -> tuple[Array, Array]:
@@ -81,12 +73,12 @@ class NeighborLoader:
             sample = self.sample(self.seed_ids[chosen], seed=int(rng.integers(2**63)))
             data = self.to_data(sample)
             data.node_id, data.relationship_id = data.n_id, data.e_id
-            data.n_id = torch.from_numpy(self.nodes.rows(sample.node_ids))
+            data.n_id = torch.from_numpy(_known_rows(self.nodes, sample.node_ids))
             data.input_id = torch.from_numpy(self.input_ids[chosen])
             if self.edges is None:
                 del data.e_id
             else:
-                data.e_id = torch.from_numpy(self.edges.rows(sample.relationship_ids))
+                data.e_id = torch.from_numpy(_known_rows(self.edges, sample.relationship_ids))
             yield data
 
     def __repr__(self) -> str:

@@ -17,14 +17,13 @@ import numpy as np
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.arrays.neighbor_loader import (
     NeighborLoader,
-    RowNumbering,
     seed_nodes,
 )
 from rayft.actors.tools.client.arrays.selection import Pages, Selection, joined_ids
 from rayft.actors.tools.client.branch import BranchMethods
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.handle_protocol import Handle
-from rayft.actors.tools.data_frames.subgraphs import Subgraph, id_array
+from rayft.actors.tools.data_frames.subgraphs import RowNumbering, Subgraph, id_array
 from rayft.bolt import status as codes
 from rayft.graph.values.feature_arrays import Array
 
