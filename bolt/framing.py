@@ -12,11 +12,12 @@ Source: https://neo4j.com/docs/bolt/current/bolt/message/#chunking.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from struct import Struct
 
 from rayft.bolt.errors import RemoteProtocolError
 
-__all__ = ["CHUNK_BYTES_MAX", "Deframer", "frame"]
+__all__ = ["CHUNK_BYTES_MAX", "Deframer", "frame", "frame_parts"]
 
 CHUNK_BYTES_MAX = 0xFFFF
 _END = b"\x00\x00"
@@ -28,13 +29,25 @@ def frame(message: bytes) -> bytes:
     size = len(message)
     if size <= CHUNK_BYTES_MAX:
         return size.to_bytes(2, "big") + message + _END
-    parts: list[bytes | memoryview] = []
-    for start in range(0, size, CHUNK_BYTES_MAX):
-        chunk = memoryview(message)[start : start + CHUNK_BYTES_MAX]
-        parts.append(len(chunk).to_bytes(2, "big"))
-        parts.append(chunk)
-    parts.append(_END)
-    return b"".join(parts)
+    return frame_parts([message])
+
+
+def frame_parts(parts: Sequence[bytes]) -> bytes:
+    """Like ``frame`` for the concatenation of some parts, which are copied only once."""
+    left = sum(map(len, parts))
+    if left <= CHUNK_BYTES_MAX:
+        return b"".join([left.to_bytes(2, "big"), *parts, _END])
+    pieces: list[bytes | memoryview] = []
+    room = 0  # in the current chunk
+    for rest in map(memoryview, parts):
+        while rest:
+            if not room:
+                room = min(left, CHUNK_BYTES_MAX)
+                left -= room
+                pieces.append(room.to_bytes(2, "big"))
+            pieces.append(piece := rest[:room])
+            rest, room = rest[room:], room - len(piece)
+    return b"".join([*pieces, _END])
 
 
 class Deframer:
@@ -44,34 +57,33 @@ class Deframer:
     still handed out, so that their answers go out before the connection is closed.
     """
 
-    __slots__ = ("_buffer", "_message", "failure", "message_bytes_max")
+    __slots__ = ("_header", "_message", "_missing", "failure", "message_bytes_max")
 
     def __init__(self, message_bytes_max: int) -> None:
         self.message_bytes_max = message_bytes_max
         self.failure: RemoteProtocolError | None = None
-        # Bytes of an incomplete chunk: at most one chunk and its header after each call.
-        self._buffer = bytearray()
-        # Chunks of an incomplete message.
+        self._header = b""  # the first byte of a chunk's size, until the second one arrives
+        self._missing = 0  # the bytes that the current chunk still lacks
+        # The bytes of an incomplete message.
         self._message = bytearray()
 
     @property
     def mid_message(self) -> bool:
         """Whether bytes of an unfinished message are held."""
-        return bool(self._buffer or self._message)
+        return bool(self._header or self._missing or self._message)
 
     def receive(self, data: bytes) -> list[bytes]:
         """The messages that ``data`` completes, in order."""
         messages: list[bytes] = []
         if self.failure is not None:
             return messages
-        if self._buffer:
-            self._buffer += data
-            size = int.from_bytes(self._buffer[:2])
-            if len(self._buffer) < 2 + size and len(self._message) + size <= self.message_bytes_max:
-                return messages  # the chunk is not whole yet
-            data = bytes(self._buffer)
-            self._buffer.clear()
+        if self._header:
+            data, self._header = self._header + data, b""
         partial, at, end = self._message, 0, len(data)
+        if self._missing:
+            at = min(self._missing, end)
+            partial += memoryview(data)[:at]
+            self._missing -= at
         data, may_exceed = bytes(data), self.message_bytes_max < CHUNK_BYTES_MAX
         while (start := at + 2) <= end:
             (size,) = _read_size(data, at)
@@ -82,16 +94,15 @@ class Deframer:
             if size and not partial and data.startswith(_END, stop):  # a message of one chunk
                 messages.append(data[start:stop])
                 stop += 2
-            elif stop > end:
-                break
             elif size:
                 partial += memoryview(data)[start:stop]
+                self._missing = max(stop - end, 0)
             elif partial:
                 messages.append(bytes(partial))
                 partial.clear()
             at = stop
         if at < end:
-            self._buffer += memoryview(data)[at:]
+            self._header = data[at:]
         return messages
 
     def _fail(self, size: int) -> None:

@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Any
 
 from rayft.bolt.errors import LocalProtocolError, PackStreamError
-from rayft.bolt.framing import Deframer, frame
+from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame, frame_parts
 from rayft.bolt.hydration import graph_hook, packer_for, parameter_hook
 from rayft.bolt.limits import AUTHENTICATED, PACK_DEPTH_MAX, RESULTS, Limits
 from rayft.bolt.messages import Failure, Ignored, Record, RequestTag, ResponseTag, Success
@@ -51,7 +51,7 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
     if count == 1:
         # The usual result of a small statement: a column of one value gains nothing from its type.
         row = [column[0] for column in columns if type(column) is list and len(column) == 1]
-        if len(row) == len(columns):
+        if len(row) == len(columns) and not (row and type(row[-1]) is bytes):
             return frame(_RECORD + packer_for(dialect).pack(row, PACK_DEPTH_MAX + 1))
     if len(columns) == 1 and type(columns[0]) is list and len(columns[0]) == count:
         small = _of_small_integers(columns[0])
@@ -65,6 +65,8 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
     head = _RECORD + list_header(len(cells))
     if not cells:
         return frame(head) * count
+    if count and len(cells[-1][-1]) > CHUNK_BYTES_MAX:  # avoid copies of large values
+        return b"".join([frame_parts([head, *row]) for row in zip(*cells, strict=True)])
     bodies = cells[0] if len(cells) == 1 else list(map(b"".join, zip(*cells, strict=True)))
     heads = _heads(len(cells))
     try:
@@ -121,7 +123,7 @@ def success_prefix(metadata: dict[str, Any], last_key: str, dialect: Dialect) ->
 
 def encode_request(tag: RequestTag, *fields: bytes) -> bytes:
     """A client's request, framed; ``fields`` are packed already."""
-    return frame(bytes((0xB0 + len(fields), tag)) + b"".join(fields))
+    return frame_parts([bytes((0xB0 + len(fields), tag)), *fields])
 
 
 def decode_parameters(

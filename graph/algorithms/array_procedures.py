@@ -112,16 +112,18 @@ def _with_features(
     yield from (("nodes", nodes), ("edges", edges), ("sources", sources), ("targets", targets))
     for entity, ids in ((NODE, nodes), (RELATIONSHIP, edges)):
         for key in _names(options, f"{entity}Features") or ():
-            left, of_nodes = ids, entity == NODE
+            left, of_nodes, presence = ids, entity == NODE, []
             while len(page := left[:_FEATURE_ROWS]):
                 if call.root.may_be_large(key, of_nodes=of_nodes):
                     page = page[: call.root.rows_that_fit(page, of_nodes=of_nodes)]
                 is_present, values = _feature(call.root, entity, key, page)
                 call.budget.expect(2 * values.nbytes)
-                yield f"has {entity} {key}", is_present
+                presence.append(is_present)
                 if len(values):
                     yield f"{entity} {key}", values
                 left = left[len(page) :]
+            if presence:
+                yield f"has {entity} {key}", np.concatenate(presence)
 
 
 def _feature(root: GraphReads, entity: str, key: str, ids: IntArray) -> tuple[Array, Array]:

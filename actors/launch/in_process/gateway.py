@@ -16,6 +16,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import Context
+from copy import copy
 from math import inf
 from types import SimpleNamespace
 from typing import Any
@@ -35,7 +36,6 @@ from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol
 from rayft.actors.database.gateway.connections.listener import Listener
 from rayft.actors.database.gateway.frontend import Frontend
 from rayft.actors.database.gateway.security.handle_access import is_ours
-from rayft.actors.database.rpc.codec import decode_replies, encode_replies
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.server.administration_server import GatewayMet
@@ -169,7 +169,7 @@ class InProcessGateway:
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
         # The gateway changes replies, and the server may keep them.
-        self._call_soon(self._router.on_replies, decode_replies(encode_replies(replies)))
+        self._call_soon(self._router.on_replies, [*map(copy, replies)])
 
     def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
         self._call_soon(self._router.on_announcement, server_id, term, leader, role)

@@ -223,10 +223,13 @@ class Heap:
             self.packs, given = True, matrix[start : start + step]
             with np.errstate(over="ignore", invalid="ignore"):
                 narrow = given.astype(np.float32, copy=False)
-                fits = (narrow == given).all(axis=1)
+                is_exact, own = narrow == given, numbers[start : start + step]
+                if is_exact.all():
+                    own[:] = self.add_alike(_packed_rows(narrow))
+                    continue
+                fits = is_exact.all(axis=1)
                 wide = given[~fits].astype(np.float64, copy=False)
-            own = numbers[start : start + step]
-            own[fits] = self.add_alike(_packed_rows(narrow[fits] if len(wide) else narrow))
+            own[fits] = self.add_alike(_packed_rows(narrow[fits]))
             own[~fits] = self.add_alike(_packed_rows(wide))
         return numbers
 
@@ -295,6 +298,7 @@ def _packed(numbers: list[float]) -> array[float]:
 
 
 def _packed_rows(matrix: npt.NDArray[Any]) -> ObjectArray:
-    whole, width = array(matrix.dtype.char, matrix.tobytes()), matrix.shape[1]
+    whole, width = array(matrix.dtype.char), matrix.shape[1]
+    whole.frombytes(matrix.ravel().view(np.uint8).data)
     rows = [whole[start : start + width] for start in range(0, len(whole), width)]
     return np.fromiter(rows, object, len(rows))
