@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import Shared, block_name
+from rayft.graph.storage.base.blocks import PeekableExtent, Shared, block_name
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import SEARCH_VERSION, WITH_PACKS, open_root, write_root
 
 
-class Held:
+class Held(PeekableExtent):
     """One block, which is verified at its first read."""
 
     def __init__(self, name: bytes, data: bytes) -> None:
@@ -20,6 +20,9 @@ class Held:
             raise CorruptionError(f"block {self.name.hex()} is damaged")
         self.verified = True
         return memoryview(self.data)
+
+    def peek(self, start: int, size: int) -> bytes | None:
+        return None if self.verified else self.data[start : start + size]
 
 
 class BlockStore:

@@ -215,9 +215,11 @@ class RestrictedIndexReads(RestrictedReads):
         mask = self._visible.values(ids, index.info.properties[:1], of_nodes)
         return self._root.entry_keys(index, self._or_absent(ids, mask, of_nodes))
 
-    def stored_matrix(self, rule: Rule, key: str, ids: IntArray) -> Array | None:
+    def stored_matrix(
+        self, rule: Rule, key: str, ids: IntArray, checksums: IntArray | None = None
+    ) -> Array | None:
         are_visible = self._visible.values(ids, (key,), rule.entity == NODE).all()
-        return self._root.stored_matrix(rule, key, ids) if are_visible else None
+        return self._root.stored_matrix(rule, key, ids, checksums) if are_visible else None
 
     def stored_values(self, rule: Rule, key: str, ids: IntArray) -> list[Any]:
         of_nodes = rule.entity == NODE

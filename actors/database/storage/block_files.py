@@ -13,7 +13,7 @@ from typing import TypeAlias
 
 from rayft.actors.database.storage.disk import AppendFile, Disk, MappedFile, release_pages
 from rayft.actors.database.storage.parity import Parity, corrected, read_leniently, syndrome_of
-from rayft.graph.storage.base.blocks import block_name
+from rayft.graph.storage.base.blocks import PeekableExtent, block_name
 
 __all__ = [
     "SYNC_BYTES",
@@ -113,10 +113,13 @@ class BlockFile:
         """Read bytes without verifying them. Raises ``OSError``."""
         return self._file.read(offset, size)
 
+    def has_verified(self, offset: int) -> bool:
+        return self._is_verified or offset in self._verified
+
     def view(self, place: Place) -> memoryview:
         """The mapped bytes of a block, which is verified at its first use."""
         _, _, offset, size = place
-        if not self._is_verified and offset not in self._verified:
+        if not self.has_verified(offset):
             data = self.read(place)
             if offset not in self._verified:
                 return memoryview(data)  # a good copy from elsewhere
@@ -155,7 +158,7 @@ class BlockFile:
 
     def is_sound(self, place: Place) -> bool:
         """Verify a block unless that was done before, without reporting damage."""
-        if self._is_verified or place[2] in self._verified:
+        if self.has_verified(place[2]):
             return True
         if is_good := isinstance(_read_verified(self._file.read, place, self.path), bytes):
             self._verified.add(place[2])
@@ -177,7 +180,7 @@ def _read_verified(read: Callable[[int, int], bytes], place: Place, path: str) -
 Files: TypeAlias = Mapping[int, BlockFile]  # by their numbers
 
 
-class MappedBlock:
+class MappedBlock(PeekableExtent):
     """A block in its file: what a graph holds as an ``Extent``. It keeps the file open."""
 
     __slots__ = ("_file", "_place")
@@ -188,6 +191,15 @@ class MappedBlock:
 
     def read(self) -> memoryview:
         return self._file.view(self._place)
+
+    def peek(self, start: int, size: int) -> bytes | None:
+        file, offset = self._file, self._place[2]
+        if not isinstance(file, BlockFile) or file.has_verified(offset):
+            return None
+        try:
+            return file.read_bytes(offset + start, size)
+        except OSError:
+            return None
 
     @property
     def moved(self) -> bool:

@@ -30,6 +30,7 @@ __all__ = [
     "DirectoryWriter",
     "Extent",
     "MendingSink",
+    "PeekableExtent",
     "Shared",
     "Sink",
     "Steps",
@@ -78,6 +79,16 @@ class Extent(Protocol):
     @property
     def moved(self) -> bool:
         """Whether the block has another place by now, so that this one should be given up."""
+
+
+class PeekableExtent(ABC):
+    """An extent that can give a few bytes faster than it can verify its whole block."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def peek(self, start: int, size: int) -> bytes | None:
+        """Return bytes that the caller must verify, or None if the caller should ``read``."""
 
 
 class BlockSource(Protocol):

@@ -168,10 +168,10 @@ class Column(Chunked, TaggedCells):
         found: list[Any] = self.heap.values.take(np.where(tags == OBJECT, cells, 0)).tolist()
         return found
 
-    def matrix(self, ids: IntArray) -> Array | None:
+    def matrix(self, ids: IntArray, checksums: IntArray | None = None) -> Array | None:
         """The packed lists of ``ids`` as a matrix; None if ``stored`` must read them singly."""
         tags, cells = self.gather(ids)
-        return heap_matrix(self.heap, cells) if (tags == OBJECT).all() else None
+        return heap_matrix(self.heap, cells, checksums) if (tags == OBJECT).all() else None
 
     def holders(self, value: int | str) -> Iterator[IntArray] | None:
         """Yield the ids whose value equals ``value``, ascending, in an array per chunk.

@@ -1,10 +1,17 @@
-"""Reads packed lists of floats from a heap into one matrix, without an object for each list."""
+"""Reads packed lists of floats from a heap into one matrix, without an object for each list.
+
+The first use of a page hashes all its bytes. A vector search needs one list from each of many
+pages, so it brings the checksums of those lists, and only they are read. After any mismatch, the
+page is verified as usual.
+"""
 
 from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
 from operator import attrgetter
+from zlib import crc32
 
 import numpy as np
 
@@ -12,42 +19,75 @@ from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.values.feature_arrays import Array
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["heap_matrix"]
+__all__ = ["heap_matrix", "row_checksums"]
 
-_FIRST = attrgetter("first")
+_FIRST, _TYPECODE = attrgetter("first"), attrgetter("typecode")
+# The objects of one batch stay in the processor's cache while they are checked and copied.
+_JOINED_ROWS = 512
+_ONLY_ROW = np.zeros(1, np.int64)
 
 
-def heap_matrix(heap: Heap, numbers: IntArray) -> Array | None:
+def row_checksums(matrix: Array) -> IntArray:
+    """The CRC-32 of each row of a matrix, which also covers the type of its numbers."""
+    seed = ord(matrix.dtype.char)
+    return np.array([crc32(row, seed) for row in matrix], np.int64)
+
+
+def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None) -> Array | None:
     """The values with some numbers as the rows of a matrix.
 
     Returns None unless they, and the other values of their pages, are lists of one type and length.
     """
     if not heap.packs or not len(numbers) or numbers.min() < 1:
         return None
-    order = None if (numbers[1:] >= numbers[:-1]).all() else numbers.argsort()
-    numbers = np.ascontiguousarray(numbers) if order is None else numbers[order]
+    order = None if (numbers[1:] >= numbers[:-1]).all() else numbers.argsort(kind="stable")
+    ascending = np.ascontiguousarray(numbers) if order is None else numbers[order]
+    if checksums is not None and order is not None:
+        checksums = checksums[order]
+    matrix, form, start = None, None, 0
+    for piece in _pieces(heap, ascending, checksums):
+        if piece is None:
+            return None
+        typecode, rows, places = piece
+        if matrix is None:
+            matrix, form = np.empty((len(numbers), rows.shape[1]), np.uint8), typecode
+        if (form, matrix.shape[1]) != (typecode, rows.shape[1]):
+            return None
+        stop = start + len(places)
+        if order is None:
+            rows.take(places, axis=0, out=matrix[start:stop], mode="clip")
+        else:
+            matrix[order[start:stop]] = rows.take(places, axis=0)
+        start = stop
+    return None if matrix is None else matrix.view(form)
+
+
+def _pieces(
+    heap: Heap, numbers: IntArray, checksums: IntArray | None
+) -> Iterator[tuple[str, Array, IntArray] | None]:
+    """For ascending numbers, yield a type code, rows of bytes, and the places of the wanted rows.
+
+    None stands for values that are no such rows.
+    """
     pages, first_object, objects = heap.parts()
     start, stored_count = 0, int(numbers.searchsorted(first_object))
-    pieces: list[memoryview] = []
-    forms: set[tuple[str, int]] = set()  # the type code, and the bytes of a list
     while start < stored_count:
         page = pages[bisect_right(pages, numbers.item(start), key=_FIRST) - 1]
+        if checksums is not None and (data := page.peek(numbers.item(start))):
+            typecode = "f" if crc32(data, ord("f")) == checksums.item(start) else "d"
+            if typecode == "f" or crc32(data, ord("d")) == checksums.item(start):
+                yield typecode, np.frombuffer(data, np.uint8)[np.newaxis], _ONLY_ROW
+                start += 1
+                continue
         stop = bisect_left(numbers.data, page.first + page.count, start)
-        if (found := page.float_rows()) is None:
-            return None
-        typecode, rows = found
-        forms.add((typecode, rows.shape[1]))
-        pieces.append(rows.take(numbers[start:stop] - page.first, axis=0).data)
+        found = page.float_rows()
+        yield None if found is None else (*found, numbers[start:stop] - page.first)
         start = stop
-    newest = objects[numbers[stored_count:] - first_object].tolist()
-    if set(map(type, newest)) - {array}:
-        return None
-    forms.update([(value.typecode, len(value) * value.itemsize) for value in newest])
-    if len(forms) > 1:
-        return None
-    matrix = np.frombuffer(b"".join([*pieces, *newest]), forms.pop()[0]).reshape(len(numbers), -1)
-    if order is None:
-        return matrix
-    unsorted = np.empty_like(matrix)
-    unsorted[order] = matrix
-    return unsorted
+    for start in range(stored_count, len(numbers), _JOINED_ROWS):
+        newest = objects[numbers[start : start + _JOINED_ROWS] - first_object].tolist()
+        are_packed = set(map(type, newest)) == {array}
+        if are_packed and len(set(map(len, newest))) == len(set(map(_TYPECODE, newest))) == 1:
+            rows = np.frombuffer(b"".join(newest), np.uint8).reshape(len(newest), -1)
+            yield newest[0].typecode, rows, np.arange(len(rows))
+        else:
+            yield None

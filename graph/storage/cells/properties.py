@@ -201,8 +201,8 @@ class PackedColumn:
     def vector(self, ids: IntArray) -> Vector:
         return self._column.vector(self._packing.slots(ids))
 
-    def matrix(self, ids: IntArray) -> Array | None:
-        return self._column.matrix(self._packing.slots(ids))
+    def matrix(self, ids: IntArray, checksums: IntArray | None = None) -> Array | None:
+        return self._column.matrix(self._packing.slots(ids), checksums)
 
     def stored(self, ids: IntArray) -> list[Any]:
         return self._column.stored(self._packing.slots(ids))
@@ -253,8 +253,8 @@ class SparseColumn:
                 return Vector(found.kind, found.data) if is_whole else found
         return self._sparse.vector_of(tags, cells)
 
-    def matrix(self, ids: IntArray) -> Array | None:
-        return self._column.matrix(ids) if self._column.chunks else None
+    def matrix(self, ids: IntArray, checksums: IntArray | None = None) -> Array | None:
+        return self._column.matrix(ids, checksums) if self._column.chunks else None
 
     def stored(self, ids: IntArray) -> list[Any]:
         found = self._column.stored(ids) if self._column.chunks else [None] * len(ids)

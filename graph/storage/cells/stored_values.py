@@ -32,7 +32,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.base.blocks import Block, Extent
+from rayft.graph.storage.base.blocks import Block, Extent, PeekableExtent
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.nested_values import nested_bytes
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
@@ -53,6 +53,8 @@ ObjectArray = npt.NDArray[Any]
 PAGE_VALUES_MAX = 4_096
 # A page ends with the value that makes it larger than this.
 _PAGE_BYTES = 1024 * 1024
+# A page is verified and mapped once this many of its values have been read singly.
+_PEEKS_MAX = 256
 _STRING, _ENCODED, _FLOATS_32, _FLOATS_64 = range(4)
 _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
 # The number of strings that can be decoded in a batch in the time of decoding one separately.
@@ -82,6 +84,14 @@ def encode_page(values: list[Any]) -> tuple[bytes, int]:
         if len(ends) == len(values):
             offsets = bytes(4) + ends.astype("<u4").tobytes()
             return offsets + bytes(len(values)) + data, len(values)
+    if type(first := values[0]) is array:
+        width = len(first) * first.itemsize
+        rows = values[: _PAGE_BYTES // width + 1]
+        if all(
+            type(v) is array and v.typecode == first.typecode and len(v) == len(first) for v in rows
+        ):
+            offsets = np.arange(0, width * len(rows) + 1, width, "<u4").tobytes()
+            return b"".join([offsets, bytes([_encoded(first)[0]]) * len(rows), *rows]), len(rows)
     kinds, parts, size = bytearray(), [], 0
     for value in values:
         kind, data = _encoded(value)
@@ -118,6 +128,7 @@ class ValuePage:
     __slots__ = (
         "__weakref__",
         "_extent",
+        "_peeks",
         "_typecode",
         "_views",
         "_width",
@@ -130,6 +141,7 @@ class ValuePage:
     def __init__(self, block: Block, first: int, count: int, size: int) -> None:
         self.block, self.first, self.count, self.size = block, first, count, size
         self._extent: Extent | None = None
+        self._peeks = 0
         self._views: tuple[memoryview, memoryview, memoryview] | None = None
         self._width: int | None = None  # of each value if all are such records, and else 0
         self._typecode: str | None = None  # if all values are packed lists of one form, and else ""
@@ -220,6 +232,18 @@ class ValuePage:
         rows: npt.NDArray[np.uint8] = data.take(offsets[places, None] + columns, mode="clip")
         rows[columns >= sizes[places, None]] = 0
         return rows
+
+    def peek(self, number: int) -> bytes | None:
+        """The unverified bytes of a value, assuming that all values have one size.
+
+        Returns None if the page is verified already, or is used so often that it should be.
+        """
+        extent, start = self.block.extent, 5 * self.count + 4
+        if self._views or self._peeks >= _PEEKS_MAX or not isinstance(extent, PeekableExtent):
+            return None
+        self._peeks += 1
+        width = max(self.size - start, 0) // self.count
+        return extent.peek(start + (number - self.first) * width, width)
 
     def float_rows(self) -> tuple[str, npt.NDArray[np.uint8]] | None:
         """The type code and a row of bytes for each value, if all are packed lists of one form."""

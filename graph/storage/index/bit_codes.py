@@ -42,10 +42,10 @@ _BITS_MIN: Final = 256
 _DOUBLED_BITS_MAX: Final = 768
 # One round would leave a pattern in vectors that are mostly zeros.
 _ROTATION_ROUNDS: Final = 2
-# One byte can count the differing bits of this many words.
-_WORDS_PER_BYTE: Final = 3
 # Temporary arrays of this size stay in the processor's cache.
-_BATCH_BYTES: Final = 512 * 1024
+_BATCH_BYTES: Final = 384 * 1024
+_BITS_OF_BYTE: Final = np.unpackbits(np.arange(256, dtype=np.uint8)).reshape(256, 8)
+_SIGNS_OF_BYTE: Final = 2 * _BITS_OF_BYTE.astype(np.float32) - 1
 
 
 def code_words(dimensions: int) -> int:
@@ -109,27 +109,37 @@ def _cosine_by_differing_bits(bits: int, margin: float) -> Floats:
 
 def coarse_cosines(codes: Codes, query_code: Codes, margin: float) -> Floats:
     """Upper bounds of the cosines between coded vectors and a query, by the query's code."""
-    words, count = codes.shape
-    differing = np.zeros(count, np.uint16)
-    for start in range(0, words, _WORDS_PER_BYTE):
-        counts = _count_bits(codes[start] ^ query_code[start])
-        for word in range(start + 1, min(start + _WORDS_PER_BYTE, words)):
-            counts += _count_bits(codes[word] ^ query_code[word])
-        differing += counts
-    return _cosine_by_differing_bits(64 * words, margin).take(differing)
+    step, differing = 1 + _BATCH_BYTES // (1 + codes[0].nbytes), np.zeros(codes.shape[1], np.uint16)
+    for start in range(0, len(codes), step):
+        words = codes[start : start + step] ^ query_code[start : start + step, np.newaxis]
+        differing += np.add.reduce(_count_bits(words), axis=0, dtype=np.uint16)
+    return _cosine_by_differing_bits(64 * len(codes), margin).take(differing, mode="clip")
 
 
-def fine_cosines(codes: Codes, alignments: Floats, direction: Floats, margin: float) -> Floats:
-    """Upper bounds of the cosines between coded vectors and a query, by its rotated direction."""
-    bits, rows = len(direction), np.ascontiguousarray(codes.T).view(np.uint8)
-    sums, step = np.empty(len(rows), np.float32), _BATCH_BYTES // (4 * bits)
+def _signed_sums(codes: Codes, directions: Floats, owners: npt.NDArray[np.int64]) -> Floats:
+    """Multiply the signs of each code with the row of ``directions`` that ``owners`` names."""
+    rows = np.ascontiguousarray(codes.T).view(np.uint8)
+    sums, step = np.empty(len(rows), np.float32), _BATCH_BYTES // directions[0].nbytes
     for start in range(0, len(rows), step):
-        are_positive = np.unpackbits(rows[start : start + step], axis=1)
-        sums[start : start + step] = are_positive.astype(np.float32) @ direction
-    estimates = (2 * sums - direction.sum()) / alignments
+        batch = slice(start, start + step)
+        factors = directions.take(owners[batch], axis=0)
+        signs = _SIGNS_OF_BYTE.take(rows[batch], axis=0, mode="clip").reshape(factors.shape)
+        sums[batch] = np.einsum("ij,ij->i", signs, factors)
+    return sums
+
+
+def fine_cosines(
+    codes: Codes,
+    alignments: Floats,
+    directions: Floats,
+    owners: npt.NDArray[np.int64],
+    margin: float,
+) -> Floats:
+    """Upper bounds of the cosines between each coded vector and its row of ``directions``."""
+    sums, bits = _signed_sums(codes, directions, owners), directions.shape[1]
     # The error's deviation is proportional to the sine of the true angle. So the bound is the
     # greater solution c of: (c - estimate) ** 2 = spread * (1 - c ** 2).
     spread = margin**2 * (1 / alignments**2 - 1 / bits)
-    estimates = np.clip(estimates, -1, 1)
+    estimates = np.clip(sums / alignments, -1, 1)
     bounds: Floats = (estimates + np.sqrt(spread * (1 + spread - estimates**2))) / (1 + spread)
     return bounds

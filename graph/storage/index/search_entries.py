@@ -158,8 +158,14 @@ class SearchIndex(Index):
         """Return the parts of ``root`` after a bounded amount of the merging that is due."""
         return _balanced(parts, before_long_step)
 
-    def rewritten(self, root: Contents, parts: Sequence[LiveSegment]) -> Parts:
-        """Replace parts of ``root`` by ones without dead documents."""
+    def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
+        """Return a test for the parts of ``root`` that an erasure must rewrite."""
+        return lambda part: part.live is not None
+
+    def rewritten(
+        self, root: Contents, parts: Sequence[LiveSegment], others: Sequence[LiveSegment]
+    ) -> Parts:
+        """Rewrite parts without their dead documents. They may share pages with ``others``."""
         return (_merged_part(parts),)
 
     def key_bytes(self, keys: Iterable[Any]) -> int:
@@ -183,7 +189,9 @@ class SearchIndex(Index):
 class StoredReads(Protocol):
     """Reads the values of a property in their stored form, from a root or a restricted view."""
 
-    def stored_matrix(self, rule: IndexInfo, key: str, ids: IntArray) -> Array | None: ...
+    def stored_matrix(
+        self, rule: IndexInfo, key: str, ids: IntArray, checksums: IntArray | None = None
+    ) -> Array | None: ...
 
     def stored_values(self, rule: IndexInfo, key: str, ids: IntArray) -> list[Any]: ...
 
@@ -201,9 +209,13 @@ class Contents(StoredReads, Protocol):
 
 
 class Filling:
-    """Makes the parts of distinct entities, given in batches. Other threads may read ``parts``."""
+    """Makes the parts of distinct entities, given in batches. Other threads may read ``parts``.
 
-    def __init__(self) -> None:
+    ``others`` are the parts that the index has already.
+    """
+
+    def __init__(self, others: Parts = ()) -> None:
+        self.others = others
         self.parts: Parts = ()
         self.is_complete = False
         self._ids: list[IntArray] = []
@@ -336,7 +348,7 @@ def _refreshed(
         lost = joined_ids(root.members_between(index.info, one.first, one.last) for one in damaged)
         held = joined_ids(part.ids(found) for part in sound if len(found := part.places(lost)))
         ids = joined_ids([ids, lost[~among(lost, held)]])
-    fresh = Filling()
+    fresh = Filling(Tree(tuple(sound), filling).all_parts())
     for start in range(0, len(ids), index.batch_rows):
         index.enter(root, ids[start : start + index.batch_rows], fresh)
     if filling is not None and len(ids):

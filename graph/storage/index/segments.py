@@ -69,7 +69,7 @@ class DamagedSegmentError(CorruptionError):
 class SegmentPage:
     """Bytes that are ``held`` in the heap until their block has a place."""
 
-    __slots__ = ("block", "held")
+    __slots__ = ("__weakref__", "block", "held")
 
     def __init__(self, data: bytes | None, block: Block | None = None) -> None:
         self.held = None if data is None else _UnwrittenBlock(data)

@@ -3,10 +3,19 @@
 A segment has vectors of one length. Its head has their ascending ids, and its body is one of::
 
     plain   f32 the vectors
-    coded   u64 codes; f32 distance of each vector from the centre; f32 alignments; f32 the centre
+    coded   u64 a record for each vector; f32 the centre
+
+A *record* has the words of a code, a word with the vector's distance from the centre and its
+alignment, and the checksum of the stored list (``cells/heap_matrices.py``). Records are the columns
+of a matrix, as codes are.
 
 The codes (``bit_codes.py``) are those of the vectors minus the segment's own *centre*. So they stay
 accurate when all embeddings point in much the same direction, and when that direction drifts.
+
+The *rows* of a body have the order of the ids, unless the segment has centroids (``centroids.py``).
+Its rows are then sorted into inverted lists, and the body goes on::
+
+    u16 the place of each row's id; u16 the row of each id; u16 where each list begins, and the end
 """
 
 from __future__ import annotations
@@ -17,6 +26,7 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.cells.heap_matrices import row_checksums
 from rayft.graph.storage.index.bit_codes import (
     Codes,
     Floats,
@@ -24,10 +34,11 @@ from rayft.graph.storage.index.bit_codes import (
     codes_of,
     rotated_directions,
 )
+from rayft.graph.storage.index.centroids import Centroids
 from rayft.graph.storage.index.segments import Segment, SegmentPage
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["CodedVectors", "SegmentBuilder", "VectorSegment", "segment_rows_max"]
+__all__ = ["CodedVectors", "SegmentBuilder", "VectorSegment", "record_fields", "segment_rows_max"]
 
 # These limit the size of a block, and the time for which a merge holds up a write.
 _ROWS_MAX = 32_768
@@ -40,13 +51,26 @@ def segment_rows_max(dimensions: int, *, is_coded: bool) -> int:
     return min(_ROWS_MAX, (_CODED_NUMBERS_MAX if is_coded else _PLAIN_NUMBERS_MAX) // dimensions)
 
 
-class CodedVectors(NamedTuple):
-    """The body of a coded segment. ``radii`` has the length of each vector minus the centre."""
+class InvertedLists(NamedTuple):
+    """The order of the rows of a coded segment. The arrays are empty if it has no centroids."""
 
-    codes: Codes
-    radii: Floats
-    alignments: Floats
+    places: npt.NDArray[np.uint16]
+    rows: npt.NDArray[np.uint16]
+    offsets: npt.NDArray[np.uint16]
+
+
+class CodedVectors(NamedTuple):
+    """The body of a coded segment. ``records`` has a column for each vector."""
+
+    records: Codes
     centre: Floats
+    lists: InvertedLists
+
+
+def record_fields(records: Codes) -> tuple[Codes, Floats, Floats, IntArray]:
+    """Return the codes, radii, alignments and checksums in some records."""
+    radii, alignments = records[-2].view(np.float32).reshape(-1, 2).T
+    return records[:-2], radii, alignments, records[-1].view(np.int64)
 
 
 @dataclass(eq=False, slots=True, kw_only=True)
@@ -56,9 +80,26 @@ class VectorSegment(Segment):
     dimensions: int
     is_coded: bool
     body: SegmentPage
+    centroid_page: SegmentPage | None  # shared among segments, and not counted in ``size_bytes``
 
     def pages(self) -> list[SegmentPage]:
-        return [self.head, self.body]
+        return [self.head, self.body, *filter(None, [self.centroid_page])]
+
+    def centroids(self) -> Centroids:
+        assert self.centroid_page is not None
+        return self._view(self.centroid_page, Centroids.parse)
+
+    def places_of(self, rows: IntArray | slice) -> IntArray | slice:
+        """Translate rows of the body into places among the ids."""
+        if self.centroid_page is None:
+            return rows
+        return self.coded().lists.places[rows].astype(np.int64)
+
+    def rows_of(self, places: IntArray) -> IntArray:
+        """Return the ascending rows of the body for some ascending places among the ids."""
+        if self.centroid_page is None:
+            return places
+        return np.sort(self.coded().lists.rows[places], kind="stable").astype(np.int64)
 
     def plain(self) -> Floats:
         """The vectors of a plain segment, as the rows of a matrix."""
@@ -72,32 +113,41 @@ class VectorSegment(Segment):
         return np.frombuffer(data, np.float32).reshape(self.size, self.dimensions)
 
     def _parse_coded(self, data: memoryview) -> CodedVectors:
-        codes = np.frombuffer(data, np.uint64, code_words(self.dimensions) * self.size)
-        floats = np.frombuffer(data, np.float32, 2 * self.size + self.dimensions, codes.nbytes)
-        radii, alignments, centre = np.split(floats, [self.size, 2 * self.size])
-        return CodedVectors(codes.reshape(-1, self.size), radii, alignments, centre)
+        words = np.frombuffer(data, np.uint64, (code_words(self.dimensions) + 2) * self.size)
+        centre = np.frombuffer(data, np.float32, self.dimensions, words.nbytes)
+        numbers = np.frombuffer(data[words.nbytes + centre.nbytes :], np.uint16)
+        lists = InvertedLists(*np.split(numbers, [self.size, 2 * self.size]))
+        return CodedVectors(words.reshape(-1, self.size), centre, lists)
 
 
 class SegmentBuilder:
     """Makes segments of vectors that come in batches, by ascending ids.
 
-    The segments are coded if there is a ``centre``, and plain otherwise.
+    The segments are coded if there is a ``centre``, and plain otherwise. Coded segments get
+    inverted lists if there are ``centroids``, which come with their page.
     """
 
-    def __init__(self, dimensions: int, centre: Floats | None) -> None:
+    def __init__(
+        self,
+        dimensions: int,
+        centre: Floats | None,
+        centroids: tuple[SegmentPage, Centroids] | None,
+    ) -> None:
+        self._centroid_page, self._centroids = centroids or (None, None)
         self._dimensions, self._centre = dimensions, centre
         self._rows_max = segment_rows_max(dimensions, is_coded=centre is not None)
         self._segments: list[VectorSegment] = []
-        # For each batch, its ids and its arrays of the body, which continue along their last axis.
+        # For each batch, its ids and the result of ``_encode``.
         self._batches: list[tuple[npt.NDArray[Any], ...]] = []
         self._rows = 0
 
-    def add(self, ids: IntArray, vectors: Floats) -> None:
+    def add(self, ids: IntArray, vectors: Floats, stored: npt.NDArray[Any]) -> None:
+        """Add normalised ``vectors``, which the root has as ``stored``."""
         while len(ids):
             rows = min(len(ids), self._rows_max - self._rows)
-            self._batches.append((ids[:rows], *self._encode(vectors[:rows])))
+            self._batches.append((ids[:rows], *self._encode(vectors[:rows], stored[:rows])))
             self._rows += rows
-            ids, vectors = ids[rows:], vectors[rows:]
+            ids, vectors, stored = ids[rows:], vectors[rows:], stored[rows:]
             if self._rows == self._rows_max:
                 self._end_segment()
 
@@ -106,20 +156,30 @@ class SegmentBuilder:
             self._end_segment()
         return self._segments
 
-    def _encode(self, vectors: Floats) -> tuple[npt.NDArray[Any], ...]:
+    def _encode(self, vectors: Floats, stored: npt.NDArray[Any]) -> tuple[npt.NDArray[Any], ...]:
+        """Return plain vectors, or records, or records and the numbers of their lists."""
         if self._centre is None:
-            return (vectors.ravel(),)
+            return (vectors,)
         with np.errstate(all="ignore"):  # a search compares the vectors that overflow exactly
             directions, radii = rotated_directions(vectors - self._centre)
             # Only the centre itself has an alignment below 1, since it has no direction.
             alignments = np.maximum(np.einsum("ij->i", np.abs(directions)), 1)
-            return codes_of(directions), radii, alignments
+            lists = [] if self._centroids is None else [self._centroids.assign(vectors)]
+        floats = np.column_stack([radii, alignments]).view(np.uint64)
+        checksums = row_checksums(stored).view(np.uint64)
+        return np.column_stack([codes_of(directions).T, floats, checksums]), *lists
 
     def _end_segment(self) -> None:
-        ids, *arrays = (np.concatenate(each, axis=-1) for each in zip(*self._batches, strict=True))
+        ids, *arrays = (np.concatenate(each) for each in zip(*self._batches, strict=True))
         self._batches, self._rows = [], 0
-        if self._centre is not None:
-            arrays.append(self._centre)
+        if self._centroids is not None:
+            records, numbers = arrays
+            places = numbers.argsort(kind="stable")
+            offsets = numbers[places].searchsorted(np.arange(len(self._centroids.directions) + 1))
+            lists = np.concatenate([places, places.argsort(), offsets]).astype(np.uint16)
+            arrays = [records[places].T, self._centre, lists]
+        elif self._centre is not None:
+            arrays = [arrays[0].T, self._centre]
         head, body = ids.astype(np.int64).tobytes(), b"".join([each.tobytes() for each in arrays])
         segment = VectorSegment(
             size=len(ids),
@@ -131,5 +191,6 @@ class SegmentBuilder:
             dimensions=self._dimensions,
             is_coded=self._centre is not None,
             body=SegmentPage(body),
+            centroid_page=self._centroid_page,
         )
         self._segments.append(segment)

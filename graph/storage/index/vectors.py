@@ -7,16 +7,21 @@ segments are coded. ``search/nearest.py`` searches them.
 Codes cannot be moved to another centre, so a merge reads the vectors from the root again. The new
 segment then has no trace of a deleted vector, not even in its centre.
 
+The large segments of a large index also have inverted lists. A new segment shares the centroids of
+another while those are current, and trains new ones otherwise. Old segments keep their centroids.
+
 An index without ``vector.dimensions`` takes vectors of any length, in separate segments.
 """
 
 from __future__ import annotations
 
 import math
+import sys
 from array import array
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import accumulate
 from typing import Any, Final
 
@@ -24,6 +29,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.index.bit_codes import Floats
+from rayft.graph.storage.index.centroids import Centroids, estimate_population, train_centroids
 from rayft.graph.storage.index.search_entries import (
     Contents,
     Filling,
@@ -33,7 +39,7 @@ from rayft.graph.storage.index.search_entries import (
     StoredReads,
     joined_ids,
 )
-from rayft.graph.storage.index.segments import DamagedSegmentError
+from rayft.graph.storage.index.segments import DamagedSegmentError, SegmentPage
 from rayft.graph.storage.index.vector_segments import (
     SegmentBuilder,
     VectorSegment,
@@ -55,6 +61,10 @@ _EXACT_ROWS_MAX = 8_192
 # Fewer or shorter vectors are compared as fast without codes.
 _CODED_ROWS_MIN = 256
 _CODED_DIMENSIONS_MIN: Final = 17
+# The sizes from which an index, and a segment of such an index, have inverted lists. Up to
+# 200,000 vectors, a scan of all codes was as fast as probing.
+_LISTED_POPULATION_MIN = 262_144
+_LISTED_ROWS_MIN = 2_048
 # Segments are merged when together they are this many times as large as the largest of them.
 _MERGE_RATIO: Final = 3
 # Margins (``bit_codes.py``): with the default options, and one that practically never fails.
@@ -74,10 +84,10 @@ def segment_of(part: LiveSegment) -> VectorSegment:
 class VectorIndex(SearchIndex):
     """A vector index on one property. It has no keys, since it reads vectors as matrices."""
 
-    __slots__ = ("_margin", "cosine", "dimensions")
+    __slots__ = ("_margin", "cosine", "dimensions", "effort")
 
     # Raise the number when codes or the layout of segments change.
-    terms_version = b"vectors 1"
+    terms_version = b"vectors 2"
     batch_rows = 16_384
     has_keys = False
 
@@ -91,6 +101,7 @@ class VectorIndex(SearchIndex):
         self._margin = _DEFAULT_MARGIN + _MARGIN_PER_DOUBLING * math.log2(effort)
         if not options.get("vector.quantization.enabled", True):
             self._margin += _UNQUANTIZED_MARGIN
+        self.effort = math.sqrt(effort)  # the factor on the lists that a search reads at least
 
     def margin(self, rows: int) -> float:
         """The margin of a search among ``rows`` vectors."""
@@ -109,48 +120,94 @@ class VectorIndex(SearchIndex):
             scaled = unit_vectors(numbers.astype(np.float64)) if self.cosine else numbers
             return scaled.astype(np.float32, copy=False)
 
-    def read(self, root: StoredReads, ids: IntArray) -> Iterator[tuple[IntArray, Floats]]:
-        """Yield the ids that have a vector and these vectors normalised, once for each length."""
+    def read(
+        self, root: StoredReads, ids: IntArray, checksums: IntArray | None = None
+    ) -> Iterator[tuple[IntArray, Floats, npt.NDArray[Any]]]:
+        """For each length, yield the ids with a vector, the normalised and the stored vectors."""
         asked = self.info, self.info.properties[0], ids
-        whole = root.stored_matrix(*asked)
+        whole = root.stored_matrix(*asked, checksums)
         groups = _by_length(ids, root.stored_values(*asked)) if whole is None else [(ids, whole)]
         for owners, numbers in groups:
             if (length := numbers.shape[1]) <= DIMENSIONS_MAX and self.dimensions in (None, length):
                 matrix = self._normalised_rows(numbers)
                 is_valid = np.isfinite(matrix).all(axis=1)
-                yield (owners, matrix) if is_valid.all() else (owners[is_valid], matrix[is_valid])
+                rows = slice(None) if is_valid.all() else is_valid
+                yield owners[rows], matrix[rows], numbers[rows]
+
+    def _read_length(self, root: Contents, length: int, ids: IntArray) -> tuple[IntArray, Floats]:
+        """Like ``read``, for the vectors of one length, and for ids that may not be members."""
+        for owners, vectors, _ in self.read(root, ids[root.members(self.info, ids)]):
+            if vectors.shape[1] == length:
+                return owners, vectors
+        return ids[:0], np.empty((0, length), np.float32)
 
     # segments
 
     def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
-        parts = self._new_parts(root, ids[root.members(self.info, ids)])
+        others = filling.others + filling.parts
+        parts = self._new_parts(root, ids[root.members(self.info, ids)], others)
         filling.parts += parts
         if len(filling.parts) > len(parts):
             with suppress(DamagedSegmentError):  # a refresh replaces the segment
-                filling.parts = self.balanced(root, filling.parts, lambda: None)
+                filling.parts = self._merge_due(root, filling.parts, filling.others, lambda: None)
         return sum([part.size for part in parts])
 
-    def rewritten(self, root: Contents, parts: Sequence[LiveSegment]) -> Parts:
-        return self._new_parts(root, joined_ids(part.ids() for part in parts))
+    def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
+        checked: dict[SegmentPage | None, bool] = {None: False}
+
+        def has_traces(part: LiveSegment) -> bool:
+            segment = segment_of(part)
+            if segment.centroid_page not in checked:
+                read = partial(self._read_length, root, segment.dimensions)
+                checked[segment.centroid_page] = segment.centroids().has_traces(read)
+            return part.live is not None or checked[segment.centroid_page]
+
+        return has_traces
+
+    def rewritten(
+        self, root: Contents, parts: Sequence[LiveSegment], others: Sequence[LiveSegment]
+    ) -> Parts:
+        return self._new_parts(root, joined_ids(part.ids() for part in parts), others)
 
     def _uses_codes(self, root: Contents, dimensions: int) -> bool:
         return dimensions >= _CODED_DIMENSIONS_MIN and root.live_max(self) > _EXACT_ROWS_MAX
 
-    def _new_parts(self, root: Contents, ids: IntArray) -> Parts:
+    def _new_parts(self, root: Contents, ids: IntArray, others: Sequence[LiveSegment]) -> Parts:
         """Make parts of the vectors that some ascending ids have in ``root``."""
         centres, builders = self._centres(root, ids), dict[int, SegmentBuilder]()
         for length in centres:
             if len(ids) > (rows := segment_rows_max(length, is_coded=True)):
                 # A shared centre would keep numbers of a vector that is erased in another segment.
-                return self._new_parts(root, ids[:rows]) + self._new_parts(root, ids[rows:])
+                first = self._new_parts(root, ids[:rows], others)
+                return first + self._new_parts(root, ids[rows:], [*others, *first])
         for start in range(0, len(ids), BATCH_ROWS):
-            for owners, vectors in self.read(root, ids[start : start + BATCH_ROWS]):
+            for owners, vectors, stored in self.read(root, ids[start : start + BATCH_ROWS]):
                 if (length := vectors.shape[1]) not in builders:
-                    builders[length] = SegmentBuilder(length, centres.get(length))
-                builders[length].add(owners, vectors)
+                    is_large = length in centres and len(ids) >= _LISTED_ROWS_MIN
+                    centroids = self._centroids(root, length, others) if is_large else None
+                    builders[length] = SegmentBuilder(length, centres.get(length), centroids)
+                builders[length].add(owners, vectors, stored)
         return tuple(
             [LiveSegment.of(each) for builder in builders.values() for each in builder.finish()]
         )
+
+    def _centroids(
+        self, root: Contents, length: int, others: Sequence[LiveSegment]
+    ) -> tuple[SegmentPage, Centroids] | None:
+        """Find or train the centroids for a new segment. Returns None if the index is small."""
+        if root.live_max(self) < _LISTED_POPULATION_MIN:
+            return None
+        read = partial(self._read_length, root, length)
+        members = root.members_between(self.info, 0, sys.maxsize)
+        if (population := estimate_population(read, members)) < _LISTED_POPULATION_MIN:
+            return None
+        for page, segment in {each.centroid_page: each for each in map(segment_of, others)}.items():
+            if page is not None and segment.dimensions == length and not segment.is_damaged:
+                with suppress(DamagedSegmentError):  # a refresh replaces the segment
+                    if segment.centroids().is_current(read, population):
+                        return page, segment.centroids()
+        centroids = train_centroids(read, members, population)
+        return None if centroids is None else (SegmentPage(centroids.encode()), centroids)
 
     def _centres(self, root: Contents, ids: IntArray) -> dict[int, Floats]:
         """A centre for each length that is to be coded: the median of a sample of the vectors."""
@@ -160,7 +217,7 @@ class VectorIndex(SearchIndex):
         size = min(len(ids) // 4 + 1, BATCH_ROWS)
         sample = np.sort(np.random.default_rng(0).choice(ids, size, replace=False))
         centres = {}
-        for _, vectors in self.read(root, sample):
+        for _, vectors, _ in self.read(root, sample):
             count, length = vectors.shape
             if count * len(ids) >= _CODED_ROWS_MIN * size and self._uses_codes(root, length):
                 centres[length] = np.sort(vectors, axis=0)[count // 2]
@@ -168,6 +225,15 @@ class VectorIndex(SearchIndex):
 
     def balanced(
         self, root: Contents, parts: Iterable[LiveSegment], before_long_step: Callable[[], None]
+    ) -> Parts:
+        return self._merge_due(root, parts, (), before_long_step)
+
+    def _merge_due(
+        self,
+        root: Contents,
+        parts: Iterable[LiveSegment],
+        others: Parts,
+        before_long_step: Callable[[], None],
     ) -> Parts:
         by_length = defaultdict[int, list[LiveSegment]](list)
         for part in sorted(parts, key=lambda part: part.size):
@@ -180,7 +246,7 @@ class VectorIndex(SearchIndex):
                 before_long_step()
             replaced = {part.segment for part in due}
             found += [part for part in ascending if part.segment not in replaced]
-            found += self.rewritten(root, due) if due else ()
+            found += self.rewritten(root, due, [*others, *ascending]) if due else ()
         return tuple(found)
 
 

@@ -331,11 +331,18 @@ class IndexReads(Reads):
         return [None] * len(ids) if number is None else self._columns_of(rule)[number].stored(ids)
 
     def stored_matrix(
-        self, rule: IndexInfo | ConstraintInfo, key: str, ids: IntArray
+        self,
+        rule: IndexInfo | ConstraintInfo,
+        key: str,
+        ids: IntArray,
+        checksums: IntArray | None = None,
     ) -> Array | None:
-        """Return a property's values as a matrix if they are stored as one; else None."""
+        """Return a property's values as a matrix if they are stored as one; else None.
+
+        ``checksums`` (``heap_matrices.py``) may make this faster, and never change the result.
+        """
         number = self.key_names.ids.get(key)
-        return None if number is None else self._columns_of(rule)[number].matrix(ids)
+        return None if number is None else self._columns_of(rule)[number].matrix(ids, checksums)
 
     def _columns_of(self, rule: IndexInfo | ConstraintInfo) -> Properties:
         """The node or relationship columns, as an index or constraint needs, by key number."""

@@ -3,19 +3,21 @@
 A *distance* here is the square of the Euclidean one, between normalised vectors. A search has
 three steps, each of which costs more for a vector than the one before:
 
-1. The segments give a coarse lower bound of every vector's distance (``index/bit_codes.py``).
+1. The segments give a coarse lower bound of each vector's distance (``distance_bounds.py``).
 2. The vectors with the lowest coarse bounds get a fine bound.
 3. Those with the lowest fine bounds are read from the root, and scored exactly.
 
 The search ends when no bound is left below the distance of the worst hit. So difficult data and
 selective filters cost time, and not recall. Step 3 applies filters and the user's rights.
+
+A large index repeats these steps for more and more of its inverted lists (``list_probes.py``).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from itertools import accumulate, pairwise
+from itertools import accumulate, chain, pairwise
 from math import inf
 from typing import Final
 
@@ -23,16 +25,18 @@ import numpy as np
 
 from rayft.graph.storage.index.bit_codes import (
     Floats,
-    coarse_cosines,
-    codes_of,
-    fine_cosines,
-    rotated_directions,
 )
-from rayft.graph.storage.index.search_entries import LiveSegment
 from rayft.graph.storage.index.segments import DamagedSegmentError
 from rayft.graph.storage.index.vectors import BATCH_ROWS, VectorIndex, segment_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.storage.search.distance_bounds import (
+    DistanceBounds,
+    QueriedParts,
+    Selection,
+    squared_distances,
+)
+from rayft.graph.storage.search.list_probes import InvertedListProbe, plan_probes
 from rayft.graph.values.cosine import similarities
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -43,13 +47,13 @@ Keep = Callable[[IntArray], BoolArray]
 # The first round of steps 2 and 3 takes about this many vectors, and each later one a multiple.
 _FIRST_ROUND_ROWS: Final = 128
 _ROUND_GROWTH: Final = 32
-# The bound that ends a round has this rank in a sample of all bounds.
-_SAMPLE_RANK: Final = 16
 # Step 3 begins with this many vectors beyond those wanted, and doubles its batches up to a limit.
 _SPARE_ROWS: Final = 8
 _SCORED_ROWS_MAX: Final = 4_096
-# The relative error of a distance that is computed with 32 bits.
-_ROUNDING: Final = 2e-6
+# Probing goes on while a round of lists has more than this many candidates for each hit.
+_LATE_CANDIDATES_PER_HIT: Final = 0.1
+# Fewer hits say too little about the remaining lists, so a search that probes looks for this many.
+_PROBED_HITS_MIN: Final = 10
 
 
 def nearest(
@@ -82,89 +86,6 @@ def nearest_among(
     return _TopHitsSearch(root, info, vector, count, None, check).run(ids)
 
 
-class _Bounds:
-    """Lower bounds of the distances from a query to the vectors of some parts.
-
-    ``coarse`` has one for each *row*: each vector of the parts, or each that is ``among`` some ids.
-    It is NaN for a dead vector. A bound that overflows counts as 0.
-    """
-
-    def __init__(
-        self, index: VectorIndex, parts: list[LiveSegment], vector: Floats, among: IntArray | None
-    ) -> None:
-        self._index, self._vector = index, vector
-        self._parts = parts = sorted(parts, key=lambda part: not segment_of(part).is_coded)
-        self._places = None if among is None else [part.places(among) for part in parts]
-        sizes = [part.size for part in parts] if self._places is None else map(len, self._places)
-        self._margin = index.margin(sum(sizes))
-        self._coded = [each.coded() for each in map(segment_of, parts) if each.is_coded]
-        if self._coded:
-            centres = np.array([coded.centre for coded in self._coded])
-            self._directions, self._radii = rotated_directions(vector - centres)
-            self._codes = codes_of(self._directions)
-        bounds = [self._coarse_of(number) for number in range(len(parts))]
-        self._starts = [0, *accumulate(map(len, bounds))]
-        self.coarse: Floats = np.concatenate(bounds)
-
-    def _coarse_of(self, number: int) -> Floats:
-        part = self._parts[number]
-        places = slice(None) if self._places is None else self._places[number]
-        if number < len(self._coded):
-            codes, radii, _, _ = self._coded[number]
-            codes = codes if isinstance(places, slice) else codes.take(places, axis=1)
-            cosines = coarse_cosines(codes, self._codes[:, number], self._margin)
-            bounds = _distances_by_angle(radii[places], self._radii[number], cosines)
-        elif self._index.cosine:
-            cosines = segment_of(part).plain()[places] @ self._vector
-            bounds = (2 - 2 * _ROUNDING - 2 * cosines).astype(np.float32, copy=False)
-        else:
-            bounds = _distances(segment_of(part).plain()[places], self._vector) * (1 - _ROUNDING)
-        if part.live is not None and self._places is None:
-            bounds[~part.live] = np.nan
-        return bounds
-
-    def of_rank(self, rank: int) -> float:
-        """Estimate the coarse bound below which ``rank`` rows lie; infinity if there are fewer."""
-        sample = self.coarse[:: rank // _SAMPLE_RANK | 1]
-        if len(sample) <= _SAMPLE_RANK:
-            return inf
-        return float(np.fmin(np.partition(sample, _SAMPLE_RANK)[_SAMPLE_RANK], inf))
-
-    def fine(self, rows: IntArray) -> tuple[IntArray, Floats]:
-        """The ids and the fine bounds of some ascending rows."""
-        ids, bounds = np.empty(len(rows), np.int64), self.coarse[rows]
-        for number, (start, stop) in enumerate(pairwise(rows.searchsorted(self._starts).tolist())):
-            if start == stop:
-                continue
-            places = rows[start:stop] - self._starts[number]
-            if self._places is not None:
-                places = self._places[number][places]
-            ids[start:stop] = self._parts[number].segment.documents()[0][places]
-            if number < len(self._coded):
-                codes, radii, alignments, _ = self._coded[number]
-                codes, direction = codes.take(places, axis=1), self._directions[number]
-                cosines = fine_cosines(codes, alignments[places], direction, self._margin)
-                fine = _distances_by_angle(radii[places], self._radii[number], cosines)
-                bounds[start:stop] = fine
-        return ids, bounds
-
-
-def _distances_by_angle(radii: Floats, query_radius: np.float32, cosines: Floats) -> Floats:
-    """Apply the law of cosines at a segment's centre, rounding down."""
-    distances = cosines * (-2 * query_radius)
-    distances += radii * (1 - _ROUNDING)
-    distances *= radii
-    distances += query_radius * query_radius * (1 - _ROUNDING)
-    distances[~np.isfinite(distances)] = 0
-    return distances
-
-
-def _distances(vectors: Floats, query: Floats) -> Floats:
-    differences = vectors - query
-    distances: Floats = np.einsum("ij,ij->i", differences, differences)
-    return distances
-
-
 class _TopHitsSearch:
     """One search. It keeps the best hits so far, in order; among equal ones the lowest ids win."""
 
@@ -191,7 +112,8 @@ class _TopHitsSearch:
 
     def run(self, among: IntArray | None) -> tuple[IntArray, Floats]:
         """Return the hits and their scores, which go from 0 to 1 as in Neo4j."""
-        while self._count:
+        wanted = self._count
+        while wanted:
             with suppress(DamagedSegmentError), np.errstate(all="ignore"):
                 if among is not None and len(among) <= BATCH_ROWS:
                     self._score(among)
@@ -199,44 +121,90 @@ class _TopHitsSearch:
                     self._search_index(among)
                 break
             self._ids, self._distances = self._ids[:0], self._distances[:0]
+        ids, distances = self._ids[:wanted], self._distances[:wanted]
         if self._index.cosine:
-            return self._ids, (1 - self._distances / 4).astype(np.float32)
-        return self._ids, (1 / (1 + self._distances.astype(np.float32))).astype(np.float32)
+            return ids, (1 - distances / 4).astype(np.float32)
+        return ids, (1 / (1 + distances.astype(np.float32))).astype(np.float32)
 
     def _search_index(self, among: IntArray | None) -> None:
         all_parts = self._root.search_parts(self._index)
         parts = [part for part in all_parts if segment_of(part).dimensions == len(self._vector)]
         if not parts:
             return
-        bounds = _Bounds(self._index, parts, self._vector, among)
-        done, rank = -inf, _FIRST_ROUND_ROWS + 4 * self._count
+        queried = QueriedParts(parts, self._vector, is_cosine=self._index.cosine)
+        if among is None:
+            margin = self._index.margin(sum([part.size for part in parts]))
+            probes, scanned = plan_probes(queried, self._index.effort)
+        else:
+            rows = [segment_of(part).rows_of(part.places(among)) for part in queried.parts]
+            margin = self._index.margin(sum(map(len, rows)))
+            probes, scanned = [], [*map(Selection, range(len(rows)), rows)]
+        if probes:
+            self._count = max(self._count, _PROBED_HITS_MIN)
+        while probes or scanned:
+            probes, scanned = self._search_lists(queried, probes, scanned, margin), []
+
+    def _search_lists(
+        self,
+        queried: QueriedParts,
+        probes: list[InvertedListProbe],
+        scanned: list[Selection],
+        margin: float,
+    ) -> list[InvertedListProbe]:
+        """Search ``scanned`` and the next lists of each probe. Returns the probes that go on."""
+        probed = [probe.selections() for probe in probes]
+        selections = [*chain(*probed), *scanned]
+        bounds = DistanceBounds(queried, selections, margin)
+        fine = self._search_rows(bounds)
+        if not probes:
+            return []
+        candidates = sum([int((each <= self._reach).sum()) for each in fine])
+        had_candidates = self._reach == inf or candidates > _LATE_CANDIDATES_PER_HIT * self._count
+        cuts = [bounds.starts[number] for number in accumulate(map(len, probed), initial=0)]
+        return [
+            probe
+            for probe, (start, stop) in zip(probes, pairwise(cuts), strict=True)
+            if probe.advance(bounds.coarse[start:stop], had_candidates=had_candidates)
+        ]
+
+    def _search_rows(self, bounds: DistanceBounds) -> list[Floats]:
+        """Run steps 2 and 3, and return the fine bounds that they computed."""
+        done, rank, all_fine = -inf, _FIRST_ROUND_ROWS + 4 * self._count, []
+        if self._reach < inf:
+            rank *= _ROUND_GROWTH
         while done < self._reach:
             self._check()
             limit = min(bounds.of_rank(rank), self._reach)
-            rows = np.flatnonzero(bounds.coarse <= limit)
-            self._score_within_reach(*bounds.fine(rows[bounds.coarse[rows] > done]))
+            positions = np.flatnonzero(bounds.coarse <= limit)
+            ids, checksums, fine = bounds.fine(positions[bounds.coarse[positions] > done])
+            self._score_within_reach(ids, checksums, fine)
+            all_fine.append(fine)
             done, rank = max(done, limit), rank * _ROUND_GROWTH
+        return all_fine
 
-    def _score_within_reach(self, ids: IntArray, bounds: Floats) -> None:
+    def _score_within_reach(self, ids: IntArray, checksums: IntArray, bounds: Floats) -> None:
         """Score entities in the order of their bounds, for as long as they can become hits."""
         order = np.argsort(bounds)
-        ids, bounds = ids[order], bounds[order]
+        bounds = bounds[order]
         start, size = 0, self._count + _SPARE_ROWS
         while start < (stop := min(start + size, int((bounds <= self._reach).sum()))):
-            self._score(np.sort(ids[start:stop]))
+            rows = order[start:stop]
+            rows = rows[ids[rows].argsort()]
+            self._score(ids[rows], checksums[rows])
             start, size = stop, max(size, min(2 * size, _SCORED_ROWS_MAX))
 
-    def _score(self, ids: IntArray) -> None:
+    def _score(self, ids: IntArray, checksums: IntArray | None = None) -> None:
         """Compare the query with the vectors that the root shows for some ids."""
         root, info = self._root, self._index.info
         self._check()
-        if len(ids):
-            ids = ids[root.members(info, ids)]
-        if self._keep is not None and len(ids):
-            ids = ids[self._keep(ids)]
+        kept = root.members(info, ids).nonzero()[0] if len(ids) else ids
+        if self._keep is not None and len(kept):
+            kept = kept[self._keep(ids[kept])]
         all_ids, all_distances = [self._ids], [self._distances]
-        for start in range(0, len(ids), BATCH_ROWS):
-            for owners, vectors in self._index.read(root, ids[start : start + BATCH_ROWS]):
+        for start in range(0, len(kept), BATCH_ROWS):
+            rows = kept[start : start + BATCH_ROWS]
+            known = None if checksums is None else checksums[rows]
+            for owners, vectors, _ in self._index.read(root, ids[rows], known):
                 if vectors.shape[1] != len(self._vector):
                     continue
                 all_ids.append(owners)
@@ -245,7 +213,9 @@ class _TopHitsSearch:
                     scores = similarities(np.einsum("ij,j->i", vectors, self._vector))
                     all_distances.append(4 * (1 - scores.astype(np.float64)))
                 else:
-                    all_distances.append(_distances(vectors, self._vector).astype(np.float64))
+                    all_distances.append(
+                        squared_distances(vectors, self._vector).astype(np.float64)
+                    )
         ids, distances = np.concatenate(all_ids), np.concatenate(all_distances)
         best = np.lexsort((ids, distances))[: self._count]
         self._ids, self._distances = ids[best], distances[best]

@@ -190,6 +190,7 @@ def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
             dimensions=dimensions,
             is_coded=bool(is_coded),
             body=_next_page(directory),
+            centroid_page=_centroid_page(directory),
         )
     for _ in range(fields):
         term_count, page_count = directory.numbers(2)
@@ -198,6 +199,12 @@ def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
             TermDictionary(term_count, fences, [_next_page(directory) for _ in fences])
         )
     return Segment(size, first, last, size_bytes, head, dictionaries)
+
+
+def _centroid_page(directory: DirectoryReader) -> SegmentPage | None:
+    if not directory.leaves:
+        return None
+    return directory.shared.part(("centroids", directory.leaves[0]), partial(_next_page, directory))
 
 
 def _next_page(directory: DirectoryReader) -> SegmentPage:
@@ -224,17 +231,19 @@ def _adopt_segment(segment: Segment, source: BlockSource) -> None:
 
 
 def purge_searches(root: Root, store: Store) -> Steps[None]:
-    """Rewrite those segments of a root, which has just been opened, that have dead documents."""
+    """Rewrite the segments of a newly opened root that have traces of dead documents."""
     for name in root.searches:
         index = root.schema.indexes[name]
         assert isinstance(index, SearchIndex)
+        has_traces = index.trace_test(root)
         while True:
             parts = root.searches[name].refreshed(root, index).parts
-            stale = next((place for place, part in enumerate(parts) if part.live is not None), None)
-            if stale is None:
-                break
             with suppress(DamagedSegmentError):  # the next refresh replaces the segment
-                clean = index.rewritten(root, [parts[stale]])
+                stale = next((place for place, part in enumerate(parts) if has_traces(part)), None)
+                if stale is None:
+                    break
+                others = [part for part in parts if not has_traces(part)]
+                clean = index.rewritten(root, [parts[stale]], others)
                 for part in clean:
                     yield from _write_segment(part.segment, store)
                     _adopt_segment(part.segment, store)

@@ -8,9 +8,11 @@ import numpy as np
 import pytest
 from engine_support import Graph
 
+from rayft.graph.engine import Engine
+from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import DirectoryReader, blocks_of
 from rayft.graph.storage.index import bit_codes, search_entries, vector_segments, vectors
-from rayft.graph.storage.search import nearest
+from rayft.graph.storage.search import list_probes, nearest
 from rayft.graph.storage.stored.purging import purge_root
 from rayft.graph.storage.stored.roots import adopt, open_root, searches_of
 from tests.block_store import BlockStore, Held
@@ -24,8 +26,18 @@ SEARCH = "CALL db.index.vector.queryNodes('i', $count, $query) YIELD node RETURN
 EUCLIDEAN = {"vector.similarity_function": "euclidean"}
 
 
+WITH_LISTS = pytest.param("lists", marks=pytest.mark.extended)
+only_with_lists = pytest.mark.parametrize("small_segments", [WITH_LISTS], indirect=True)
+also_with_lists = pytest.mark.parametrize("small_segments", ["scan", WITH_LISTS], indirect=True)
+
+
 @pytest.fixture(autouse=True)
-def small_segments(monkeypatch):
+def small_segments(monkeypatch, request):
+    if getattr(request, "param", None) == "lists":
+        monkeypatch.setattr(vectors, "_LISTED_POPULATION_MIN", 60)
+        monkeypatch.setattr(vectors, "_LISTED_ROWS_MIN", 16)
+        monkeypatch.setattr(list_probes, "_PROBED_ROWS_MIN", 0)
+        monkeypatch.setattr(list_probes, "_FIRST_LISTS", 3)
     monkeypatch.setattr(vectors, "_EXACT_ROWS_MAX", 50)
     monkeypatch.setattr(vectors, "_CODED_ROWS_MIN", 16)
     monkeypatch.setattr(vector_segments, "_ROWS_MAX", 500)
@@ -42,6 +54,7 @@ def write(graph, text, data):
 
 def indexed(data, options=EUCLIDEAN):
     graph = Graph()
+    graph.engine = Engine()  # a frequent CREATE tries generated code, which may use up some ids
     graph.run("CREATE VECTOR INDEX i FOR (n:A) ON n.e OPTIONS {indexConfig: $c}", c=options)
     write(graph, CREATE, data)
     return graph
@@ -80,6 +93,7 @@ SHAPES = {
 
 
 @pytest.mark.parametrize("shape", SHAPES)
+@also_with_lists
 def test_recall_holds_and_few_vectors_are_read(shape, scored):
     queries, data = np.split(SHAPES[shape](normal(1_020)), [20])
     graph = indexed(data)
@@ -88,6 +102,7 @@ def test_recall_holds_and_few_vectors_are_read(shape, scored):
     assert len(scored) < len(queries) * len(data) / 5
 
 
+@also_with_lists
 def test_recall_holds_while_another_model_replaces_the_vectors(scored):
     old, new = normal(1_000) + 5, normal(1_020, 1) + 5 * normal(1, 2)
     old, new = (each / np.linalg.norm(each, axis=1, keepdims=True) for each in (old, new))
@@ -116,6 +131,7 @@ def test_options_for_recall_make_a_search_score_more_vectors(option, scored):
 
 @pytest.mark.parametrize("options", [{}, EUCLIDEAN])
 @pytest.mark.parametrize("copies", [200, 500])
+@also_with_lists
 def test_copies_hide_no_other_vector_and_come_by_their_ids(options, copies):
     data = normal(600)
     data[-copies:] = data[-1]
@@ -134,6 +150,7 @@ def test_single_writes_are_found_at_once_and_leave_few_segments():
 
 
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.extended)])
+@also_with_lists
 def test_each_root_finds_exactly_its_own_vectors(seed):
     graph, rng, store, states = indexed(normal(60)), np.random.default_rng(seed), BlockStore(), []
     for step in range(100):
@@ -174,6 +191,7 @@ def test_opening_builds_nothing_and_adoption_frees_the_heap(monkeypatch):
     assert search(graph, data[7]) == expected
 
 
+@also_with_lists
 def test_a_vector_index_does_without_any_of_its_blocks():
     graph, store = indexed(data := normal(100)), BlockStore()
     write(graph, SET, normal(5, 1))
@@ -187,6 +205,7 @@ def test_a_vector_index_does_without_any_of_its_blocks():
 
 
 @pytest.mark.parametrize("rows", [12, 100, 550])  # 550: a second segment, without a deleted vector
+@also_with_lists
 def test_an_erased_index_does_not_depend_on_the_deleted_vectors(rows):
     before, after = [], []
     for secret in (-9, 9):
@@ -205,6 +224,65 @@ def test_an_erased_index_does_not_depend_on_the_deleted_vectors(rows):
     assert before[0] != before[1] and after[0] == after[1]
 
 
+@pytest.mark.parametrize("dtype", [np.float32, np.float64])
+def test_a_search_verifies_only_the_vectors_that_it_reads(dtype):
+    graph, store = indexed(data := normal(600).astype(dtype)), BlockStore()
+    top, expected, wanted = store.write(graph.root), search(graph, data[7]), data[7].tobytes()
+    (page,) = [held for held in store.blocks.values() if wanted in held.data]
+    graph.root = open_root(top, store)
+    assert search(graph, data[7]) == expected and not page.verified
+    page.data = page.data.replace(wanted, data[8].tobytes())
+    with pytest.raises(CorruptionError):
+        search(graph, data[7])
+
+
+def clustered(rows, seed=0):
+    return normal(rows, seed) + 3 * normal(30, seed + 1)[np.arange(rows) % 30]
+
+
+def centroid_pages(graph):
+    return {segment.centroid_page for segment in segments(graph)} - {None}
+
+
+@only_with_lists
+def test_a_search_skips_most_lists_also_after_drift_and_reopening(monkeypatch):
+    compared, search_rows = [], nearest._TopHitsSearch._search_rows
+    monkeypatch.setattr(
+        nearest._TopHitsSearch,
+        "_search_rows",
+        lambda self, bounds: compared.append(len(bounds.coarse)) or search_rows(self, bounds),
+    )
+    graph = indexed(clustered(3_000))
+    queries, data = np.split(clustered(3_020, 5) + 20, [20])
+    (old,) = centroid_pages(graph)
+    write(graph, SET, data)
+    assert old not in centroid_pages(graph)
+    graph.root = BlockStore().reopened(graph.root)
+    assert len(centroid_pages(graph)) == 1
+    assert recall(graph, data, queries) >= 0.99
+    assert sum(compared) < len(queries) * len(data) / 4
+
+
+@only_with_lists
+def test_new_segments_share_centroids_until_the_index_has_tripled():
+    graph, counts = indexed(normal(0)), []
+    for data in np.split(clustered(2_500), 5):
+        write(graph, CREATE, data)
+        counts.append(len(centroid_pages(graph)))
+    assert counts == [1, 1, 1, 2, 2]
+    assert recall(graph, clustered(2_500), clustered(10) + 0.3) >= 0.99
+
+
+@only_with_lists
+def test_a_filter_finds_its_hits_in_distant_lists():
+    graph = indexed(data := clustered(3_000))
+    info, query = graph.root.schema.indexes["i"].info, data[0].astype(np.float32)
+    distant = np.argsort(np.linalg.norm(data - query, axis=1))[-900:]
+    kept, _ = nearest.nearest(graph.root, info, query, 3, lambda ids: np.isin(ids, distant))
+    among, _ = nearest.nearest_among(graph.root, info, query, 3, np.sort(distant), lambda: None)
+    assert kept.tolist() == among.tolist() == distant[:3].tolist()
+
+
 def test_bounds_on_cosines_rarely_fail(monkeypatch):
     data = normal(2_000) + np.linspace(-2, 2, 2_000)[:, np.newaxis]
     directions, _ = bit_codes.rotated_directions(data.astype(np.float32))
@@ -212,7 +290,8 @@ def test_bounds_on_cosines_rarely_fail(monkeypatch):
     cosines, codes = data @ data[0], bit_codes.codes_of(directions)
     assert np.allclose(directions @ directions[0], cosines, atol=1e-5)
     coarse = bit_codes.coarse_cosines(codes, codes[:, 0], 2.5)
-    fine = bit_codes.fine_cosines(codes, np.abs(directions).sum(axis=1), directions[0], 2.5)
+    alignments, owners = np.abs(directions).sum(axis=1), np.zeros(len(data), int)
+    fine = bit_codes.fine_cosines(codes, alignments, directions, owners, 2.5)
     assert np.mean(coarse < cosines) < 0.02 and np.mean(fine < cosines) < 0.02
     assert np.mean(fine - cosines) < np.mean(coarse - cosines) < 0.2
     monkeypatch.setattr(bit_codes, "_count_bits", bit_codes._count_bits_by_arithmetic)
@@ -222,4 +301,4 @@ def test_bounds_on_cosines_rarely_fail(monkeypatch):
 def test_codes_change_only_with_the_version_of_stored_segments():
     directions, _ = bit_codes.rotated_directions(np.arange(100, dtype=np.float32)[np.newaxis])
     digest = hashlib.sha256(bit_codes.codes_of(directions).tobytes()).hexdigest()[:12]
-    assert (vectors.VectorIndex.terms_version, digest) == (b"vectors 1", "2e7e0aa849e0")
+    assert (vectors.VectorIndex.terms_version, digest) == (b"vectors 2", "2e7e0aa849e0")

@@ -1,0 +1,140 @@
+"""The centroids that divide the vectors of a large index into inverted lists.
+
+Centroids are directions from one *origin*, and a vector belongs to the list whose direction is
+closest to its own. They come from mini-batch k-means (Sculley, 2010) on a sample of the index.
+Many segments share one page of centroids::
+
+    i64 number of lists, size of the sample, population; i64 ids of the sample;
+    i64 checksums of its vectors; f32 the origin; f32 the directions
+
+The checksums reveal when the data has drifted, and when an erasure concerns the centroids.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from rayft.graph.storage.cells.heap_matrices import row_checksums
+from rayft.graph.storage.index.bit_codes import Floats
+from rayft.graph.values.cosine import unit_vectors
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Centroids", "ReadVectors", "estimate_population", "train_centroids"]
+
+# Returns those of some ascending ids that have a vector of the right length, and these vectors.
+ReadVectors = Callable[[IntArray], tuple[IntArray, Floats]]
+
+# These limit the size of the page, and the time for which training holds up a write.
+_LISTS_MAX: Final = 1_024
+_NUMBERS_MAX: Final = 2**20
+_SAMPLES_PER_LIST: Final = 64
+_BATCH_ROWS: Final = 1_024
+# The weight that earlier batches keep at each step. They were assigned to worse centroids.
+_DECAY: Final = 0.95
+# New segments get new centroids after this growth of the index, or this change of the sample.
+_GROWTH_MAX: Final = 3
+_CHANGED_SHARE_MAX: Final = 0.4
+_SPOT_CHECKS: Final = 128
+
+
+class Centroids(NamedTuple):
+    """A view of a page of centroids. ``population`` is the size that the index had in training."""
+
+    population: int
+    sample: IntArray
+    checksums: IntArray
+    origin: Floats
+    directions: Floats
+
+    @staticmethod
+    def parse(data: bytes | memoryview) -> Centroids:
+        """Raises ``ValueError`` if the page is malformed."""
+        lists, size, population = np.frombuffer(data, np.int64, 3).tolist()
+        sample = np.frombuffer(data, np.int64, size, 24)
+        checksums = np.frombuffer(data, np.int64, size, 24 + 8 * size)
+        floats = np.frombuffer(data, np.float32, offset=24 + 16 * size).reshape(lists + 1, -1)
+        return Centroids(population, sample, checksums, floats[0], floats[1:])
+
+    def encode(self) -> bytes:
+        counts = np.array([len(self.directions), len(self.sample), self.population], np.int64)
+        arrays = counts, self.sample, self.checksums, self.origin, self.directions
+        return b"".join([array.tobytes() for array in arrays])
+
+    def assign(self, vectors: Floats) -> IntArray:
+        """Return the number of each vector's list."""
+        lists: IntArray = ((vectors - self.origin) @ self.directions.T).argmax(axis=1)
+        return lists
+
+    def rank(self, query: Floats) -> IntArray:
+        """Return the numbers of all lists, beginning with the nearest to a query."""
+        return np.argsort(np.einsum("ij,j->i", self.directions, self.origin - query))
+
+    def is_current(self, read: ReadVectors, population: int) -> bool:
+        """Whether the centroids still represent an index that has ``population`` vectors."""
+        if population > _GROWTH_MAX * self.population:
+            return False
+        rows = slice(None, None, max(len(self.sample) // _SPOT_CHECKS, 1))
+        return self._changed_share(read, rows) <= _CHANGED_SHARE_MAX
+
+    def has_traces(self, read: ReadVectors) -> bool:
+        """Whether any vector of the sample has been deleted or overwritten."""
+        starts = range(0, len(self.sample), _BATCH_ROWS)
+        return any(self._changed_share(read, slice(at, at + _BATCH_ROWS)) for at in starts)
+
+    def _changed_share(self, read: ReadVectors, rows: slice) -> float:
+        ids = self.sample[rows]
+        owners, vectors = read(ids)
+        is_same = self.checksums[rows][ids.searchsorted(owners)] == row_checksums(vectors)
+        return 1 - int(is_same.sum()) / len(ids)
+
+
+def _draw(ids: IntArray, count: int) -> IntArray:
+    return np.random.default_rng(0).choice(ids, min(count, len(ids)), replace=False)
+
+
+def estimate_population(read: ReadVectors, members: IntArray) -> int:
+    """Estimate how many members of an index have a vector."""
+    sample = np.sort(_draw(members, _BATCH_ROWS // 2))
+    return len(members) * len(read(sample)[0]) // len(sample)
+
+
+def train_centroids(read: ReadVectors, members: IntArray, population: int) -> Centroids | None:
+    """Cluster a sample of the members' vectors, with one batch in memory at a time.
+
+    Returns None if the first batch has no vector.
+    """
+    lists, members_per_vector = min(math.isqrt(population), _LISTS_MAX), len(members) / population
+    drawn = _draw(members, int(_SAMPLES_PER_LIST * lists * members_per_vector))
+    batches = (read(np.sort(ids)) for ids in np.array_split(drawn, _SAMPLES_PER_LIST) if len(ids))
+    owners, vectors = next(batches)
+    if not len(owners):
+        return None
+    all_owners, checksums = [owners], [row_checksums(vectors)]
+    origin = np.sort(vectors, axis=0)[len(vectors) // 2]
+    seeds = _draw(np.arange(len(vectors)), min(lists, _NUMBERS_MAX // len(origin)))
+    with np.errstate(all="ignore"):
+        sums = _directions(vectors[seeds] - origin)
+        for owners, vectors in batches:
+            all_owners.append(owners)
+            checksums.append(row_checksums(vectors))
+            points = _directions(vectors - origin)
+            nearest = (points @ _directions(sums).T).argmax(axis=1)
+            sums *= _DECAY
+            for number, point in zip(nearest.tolist(), points, strict=True):
+                sums[number] += point
+    sample = np.concatenate(all_owners)
+    order = sample.argsort()
+    return Centroids(
+        population, sample[order], np.concatenate(checksums)[order], origin, _directions(sums)
+    )
+
+
+def _directions(vectors: Floats) -> Floats:
+    """Scale vectors to length 1. A vector without a direction becomes zeros."""
+    directions = unit_vectors(vectors)
+    directions[~np.isfinite(directions).all(axis=1)] = 0
+    return directions

@@ -1,0 +1,93 @@
+"""Decides which inverted lists a vector search reads.
+
+There is no fixed number of probes. A search reads the lists nearest to its query, and doubles their
+number in each round. It skips the remaining lists once a round shows two things:
+
+* Hardly any of the round's vectors were near enough to be scored (``nearest.py`` counts them).
+* The round's vectors were clearly farther than earlier ones, so the order of the lists is telling.
+
+Vectors without clusters, outdated centroids and selective filters fail these tests. The search then
+reads all lists, which costs time and not recall.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from itertools import pairwise
+from typing import Final
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import spans
+from rayft.graph.storage.index.bit_codes import Floats
+from rayft.graph.storage.index.segments import SegmentPage
+from rayft.graph.storage.search.distance_bounds import QueriedParts, Selection
+
+__all__ = ["InvertedListProbe", "plan_probes"]
+
+# Fewer vectors are scanned faster than their lists are probed.
+_PROBED_ROWS_MIN = 49_152
+# With the default options, the first round reads this many lists.
+_FIRST_LISTS = 24
+# Beyond this share of the lists, one scan of the rest is faster than further rounds.
+_PROBED_SHARE_MAX: Final = 0.5
+# The order of the lists is telling if few of the lowest bounds so far are from the last round.
+_LOWEST_BOUNDS: Final = 64
+_LATE_SHARE_MAX: Final = 0.2
+
+
+class InvertedListProbe:
+    """The progress of one search through the lists of some parts that share their centroids."""
+
+    def __init__(self, queried: QueriedParts, numbers: list[int], effort: float) -> None:
+        self._numbers = numbers
+        self._offsets = np.array([queried.bodies[number].lists.offsets for number in numbers])
+        sizes = np.diff(self._offsets.sum(axis=0, dtype=np.int64))
+        ranked = queried.segments[numbers[0]].centroids().rank(queried.query)
+        self._ranked = ranked[sizes[ranked] > 0]
+        self._total_rows = sizes[self._ranked].cumsum()
+        self._start = 0
+        self._stop = round(effort * _FIRST_LISTS)
+        self._lowest: Floats = np.empty(0, np.float32)
+
+    def selections(self) -> list[Selection]:
+        """Return the rows that the current round reads in each part."""
+        lists = np.sort(self._ranked[self._start : self._stop])
+        starts = self._offsets[:, lists].astype(np.int64)
+        sizes = self._offsets[:, lists + 1] - starts
+        rows = spans(starts.ravel(), sizes.ravel())
+        cuts = pairwise([0, *sizes.sum(axis=1).cumsum().tolist()])
+        return [*map(Selection, self._numbers, [rows[start:stop] for start, stop in cuts])]
+
+    def advance(self, bounds: Floats, *, had_candidates: bool) -> bool:
+        """End a round, whose rows had these coarse bounds. Returns whether another must follow."""
+        if self._stop >= len(self._ranked):
+            return False
+        self._lowest, is_telling = np.concatenate([self._lowest, bounds[~np.isnan(bounds)]]), False
+        if len(self._lowest) >= _LOWEST_BOUNDS:
+            self._lowest = np.partition(self._lowest, _LOWEST_BOUNDS - 1)[:_LOWEST_BOUNDS]
+            is_telling = int((bounds <= self._lowest[-1]).sum()) <= _LATE_SHARE_MAX * _LOWEST_BOUNDS
+        if is_telling and not had_candidates:
+            return False
+        # Lists differ in size, and the tests need a round with as many rows as all earlier ones.
+        doubled = int(self._total_rows.searchsorted(2 * self._total_rows[self._stop - 1])) + 1
+        self._start, self._stop = self._stop, max(2 * self._stop, doubled)
+        if self._stop > _PROBED_SHARE_MAX * len(self._ranked):
+            self._stop = len(self._ranked)
+        return True
+
+
+def plan_probes(
+    queried: QueriedParts, effort: float
+) -> tuple[list[InvertedListProbe], list[Selection]]:
+    """Divide parts into those whose lists are probed, and those that are scanned whole."""
+    by_centroids = defaultdict[SegmentPage | None, list[int]](list)
+    for number, segment in enumerate(queried.segments):
+        by_centroids[segment.centroid_page].append(number)
+    probes, scanned = list[InvertedListProbe](), list[Selection]()
+    for page, group in by_centroids.items():
+        if page is not None and sum([queried.segments[n].size for n in group]) >= _PROBED_ROWS_MIN:
+            probes.append(InvertedListProbe(queried, group, effort))
+        else:
+            scanned += [Selection(number, None) for number in group]
+    return probes, scanned
