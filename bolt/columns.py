@@ -41,6 +41,7 @@ from rayft.bolt.hydration import graph_hook, packer_for
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.bolt.versions import Dialect
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.temporal.vector import DAY, TemporalType, TemporalVector
 from rayft.graph.values.vector import Kind, Vector
 
@@ -106,6 +107,10 @@ def _encode(column: Vector | list[Any], count: int) -> list[Any]:
     if isinstance(column, TemporalVector) and column.type is TemporalType.DATE:
         days = column.cells[:, DAY] * ~column.null_mask()
         return [ColumnKind.DATE, _bits(column.present), _data(ColumnKind.DATE, days)]
+    if isinstance(column, FloatLists) and column.matrix.size <= _OFFSET_MAX:
+        offsets = np.r_[0, column.width * (~column.null_mask()).cumsum()].astype("<i4")
+        numbers = _data(ColumnKind.FLOAT, column.matrix)
+        return [ColumnKind.FLOATS, _bits(column.present), offsets.tobytes(), numbers]
     if isinstance(column, Vector):
         kind = _OF_VECTOR.get(column.kind)
         if kind is not None:

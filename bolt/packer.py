@@ -20,6 +20,8 @@ from struct import pack as pack_struct
 from typing import Any
 from uuid import UUID
 
+import numpy as np
+
 from rayft.bolt.errors import EncodingError
 from rayft.bolt.limits import PACK_DEPTH_MAX
 from rayft.bolt.packstream import Structure
@@ -113,6 +115,20 @@ def _pack_floats(values: Any) -> bytes:
     return bytes(packed)
 
 
+_MARKED_FLOAT = np.dtype([("marker", "u1"), ("number", ">f8")])
+
+
+def _pack_float_array(value: np.ndarray[Any, Any], depth: int) -> bytes:
+    """Pack a NumPy vector of floats as a list. Callers must convert other arrays themselves."""
+    if type(value) is not np.ndarray or value.ndim != 1 or value.dtype.char not in "efd":
+        raise EncodingError(f"a value of type {type(value).__name__} cannot be sent over Bolt")
+    if depth <= 0:
+        raise _too_deep()
+    items = np.empty(len(value), _MARKED_FLOAT)
+    items["marker"], items["number"] = 0xC1, value
+    return list_header(len(value)) + items.tobytes()
+
+
 def _pack_str(value: str, _depth: int) -> bytes:
     try:
         raw = value.encode()
@@ -179,8 +195,8 @@ def _joined(columns: Iterable[Iterable[bytes]]) -> list[bytes]:
     return list(map(b"".join, zip(*columns, strict=False)))
 
 
-# NumPy types whose ``item()`` does not return the value, but an element or a count of units.
-_NO_SCALARS = ("ndarray", "datetime64", "timedelta64")
+# NumPy types whose ``item()`` does not return the value, but a count of units.
+_NO_SCALARS = ("datetime64", "timedelta64")
 
 
 class PackTable(dict[type, PackFunction]):
@@ -233,6 +249,7 @@ class Packer:
                 dict: self._pack_map,
                 Structure: self._pack_structure,
                 UUID: _pack_uuid,
+                np.ndarray: _pack_float_array,
             }
         )
         self._columns: dict[type, ColumnFunction] = {

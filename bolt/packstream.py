@@ -45,6 +45,8 @@ class Structure:
 
 # Called with a tag and its fields; makes the value that stands for the structure.
 StructureHook = Callable[[int, list[Any]], Any]
+# Called with the offset and the number of the items of a long list of floats; makes its value.
+FloatsHook = Callable[[int, int], Any]
 
 _read_u16 = Struct(">H").unpack_from
 _read_u32 = Struct(">I").unpack_from
@@ -71,12 +73,19 @@ _read_floats = Struct(">" + _FLOATS * "xd").unpack_from
 class _UnpackState:
     """The state of one recursive call of ``unpack`` or ``skip``."""
 
-    __slots__ = ("elements", "elements_max", "end", "hook")
+    __slots__ = ("elements", "elements_max", "end", "hook", "read_floats")
 
-    def __init__(self, end: int, limits: Limits, hook: StructureHook | None) -> None:
+    def __init__(
+        self,
+        end: int,
+        limits: Limits,
+        hook: StructureHook | None,
+        read_floats: FloatsHook | None = None,
+    ) -> None:
         self.end = end
         self.elements_max = self.elements = limits.elements_max
         self.hook = hook
+        self.read_floats = read_floats
 
     def take(self, count: int, least_bytes: int, at: int, depth: int) -> None:
         """Account for a container of ``count`` elements that need ``least_bytes`` or more."""
@@ -95,7 +104,11 @@ class _UnpackState:
 
 
 def unpack(
-    data: bytes, start: int = 0, limits: Limits = AUTHENTICATED, hook: StructureHook | None = None
+    data: bytes,
+    start: int = 0,
+    limits: Limits = AUTHENTICATED,
+    hook: StructureHook | None = None,
+    read_floats: FloatsHook | None = None,
 ) -> tuple[Any, int]:
     """Read one value at ``start``; return it and the offset behind it.
 
@@ -103,7 +116,9 @@ def unpack(
     propagate. Raises ``PackStreamError``.
     """
     try:
-        return _unpack(data, start, limits.depth_max, _UnpackState(len(data), limits, hook))
+        return _unpack(
+            data, start, limits.depth_max, _UnpackState(len(data), limits, hook, read_floats)
+        )
     except (IndexError, StructError):
         raise CutShortError("a value is cut short") from None
     except UnicodeDecodeError as error:
@@ -244,11 +259,20 @@ def _unpack_marked(
         return UUID(bytes=data[at : at + 16]), at + 16
     if marker in _LISTS:
         count, at = _size(data, at, marker)
+        if reading.read_floats is not None and _are_floats(data, at, count):
+            reading.take(count, 9 * count, at, depth)
+            return reading.read_floats(at, count), at + 9 * count
         return _unpack_list(data, at, count, depth, reading)
     if marker in _MAPS:
         count, at = _size(data, at, marker)
         return _unpack_map(data, at, count, depth, reading)
     raise _reserved(marker, at)
+
+
+def _are_floats(data: bytes, at: int, count: int) -> bool:
+    if count < _FLOATS or data[at] != _FLOAT:
+        return False
+    return data[at : at + 9 * count : 9].count(_FLOAT) == count
 
 
 def _reserved(marker: int, at: int) -> PackStreamError:

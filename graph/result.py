@@ -71,7 +71,7 @@ class Result(Struct, eq=False):
     def next_vectors(self, rows: int) -> VectorBatch:
         """Return the next rows of ``chunks``, possibly of several chunks, up to about ``rows``.
 
-        Columns of booleans, numbers, strings and dates are vectors where the engine has such.
+        Columns of booleans, numbers, strings, dates and embeddings may stay vectors.
         Raises ``StopIteration`` at the end, and what ``chunks`` raises.
         """
         return next(self._batches) if self.vectors is None else self.vectors(rows)

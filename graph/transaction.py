@@ -50,6 +50,7 @@ from rayft.graph.storage.schema import VECTOR
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet
 from rayft.graph.storage.writes.growth import growth_bytes
+from rayft.graph.values.nested.float_lists import packed_lists
 from rayft.graph.values.references import materialise_column
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.temporal.vector import TemporalVector
@@ -578,7 +579,8 @@ class _ReadCursor:
                     column
                     if column.kind in _PLAIN
                     or (type(column) is TemporalVector and is_ordinary(column))
-                    else materialise_column(column, self._root, self._budget.check)
+                    else packed_lists(column)
+                    or materialise_column(column, self._root, self._budget.check)
                     for column in columns
                 ]
         except BaseException:

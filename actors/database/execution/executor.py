@@ -78,7 +78,9 @@ from rayft.actors.database.rpc.requests import (
     SetLanguage,
 )
 from rayft.bolt.records import decode_parameters
+from rayft.bolt.row_parameters import decode_with_rows
 from rayft.graph.cypher.runtime.budget import StatementCaller
+from rayft.graph.cypher.statements.rows_parameter import rows_parameter
 from rayft.graph.engine import Engine, Prepared, Result
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
@@ -251,7 +253,7 @@ class Executor:
         if prepared.shape.pieces and not transaction.autocommit:
             _check_one_transaction(prepared)
         if len(statement.parameters) > limits.SHORT_REQUEST_BYTES_MAX:
-            context.parameters = self.memory.decode(context, self.parameters)
+            context.parameters = self.memory.decode(context, self._large_parameters)
         else:
             context.parameters = self.parameters(context)
         return prepared
@@ -263,6 +265,13 @@ class Executor:
         if statement is None or not statement.parameters:
             return {}
         return decode_parameters(statement.parameters, DIALECTS[statement.dialect])
+
+    def _large_parameters(self, context: RequestContext) -> dict[str, Any]:
+        statement, prepared = context.statement, context.prepared
+        assert statement is not None and prepared is not None
+        if (name := rows_parameter(prepared)) is None:
+            return self.parameters(context)
+        return decode_with_rows(statement.parameters, DIALECTS[statement.dialect], name)
 
     def begin(self, context: RequestContext, view: View) -> None:
         """Begin a request's transaction on a view, and run its statement if it has one."""

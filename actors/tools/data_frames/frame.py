@@ -28,6 +28,7 @@ from rayft.actors.tools.data_frames.arrow_values import (
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.typed_cells import TypedCells, pandas_vector
 from rayft.graph.errors import GraphError
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import Vector
 
 __all__ = ["Frame", "FrameError", "cell_value", "is_frame", "series_values"]
@@ -115,10 +116,18 @@ class Frame:
     def rows(self, start: int, stop: int) -> list[dict[str, Any]]:
         """Some rows as dictionaries. Raises ``ValueError``, which names the column."""
         names = list(self.readers)
-        columns = [self.cells(name, start, stop) for name in names]
+        columns = [_row_cells(self.cells(name, start, stop)) for name in names]
         numbers = range(start, min(stop, self.row_count))  # a frame may have no columns
         rows = zip(numbers, *columns, strict=True)
         return [dict(zip(names, row[1:], strict=True)) for row in rows]
+
+
+def _row_cells(cells: Sequence[Any]) -> Sequence[Any]:
+    """Return the cells of a column, with a NumPy array for each embedding."""
+    if not isinstance(cells, TypedCells) or not isinstance(cells.vector, FloatLists):
+        return cells
+    rows = iter(cells.vector.matrix)
+    return [None if is_null else next(rows) for is_null in cells.vector.null_mask().tolist()]
 
 
 def is_frame(value: Any) -> bool:

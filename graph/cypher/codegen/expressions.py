@@ -38,6 +38,7 @@ from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Comp
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN, SCALAR_OPERATORS, negate
 from rayft.graph.cypher.runtime.value_types import conforms
 from rayft.graph.cypher.syntax.trees import junction_operands, variables_in, walk
+from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import boxed, has_references
 from rayft.graph.values.semantics import as_list, equals
 from rayft.graph.values.vector import Kind
@@ -147,7 +148,7 @@ def _checked(value: Any) -> Any:
     cls = type(value)
     if cls is int and not INT_MIN <= value <= INT_MAX:
         raise FallbackError
-    if cls in _GROWING and len(value) > _PARAMETER_LENGTH_MAX:
+    if cls is ListVector or (cls in _GROWING and len(value) > _PARAMETER_LENGTH_MAX):
         raise FallbackError
     return value
 

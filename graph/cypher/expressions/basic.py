@@ -76,7 +76,7 @@ class LiteralNode(Compiled):
 
 
 class ParameterNode(Compiled):
-    """``$name``: one value for the run."""
+    """``$name``: one value for the run, which may be given as a vector of length 1."""
 
     __slots__ = ("name",)
 
@@ -90,6 +90,8 @@ class ParameterNode(Compiled):
     def operand(self, chunk: Chunk, context: Context) -> Vector:
         cached: Vector | None = context.cache.get(self)
         if cached is None:
+            if isinstance(given := context.parameters.get(self.name), Vector):
+                return given
             try:
                 cached = context.cache[self] = Vector.constant(self.value(context), 1)
             except OverflowError:
@@ -100,7 +102,8 @@ class ParameterNode(Compiled):
     def value(self, context: Context) -> Any:
         if self.name not in context.parameters:
             raise missing_parameter(self.name)
-        return context.parameters[self.name]
+        given = context.parameters[self.name]
+        return given.data[0] if isinstance(given, Vector) else given
 
 
 class ConstantFold(Compiled):

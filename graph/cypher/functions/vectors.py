@@ -25,6 +25,7 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherTypeError, GraphError
 from rayft.graph.values.cosine import cosines, similarities
+from rayft.graph.values.nested.float_lists import FloatLists, packed_lists
 from rayft.graph.values.nested.list_tables import ObjectLists
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.number_vectors import (
@@ -172,7 +173,16 @@ for _name, _measure in {"cosine": _cosine, "euclidean": _euclidean}.items():
     FAMILY.add(_whole, 2, vector=by_matrices(_measure))(_pair(_whole, _measure))
 
 
-@FAMILY.add("@vector32", 1, nulls=True)
+def _rounded_matrix(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    lists = packed_lists(arguments[0])
+    if lists is None or lists.present is not None or lists.width > DIMENSIONS_MAX:
+        return None
+    with np.errstate(over="ignore"):
+        rounded = lists.matrix.astype(np.float32)
+    return FloatLists(rounded) if np.isfinite(rounded).all() else None
+
+
+@FAMILY.add("@vector32", 1, nulls=True, vector=_rounded_matrix)
 def vector32(value: Any) -> list[float]:
     """The numbers of a vector, rounded to 32 bits each: ``parser/clauses/vector_writes.py``."""
     numbers = numbers_of(value)

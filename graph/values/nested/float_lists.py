@@ -6,6 +6,7 @@ the store. Whoever reads ``data`` gets ordinary lists.
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Sequence
 from struct import Struct
 from typing import Any, Final
@@ -13,11 +14,13 @@ from typing import Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.limits import LIST_LENGTH_MAX
-from rayft.graph.values.nested.base import NestedVector, present_in
+from rayft.graph.limits import LIST_LENGTH_MAX, WRITE_SET_BYTES_MAX
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector, present_in
+from rayft.graph.values.nested.list_tables import ObjectLists
+from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import BoolArray, ObjectArray, Vector
 
-__all__ = ["MATRIX_WIDTHS", "FloatLists", "float_lists"]
+__all__ = ["MATRIX_WIDTHS", "FloatLists", "float_lists", "packed_lists"]
 
 # The lengths of the lists that a matrix may hold. The store packs no shorter ones.
 MATRIX_WIDTHS: Final = range(8, LIST_LENGTH_MAX + 1)
@@ -56,7 +59,7 @@ class FloatLists(NestedVector):
 
     def take(self, rows: Any) -> FloatLists:
         if self.present is None:
-            return FloatLists(self.matrix[rows])
+            return FloatLists(self.matrix[_as_slice(rows)])
         present = self.present[rows]
         return FloatLists(self.matrix[self.present.cumsum()[rows][present] - 1], present)
 
@@ -65,6 +68,14 @@ class FloatLists(NestedVector):
         if len(alike) < len(vectors):
             return Vector._concat(self, vectors)
         return FloatLists(np.concatenate([one.matrix for one in alike]), present_in(alike))
+
+
+def _as_slice(rows: Any) -> Any:
+    """Turn consecutive row numbers into a slice, which selects them without a copy."""
+    are_numbers = isinstance(rows, np.ndarray) and rows.dtype.kind == "i" and len(rows) > 1
+    if are_numbers and rows[0] >= 0 and (np.diff(rows) == 1).all():
+        return slice(rows[0], rows[-1] + 1)
+    return rows
 
 
 def float_lists(values: Sequence[Any]) -> FloatLists | None:
@@ -85,3 +96,21 @@ def float_lists(values: Sequence[Any]) -> FloatLists | None:
         data += pack(*value)
     present = np.array([value is not None for value in values])
     return FloatLists(np.frombuffer(data).reshape(len(lists), -1), present)
+
+
+def packed_lists(vector: Vector) -> FloatLists | None:
+    """Like ``float_lists``, for a column whose lists are still arrays."""
+    if isinstance(vector, FloatLists):
+        return vector
+    if type(vector) is not ListVector or not isinstance(vector.table, ObjectLists):
+        return None
+    present = ~vector.null_mask()
+    rows = vector.table.values[vector.numbers[present]].tolist()
+    if len(rows) < NESTED_ROWS_MIN or set(map(type, rows)) != {array}:
+        return None
+    (typecode, width), *others = {(row.typecode, len(row)) for row in rows}
+    if others or width not in MATRIX_WIDTHS or len(set(map(id, rows))) < len(rows):
+        return None
+    if len(rows) * width > WRITE_SET_BYTES_MAX:
+        return None
+    return FloatLists(np.frombuffer(b"".join(rows), typecode).reshape(-1, width), present)

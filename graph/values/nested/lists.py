@@ -66,7 +66,12 @@ class ListVector(NestedVector):
         return len(self.sizes)
 
     def plain_size(self) -> float:
-        each = self.table.elements.plain_size() if isinstance(self.table, FlatLists) else np.inf
+        each = np.inf
+        if isinstance(self.table, FlatLists):
+            each = self.table.elements.plain_size()
+        elif isinstance(self.table, ObjectLists):
+            filled = self.table.values[self.numbers[self.sizes > 0]].tolist()
+            each = 1 if set(map(type, filled)) <= {array} else np.inf
         return 1 + int(self.sizes.max(initial=1)) * each
 
     def take(self, rows: Any) -> ListVector:

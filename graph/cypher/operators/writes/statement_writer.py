@@ -34,6 +34,7 @@ from rayft.graph.storage.write_set import (
 )
 from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.nested.float_lists import packed_lists
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -152,6 +153,8 @@ def stored(vector: Vector) -> Vector:
         return Vector.objects(boxed(vector))
     if vector.kind is not Kind.OBJECT:
         return vector
+    if (matrix := packed_lists(vector)) is not None:
+        return matrix
     values = vector.data.tolist()
     if list not in set(map(type, values)):
         return vector

@@ -92,8 +92,12 @@ class UpdateItems:
                 continue
             assert step.value is not None
             held = {key: boxed(vector) for key, vector in columns.items()}
-            maps = boxed(step.value.evaluate(chunk, execution.context))
-            for row, value in enumerate(maps):
+            maps = step.value.evaluate(chunk, execution.context)
+            if isinstance(maps, MapVector):  # only these keys need to become objects
+                if not (keys := tuple(key for key in maps.keys if key in held)):
+                    continue
+                maps = MapVector([*map(maps.get, keys)], keys, maps.present)
+            for row, value in enumerate(boxed(maps)):
                 for key, new in (map_of(value, execution.context.root) or {}).items():
                     if key in held and equals(held[key][row], new) is not True:
                         return False
@@ -146,9 +150,16 @@ def entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
         vector = chunk.columns[name]
         if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
             entities.add(name)
-        elif vector.kind is Kind.OBJECT and has_references(vector.data.tolist()):
+        elif _holds_entities(vector):
             return None
     return frozenset(entities)
+
+
+def _holds_entities(vector: Vector) -> bool:
+    """Whether a column has an entity at any depth. Packed embeddings stay packed."""
+    if isinstance(vector, MapVector) and vector.present is None:
+        return any(map(_holds_entities, vector.fields))
+    return vector.plain_size() == np.inf and has_references(boxed(vector))
 
 
 def _conflict(written: list[Vector], read: list[Vector]) -> bool:

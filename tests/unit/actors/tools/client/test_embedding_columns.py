@@ -10,10 +10,12 @@ import pyarrow.parquet as pq
 import pytest
 
 import rayft
+from rayft.bolt import packstream
 from rayft.graph.errors import CorruptionError
 from rayft.graph.library.procedures import bulk_procedures
 from rayft.graph.storage.write_set_codec import decode, has_matrices
 from rayft.graph.values.nested.float_lists import FloatLists
+from rayft.graph.values.nested.list_tables import ObjectLists
 
 ROWS, WIDTH = 200, 12
 MATRIX = np.random.default_rng(0).random((ROWS, WIDTH)).astype(np.float16).astype(np.float32)
@@ -116,3 +118,60 @@ def test_a_server_of_0_6_gets_the_older_form(db, monkeypatch):
     monkeypatch.setattr("rayft.actors.tools.transfer.importer.BATCH_BYTES", 5_000)
     db.import_nodes(table(FIXED), "Chunk", key="id")
     assert len(refused) == 1 and values(db) == LISTS
+
+
+WIDE = np.random.default_rng(1).random((1_000, 64), np.float32)
+
+
+@pytest.fixture
+def listed(monkeypatch, unpacked):
+    """Like ``unpacked``, with the arrays that have become lists, and the lists read from Bolt."""
+    objects, read = ObjectLists.objects, packstream._read_floats
+    monkeypatch.setattr(
+        ObjectLists, "objects", lambda *a: unpacked.append(len(a[1])) or objects(*a)
+    )
+    monkeypatch.setattr(packstream, "_read_floats", lambda *a: unpacked.append(1) or read(*a))
+    return unpacked
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "CREATE (:Wide {id: row.id, e: row.e})",
+        "CREATE (n:Wide) SET n = row",
+        "MERGE (n:Wide {id: row.id}) SET n.e = row.e",
+        "MERGE (n:Wide {id: row.id}) ON CREATE SET n += row",
+        "CREATE (n:Wide {id: row.id}) WITH * CALL db.create.setNodeVectorProperty(n, 'e', row.e)",
+    ],
+)
+def test_write_and_to_numpy_keep_embeddings_packed(db, listed, statement):
+    db.write(table(list(WIDE)), statement)
+    assert sum(listed) <= 2
+    found = db.query("MATCH (n:Wide) RETURN n.id AS id, n.e AS e").to_numpy()
+    assert found["e"].dtype == np.float32 and np.array_equal(found["e"], WIDE[found["id"]])
+    assert sum(listed) < len(WIDE)  # the first rows of a result are ordinary records
+
+
+LONG = [0.1] * 64
+LAST_ROWS = [
+    *[{"e": e, "x": 1} for e in (LONG, None, [], [1] * 64, [*LONG, 1e300], "text")],
+    *[{"e": LONG, "x": x} for x in (None, 0.5, {"deep": LONG}, [LONG], [*LONG, None])],
+    {"x": 1, "e": LONG},
+    {"e": LONG},
+    None,
+]
+
+
+@pytest.mark.parametrize("last", LAST_ROWS)
+@pytest.mark.parametrize("other", [0, LONG])
+def test_rows_with_embeddings_keep_their_values(db, last, other):
+    rows = [*[{"e": e, "x": 1} for e in WIDE[:40].tolist()], last]
+    text = "UNWIND $rows AS row CREATE (n:Wide {e: row.e}) RETURN row, n.e, $other"
+    found = [list(record) for record in db.query(text, rows=rows, other=other)]
+    assert repr(found) == repr([[row, row and row["e"], other] for row in rows])
+
+
+def test_missing_embeddings_stay_null_in_write_and_in_results(db):
+    lists = [None if row % 7 == 3 else e for row, e in enumerate(WIDE.tolist())]
+    db.write(table(lists), "CREATE (:Wide {e: row.e})")
+    assert db.query("MATCH (n:Wide) RETURN n.e AS e").to_arrow()["e"].to_pylist() == lists

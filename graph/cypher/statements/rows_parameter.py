@@ -1,0 +1,23 @@
+"""Finds the parameter that holds the rows of a bulk write."""
+
+from __future__ import annotations
+
+from rayft.graph.cypher.statements.prepared import Prepared
+from rayft.graph.cypher.syntax.clauses import Unwind
+from rayft.graph.cypher.syntax.expressions import Parameter
+from rayft.graph.cypher.syntax.statements import Query
+from rayft.graph.cypher.syntax.trees import all_nodes
+
+__all__ = ["rows_parameter"]
+
+
+def rows_parameter(prepared: Prepared) -> str | None:
+    """The parameter that a write reads only by UNWIND. A run may give it as a ``ListVector``."""
+    statement = prepared.shape.statement
+    if prepared.kind != "write" or prepared.shape.pieces or not isinstance(statement, Query):
+        return None
+    for clause in statement.parts[0].clauses:
+        if isinstance(clause, Unwind) and isinstance(source := clause.source, Parameter):
+            names = [node.name for node in all_nodes(statement) if isinstance(node, Parameter)]
+            return source.name if names.count(source.name) == 1 else None
+    return None
