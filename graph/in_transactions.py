@@ -87,7 +87,9 @@ class PieceShape(Shape):
         self._query = query
         self._number = number
 
-    def _plan(self, root: GraphReads, measure: Measure) -> Executable:
+    def _plan(
+        self, root: GraphReads, measure: Measure, observed: Mapping[Expression, float]
+    ) -> Executable:
         statistics = statistics_of(root, measure)
         planned = plan_pieces(self._query, statistics, self.procedures)[self._number]
         plan = planned.plan
