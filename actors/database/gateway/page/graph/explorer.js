@@ -158,6 +158,7 @@ export class Explorer extends GraphPanel {
     const { drawnNodes } = this.model;
     const others = drawnNodes.filter((node) => !members.has(node)).length;
     if (!others || members.size + others >= 2 * drawnNodes.length) step.layout = "layers";
+    this.picture.chosen = null; // otherwise all but its direct neighbours would fade
   }
 
   async #findPaths(from, to) {

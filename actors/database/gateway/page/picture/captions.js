@@ -3,7 +3,7 @@
 const FONT_PX_MIN = 9;
 const RADIUS_PX_MIN = 10.5;
 // In a narrower node, too little of a cut caption would remain.
-const CUT_WIDTH_PX_MIN = 34;
+const CUT_WIDTH_PX_MIN = 42;
 const LINE_HEIGHT = 1.15;
 // A line may end after a space, a hyphen or another separator, and between the words of camelCase.
 const LINE_BREAKS = /(?<=.[ _/@:-])(?![ _/@:-])|(?<=\.)(?=\p{L})|(?<=\p{Ll}{2})(?=\p{Lu})/u;
@@ -41,7 +41,8 @@ export function drawCaption(context, shape) {
     context.font = font(pixels);
     wrapped = wrap(context, node.caption, shape, pixels);
   } while (!wrapped.isWhole && pixels > FONT_PX_MIN);
-  if (!wrapped.isWhole && 2 * (radius + stretch) < CUT_WIDTH_PX_MIN) return "omitted";
+  const prefersTag = 2 * (radius + stretch) < CUT_WIDTH_PX_MIN && !node.change;
+  if (!wrapped.isWhole && prefersTag) return "omitted";
   context.fillStyle = "#fff";
   wrapped.lines.forEach((line, index, { length }) => {
     context.fillText(line.trim(), x, y + (index - (length - 1) / 2) * pixels * LINE_HEIGHT + 0.5);
@@ -79,7 +80,12 @@ function cutToFit(line, fits) {
   return `${letters.join("")}…`;
 }
 
-/** Puts name tags on the best connected of the shapes, which are too small for their captions. */
+/** The node whose tag covers a point, if any. */
+export const taggedAt = (tags, x, y) =>
+  tags.find((tag) => tag.left <= x && x <= tag.right && Math.abs(tag.y - y) <= TAG_PX.height / 2)
+    ?.node;
+
+/** Puts name tags on the best connected of these shapes without captions. Returns the tags. */
 export function drawTags(context, shapes, { text, panel }) {
   Object.assign(context, { font: font(TAG_PX.font), lineWidth: 1.5 });
   const widthOf = (words) => context.measureText(words).width + 8;
@@ -102,6 +108,7 @@ export function drawTags(context, shapes, { text, panel }) {
     context.stroke();
     context.fillStyle = text;
     context.fillText(words, left + width / 2, y + 0.5);
-    if (tags.push({ left, right: left + width, y }) === limit) return;
+    if (tags.push({ node, left, right: left + width, y }) === limit) break;
   }
+  return tags;
 }

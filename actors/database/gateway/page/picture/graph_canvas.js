@@ -3,6 +3,7 @@
 
 import { counted } from "../client/values.js";
 import { download, h } from "../common/dom.js";
+import { taggedAt } from "./captions.js";
 import { byCoordinates } from "./coordinate_layout.js";
 import { curveOf, draw, pointOn, shapeOf } from "./graph_drawing.js";
 import { indexPairs } from "./graph_model.js";
@@ -36,6 +37,7 @@ export class GraphCanvas {
   #layout = "network";
   #nodes = [];
   #links = [];
+  #tags = []; // the name tags that were painted last, which can cover other nodes
   #view = { x: 0, y: 0, scale: 1 };
   #fits = true; // the view follows the picture, until the user moves it
   #arrangedFor = null; // the size of the canvas for which the nodes were placed
@@ -85,11 +87,12 @@ export class GraphCanvas {
       if (!this.canvas.clientWidth || this.#nodes.some((node) => node.x === undefined)) return;
       if (this.#fits) this.#view = this.#fittingView();
       const [nodes, links, chosen] = [this.#nodes, this.#links, this.chosen];
-      const omitted = draw(
+      const { tags, omitted } = draw(
         this.canvas,
         { nodes, links, chosen, origin: this.origin, marked: this.#marked() },
         this.#view,
       );
+      this.#tags = tags;
       this.hint.textContent = omitted.length ? `Zoom in for ${omitted.join(" and ")}.` : "";
       if (this.found)
         this.hint.prepend(`Found in the picture: ${counted(this.found.size, "node")}. `);
@@ -293,7 +296,11 @@ export class GraphCanvas {
   #nodeAt({ offsetX, offsetY }) {
     const isHit = (shape) =>
       gapBetween(shape, { x: offsetX, y: offsetY }) <= Math.max(4 - shape.radius, 0);
-    return this.#nodes.find((node) => isHit(shapeOf(node, this.#view))) ?? null;
+    return (
+      taggedAt(this.#tags, offsetX, offsetY) ??
+      this.#nodes.find((node) => isHit(shapeOf(node, this.#view))) ??
+      null
+    );
   }
 
   /** The relationship nearest to the pointer, if one is within a few pixels. */

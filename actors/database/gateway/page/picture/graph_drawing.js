@@ -23,7 +23,7 @@ export const shapeOf = (node, view) => ({
 
 /**
  * Paints `scene`: {nodes, links, chosen, origin, marked}. If `marked` is a set, what is not in it fades.
- * Returns a list of what had no room, such as "captions".
+ * Returns the name `tags`, and a list of what was `omitted` for lack of room, such as "captions".
  */
 export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   const context = canvas.getContext("2d");
@@ -85,9 +85,10 @@ export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   context.globalAlpha = 1;
   // A tag would cover the sign of a change.
   const needsTag = (shape) => !isFaded(shape.node) && !shape.node.change;
-  drawTags(context, unnamed.filter(needsTag), { text, panel });
+  const tags = drawTags(context, unnamed.filter(needsTag), { text, panel });
   if (omitted.has("captions")) omitted.delete("whole captions");
-  return allTyped ? [...omitted] : [...omitted, "all relationship types"];
+  if (!allTyped) omitted.add("all relationship types");
+  return { tags, omitted: [...omitted] };
 }
 
 /** A relationship on the screen, as the four points of a cubic Bézier curve. */

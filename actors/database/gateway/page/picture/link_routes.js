@@ -9,7 +9,7 @@ const NODES_MAX = 150;
 const LINKS_MAX = 400;
 const SAMPLES = 32;
 const UNZOOMED = { x: 0, y: 0, scale: 1 };
-const OFFSETS = [0, 30, -30, 70, -70, 120, -120];
+const OFFSETS = [0, 30, -30, 70, -70, 120, -120, 220, -220];
 // The sideways offsets of a curve's two control points, the gentlest first.
 const DETOURS = OFFSETS.flatMap((first) => OFFSETS.map((second) => [first, second])).sort(
   ([a, b], [c, d]) => Math.hypot(a, b, a - b) - Math.hypot(c, d, c - d),
