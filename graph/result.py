@@ -58,7 +58,7 @@ class Result(Struct, eq=False):
 
     @notifications.setter
     def notifications(self, notifications: tuple[Notification, ...]) -> None:
-        self._notifications = notifications
+        self._notifications = tuple([each for each in notifications if each not in self.met])
 
     def chunks(self) -> Iterator[Batch]:
         """Yield the remaining rows as (row count, columns of Python values)."""
