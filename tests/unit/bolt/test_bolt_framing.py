@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.bolt import PREFERENCE, PROTOCOLS, RemoteProtocolError, encode_records
-from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame
+from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame, frame_parts
 from rayft.bolt.handshake import (
     MAGIC,
     MANIFEST,
@@ -253,3 +253,13 @@ def test_rows_of_all_lengths_are_framed(sizes: list[int], columns: int) -> None:
     data = encode_records([texts, *rest], len(sizes), PROTOCOLS[5, 4].dialect)
     rows = [list(row) for row in zip(texts, *rest, strict=True)]
     assert data == b"".join(frame(b"\xb1\x71" + pack(row)) for row in rows)
+
+
+@pytest.mark.parametrize("sizes", [(3, 0, 5), (65_535, 0, 1), (2, 131_068), (70_000, 1, 70_000)])
+@pytest.mark.parametrize("step", [999, 65_537, 65_538])
+def test_a_message_in_parts_arrives_whole_in_any_pieces(sizes, step):
+    parts = [bytes([number]) * size for number, size in enumerate(sizes)]
+    data, deframer = 2 * frame_parts(parts), Deframer(1 << 20)
+    pieces = [deframer.receive(data[at : at + step]) for at in range(0, len(data), step)]
+    assert [message for piece in pieces for message in piece] == 2 * [b"".join(parts)]
+    assert not deframer.mid_message
