@@ -443,7 +443,7 @@ _VECTOR_MARKERS = (b"\xc8", b"\xc9", b"\xca", b"\xcb", b"\xc6", b"\xc1")
 
 def _read_vector(marker: bytes, data: bytes) -> NumberVector:
     if marker not in _VECTOR_MARKERS:
-        raise ValueError(f"{marker[:4].hex()} is no type of a vector's numbers")
+        raise ValueError(f"{marker[:4].hex()} is not a valid marker for a vector's element type")
     return NumberVector.from_big_endian(_VECTOR_MARKERS.index(marker), data)
 
 

@@ -60,7 +60,9 @@ def _header(tiny: int | None, first: int, size: int) -> bytes:
         return bytes((first + 1,)) + size.to_bytes(2, "big")
     if size < 0x80000000:
         return bytes((first + 2,)) + size.to_bytes(4, "big")
-    raise EncodingError(f"a value of size {size} cannot be sent: PackStream takes 2,147,483,647")
+    raise EncodingError(
+        f"a value of size {size} cannot be sent: PackStream's limit is 2,147,483,647"
+    )
 
 
 _SMALL_INTS = tuple(_small_int(value) for value in range(_INT_LOW, _INT_HIGH))

@@ -99,7 +99,8 @@ class _UnpackState:
         self.elements -= count
         if self.elements < 0:
             raise PackStreamError(
-                f"a message may hold {self.elements_max} elements: send the work in smaller batches"
+                f"a message may hold at most {self.elements_max} elements: send the work in "
+                "smaller batches"
             )
 
 
@@ -120,7 +121,7 @@ def unpack(
             data, start, limits.depth_max, _UnpackState(len(data), limits, hook, read_floats)
         )
     except (IndexError, StructError):
-        raise CutShortError("a value is cut short") from None
+        raise CutShortError("a value is truncated") from None
     except UnicodeDecodeError as error:
         raise PackStreamError(f"a string is not UTF-8: {error.reason}") from None
 
@@ -151,7 +152,7 @@ def unpack_message(
                 field, at = _unpack(data, at, depth - 1, reading)
                 fields.append(field)
     except (IndexError, StructError):
-        raise CutShortError("a message is cut short") from None
+        raise CutShortError("a message is truncated") from None
     except UnicodeDecodeError as error:
         raise PackStreamError(f"a string is not UTF-8: {error.reason}") from None
     if at != len(data):
@@ -208,11 +209,11 @@ def skip(data: bytes, start: int = 0, limits: Limits = AUTHENTICATED) -> int:
     try:
         stop = _skip(data, start, limits.depth_max, reading)
     except IndexError:
-        raise CutShortError("a value is cut short") from None
+        raise CutShortError("a value is truncated") from None
     except UnicodeDecodeError as error:
         raise PackStreamError(f"a string is not UTF-8: {error.reason}") from None
     if stop > reading.end:
-        raise CutShortError("a value is cut short")
+        raise CutShortError("a value is truncated")
     return stop
 
 

@@ -200,5 +200,5 @@ def _bodies(data: bytes) -> list[bytes]:
     if deframer.failure is not None:
         raise deframer.failure
     if deframer.mid_message:
-        raise PackStreamError("the last message is cut short")
+        raise PackStreamError("the last message is truncated")
     return bodies

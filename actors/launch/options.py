@@ -129,7 +129,7 @@ class LaunchOptions:
             message = f"{self.servers} is not from 1 to {LOCAL_SERVERS_MAX}"
             refuse_flag("--servers", message, "choose 1, 3 or 5")
         if self.transport not in TRANSPORTS:
-            message = f"{shown(self.transport)} is no transport"
+            message = f"{shown(self.transport)} is not a valid transport"
             refuse_flag("--transport", message, f"choose {' or '.join(TRANSPORTS)}")
         if not 1 <= self.port <= PORT_MAX:
             message = f"{self.port} is not a port"
@@ -145,7 +145,7 @@ class LaunchOptions:
     def _check_files_go_together(self) -> None:
         if self.channel_port is not None and self.server_id is None:
             remedy = "give it to the command of each server, with --server_id, or leave it out"
-            refuse_flag("--channel_port", "--channel_port is one server's", remedy)
+            refuse_flag("--channel_port", "this flag applies to a single server", remedy)
         if self.join and self.server_id is None:
             remedy = "add --server_id with an id that was never used in that cluster"
             refuse_flag("--join", "--join needs the id of the server that is to join", remedy)

@@ -59,7 +59,9 @@ def _sample(call: Call, options: Options) -> Arrays:
         raise CypherArgumentError("The fan-outs must be a list with a number for each hop.")
     fan_outs = [_integer(each, "A fan-out", ALL, FAN_OUT_MAX) for each in fan_outs]
     if len(distinct(nodes)) < len(nodes):
-        raise CypherArgumentError("A node is given twice. A sample starts at different nodes.")
+        raise CypherArgumentError(
+            "A node is given twice. The seed nodes of a sample must be distinct."
+        )
     return _with_features(call, options, *sample_neighbourhoods(graph, nodes, fan_outs, seed))
 
 
@@ -84,8 +86,8 @@ def _start(call: Call, options: Options) -> tuple[Neighbours, IntArray, int]:
         is_known[is_known.nonzero()] = graph.includes(nodes[is_known])
     if not is_known.all():
         raise CypherArgumentError(
-            f"The sampled graph has no node with the id {nodes[~is_known][0]}. Give values of"
-            " id(n), for nodes that its state has and that have one of its labels."
+            f"The sampled graph has no node with the id {nodes[~is_known][0]}. Give values of "
+            "id(n), for nodes that exist in the sampled graph and have one of its labels."
         )
     return graph, nodes, _integer(options.get("seed"), "The seed", 0, 2**63 - 1)
 
@@ -144,7 +146,9 @@ def _feature(root: GraphReads, entity: str, key: str, ids: IntArray) -> tuple[Ar
     try:
         return is_present, feature_array(values)
     except ValueError as error:
-        raise CypherArgumentError(f"`{key}` {error}, but a feature has one length.") from None
+        raise CypherArgumentError(
+            f"`{key}` {error}, but all values of a feature must have the same length."
+        ) from None
 
 
 def _pages(

@@ -160,7 +160,7 @@ def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collectio
     compared &= degrees <= (options.get("degree_max") or graph.count)
     weighted = metric != "COSINE" and bool(options.get("weighted")) and graph.weights is not None
     if weighted and bool((matrix.data < 0).any()):
-        raise CypherArgumentError("Weighted Jaccard and overlap take no negative weights.")
+        raise CypherArgumentError("Weighted Jaccard and overlap do not support negative weights.")
     if metric != "COSINE" and not weighted:
         matrix.data[:] = 1
     matrix.data *= np.repeat(compared, degrees)
@@ -169,7 +169,9 @@ def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collectio
     if options["first"] is not None:
         first, second = options["first"], options["second"]
         if second is None or len(first) != len(second):
-            raise CypherArgumentError("Similarity of pairs takes two lists of nodes, equally long.")
+            raise CypherArgumentError(
+                "Pairwise similarity needs two lists of nodes of equal length."
+            )
         common = np.asarray((matrix[first] * matrix[second]).sum(axis=1), dtype=np.float64)
         scores = _scores(metric, common, sizes[first], sizes[second])
         return {"node1": graph.ids[first], "node2": graph.ids[second], "similarity": scores}

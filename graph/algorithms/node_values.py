@@ -222,8 +222,8 @@ def as_matrix(name: str, values: Values, budget: Budget, *, gaps: bool = False) 
     if isinstance(values, Lists):
         lengths = _whole(name, values).lengths
         raise CypherTypeError(
-            f"The node property `{name}` must have one length on all nodes, not {width(values)} and"
-            f" {lengths[lengths != width(values)].min()}."
+            f"The node property `{name}` must have the same length on all nodes, not "
+            f"{width(values)} and {lengths[lengths != width(values)].min()}."
         )
     if values.dtype.kind != "f":
         budget.charge(8 * values.size)

@@ -70,8 +70,8 @@ def _given_pairs(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         raise CypherTypeError("node_similarity.cosine_pairwise takes two lists of nodes.")
     if len(lists[0]) != len(lists[1]):
         raise CypherArgumentError(
-            "Similarity of pairs takes two lists of nodes, equally long, not of"
-            f" {len(lists[0])} and {len(lists[1])}."
+            "Pairwise similarity needs two lists of nodes of equal length, but their lengths are "
+            f"{len(lists[0])} and {len(lists[1])}."
         )
     first, second = (np.array([node.id for node in side], dtype=np.int64) for side in lists)
     units = _unit_vectors(call, np.concatenate((first, second)), _name(key))
@@ -95,7 +95,9 @@ def _unit_vectors(call: Call, ids: IntArray, key: str) -> FloatArray:
     if not len(ids):
         return np.empty((0, 0))
     if isinstance(values, Lists) or values.ndim != 2:
-        raise CypherTypeError(f"`{key}` must be a list of numbers with one length on all nodes.")
+        raise CypherTypeError(
+            f"`{key}` must be a list of numbers with the same length on all nodes."
+        )
     call.budget.charge(16 * values.size)
     return np.nan_to_num(unit_vectors(values.astype(np.float64, copy=False)), copy=False)
 

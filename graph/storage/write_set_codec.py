@@ -416,7 +416,7 @@ def _joined_utf8(texts: Sequence[str]) -> tuple[bytes, list[int]]:
 def decode(data: bytes) -> WriteSet:
     """Decode a write set. Raises ``CorruptionError`` if the bytes are not valid."""
     if len(data) < _HEADER.size + 4:
-        raise CorruptionError(f"a write set of {len(data)} bytes is cut short")
+        raise CorruptionError(f"a write set of {len(data)} bytes is truncated")
     magic, version, _, count = _HEADER.unpack_from(data)
     if magic != _MAGIC:
         raise CorruptionError("these bytes are not a write set")
@@ -427,7 +427,7 @@ def decode(data: bytes) -> WriteSet:
         )
     end = len(data) - 4
     if _U32.unpack_from(data, end)[0] != zlib.crc32(memoryview(data)[:end]):
-        raise CorruptionError("a write set is damaged: its checksum does not fit")
+        raise CorruptionError("a write set is damaged: its checksum does not match")
     if count > WRITE_SET_OPERATIONS_MAX:
         raise CorruptionError(f"a write set of {count} operations is too large")
     write_set, position = WriteSet([], []), _HEADER.size
@@ -441,7 +441,7 @@ def decode(data: bytes) -> WriteSet:
     except (struct.error, ValueError, IndexError, OverflowError) as error:
         raise CorruptionError(f"a write set is damaged: {error}") from error
     if position > end:
-        raise CorruptionError("the last step of a write set goes beyond the end of its block")
+        raise CorruptionError("the last step of a write set extends beyond the end of its block")
     if position < end:
         raise CorruptionError(f"{end - position} bytes after the end of a write set")
     return write_set
@@ -469,7 +469,9 @@ def _read_change(data: bytes, position: int, kind: type, steps: list[Any]) -> in
         type_name, position = _read_name(data, position)
         form, count, source, other_form, other_count, target = _TWO_IDS.unpack_from(data, position)
         if not (form == other_form == _RANGE and count == other_count == 1):
-            raise CorruptionError("relationships of a write set have not as many ends as ids")
+            raise CorruptionError(
+                "a write set has different numbers of relationship ids and end nodes"
+            )
         properties, position = _read_properties(data, position + _TWO_IDS.size)
         steps.append(NewRelationship(entity, type_name, source, target, properties))
     elif kind is LabelAdded or kind is LabelRemoved:
@@ -556,7 +558,7 @@ def _read_relationships(reader: ByteReader) -> CreateRelationships:
     type_name = reader.name()
     sources, targets = reader.ids(), reader.ids()
     if not len(ids) == len(sources) == len(targets):
-        raise CorruptionError("relationships of a write set have not as many ends as ids")
+        raise CorruptionError("a write set has different numbers of relationship ids and end nodes")
     return CreateRelationships(ids, type_name, sources, targets, reader.properties(len(ids)))
 
 
@@ -596,7 +598,7 @@ class ByteReader:
         start = self.position
         if length > self.end - start:
             raise CorruptionError(
-                f"a field of {length} bytes at byte {start} goes beyond the end of its block"
+                f"a field of {length} bytes at byte {start} extends beyond the end of its block"
             )
         self.position = start + length
         return start
@@ -656,7 +658,7 @@ class ByteReader:
         form = self.u8()
         count = self.u32()
         if not 0 < count <= OPERATION_ROWS_MAX:
-            raise CorruptionError(f"an operation of {count} rows")
+            raise CorruptionError(f"an operation has an invalid number of rows: {count}")
         if form == _RANGE:
             first = self.i64()
             return np.arange(first, first + count, dtype=np.int64)
@@ -707,7 +709,7 @@ class ByteReader:
     def _matrix(self, rows: int) -> Vector:
         width, present = self.u32(), self.array(np.uint8, rows) == 0
         if width not in MATRIX_WIDTHS:
-            raise CorruptionError(f"a column of lists with {width} floats")
+            raise CorruptionError(f"a column of float lists has the invalid width {width}")
         floats = self.array("<f4", int(present.sum()) * width)
         return FloatLists(floats.reshape(-1, width), present)
 

@@ -616,10 +616,10 @@ def _decode_fields(payload: bytes) -> Any:
         if isinstance(size, struct.Struct):
             (size,), rest = size.unpack_from(rest), rest[size.size :]
         if len(rest) < size or not field.is_valid(value := field.decode(rest[:size])):
-            raise ValueError(f"the {name} of its {of.__name__} is cut short or invalid")
+            raise ValueError(f"the {name} of its {of.__name__} is truncated or invalid")
         values[name], rest = value, rest[size:]
     if rest:
-        raise ValueError("it goes on after its end")
+        raise ValueError("it has trailing bytes")
     return of(**values)
 
 
@@ -629,7 +629,10 @@ def _decode_restored_branches(payload: bytes) -> RestoreEnded:
     ended = decode(payload[start:end])
     branches = json.decode(payload[end:], type=RestoredBranches)
     if not isinstance(ended, RestoreEnded) or len(branches.tops) != 2 * len(branches.change.stored):
-        raise CorruptionError("a log entry is damaged: it does not end a backup with branches")
+        raise CorruptionError(
+            "a log entry is damaged: it is not a valid final entry for the restore of a backup "
+            "with branches"
+        )
     return replace(ended, branches=branches)
 
 
@@ -650,20 +653,20 @@ def _decode_transactions(payload: bytes) -> Transactions:
             done, length = _NAME.unpack_from(payload, offset)
             offset += _NAME.size + length
             if done > 1 or not length:
-                raise ValueError("a transaction's name is none")
+                raise ValueError("a transaction id is invalid")
             names.append(Named(payload[offset - length : offset], bool(done)))
         (count,), offset = _COUNT.unpack_from(payload, offset), offset + _COUNT.size
     elif kind != _KIND_TRANSACTIONS:
         raise ValueError("it holds no transactions")
     end = offset + count * _ID.size
     if version != VERSION or end > len(payload):
-        raise ValueError("it is shorter than its count says")
+        raise ValueError("it has fewer items than its count declares")
     ids = tuple(starmap(TransactionId, _ID.iter_unpack(payload[offset:end])))
     write_sets = _parts_from(payload, end)
     if numbers is not None and len(write_sets) != len(numbers):
         raise ValueError("a write set has no database")
     if is_staged and not (staged_bytes and write_sets[:1] == (b"",)):
-        raise ValueError("it has no place for a staged write set")
+        raise ValueError("it has no slot for its staged write set")
     return Transactions(ids, write_sets, tuple(names), numbers or (), staged_bytes)
 
 
@@ -674,7 +677,7 @@ def _parts_from(payload: bytes, end: int) -> tuple[bytes, ...]:
         (length,) = _COUNT.unpack_from(payload, end)
         end += _COUNT.size
         if end + length > len(payload):
-            raise CorruptionError("a log entry is damaged: a write set is cut short")
+            raise CorruptionError("a log entry is damaged: a write set is truncated")
         write_sets.append(payload[end : end + length])
         end += length
     return tuple(write_sets)

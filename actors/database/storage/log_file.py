@@ -75,10 +75,10 @@ def decode_entries(data: bytes) -> Iterator[Entry]:
             index, term, kind, length = _ENTRY.unpack_from(data, offset)
             offset += _ENTRY.size + length
             if offset > len(data):
-                raise CorruptionError("a log entry is cut short")
+                raise CorruptionError("a log entry is truncated")
             yield Entry(index, term, EntryKind(kind), data[offset - length : offset])
     except (struct.error, ValueError) as error:
-        raise CorruptionError(f"it holds what is no log entry: {error}") from error
+        raise CorruptionError(f"it contains an invalid log entry: {error}") from error
 
 
 def pack(entries: bytes) -> bytes:
@@ -110,5 +110,5 @@ def read_log_file(data: bytes) -> tuple[LogHead, list[Entry]]:
             raise CorruptionError(f"its entries cannot be unpacked: {error}") from error
     indexes = [entry.index for entry in entries]
     if indexes != list(range(head.after + 1, head.last + 1)):
-        raise CorruptionError("its entries are not those that its head announces")
+        raise CorruptionError("its entries do not match its header")
     return head, entries

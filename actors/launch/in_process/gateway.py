@@ -54,7 +54,7 @@ DRAIN_POLL_SECONDS = 0.005
 
 
 class InProcessGateway:
-    """A gateway with an event loop in a thread of its own. It is also its server's ``Links``.
+    """A gateway with an event loop in a thread of its own. It is also its server's ``ServerLinks``.
 
     Any thread may call the public methods.
     """

@@ -140,7 +140,8 @@ class QueryRunner:
             # After a retryable error, a retry of this one statement must not be committed alone.
             if session.failed is None or (session.failed.retryable and not keyword):
                 return session.run(text, parameters)
-            sessions.pop(self.database).end(commit=False)
+            del sessions[self.database]
+            session.end(commit=False)
         if command is None and options.is_plain:
             timeout_ms = max(1, int(options.timeout * 1000)) if options.timeout else 0
             if read := self.pool.read_directly(text, parameters, self.database, timeout_ms):

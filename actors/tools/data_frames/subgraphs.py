@@ -137,7 +137,9 @@ def id_array(ids: Any) -> Array:
     """Ids as 64-bit integers. Raises ``TypeError`` for others, such as a mask or keys."""
     found = np.asarray(ids)
     if found.size and found.dtype.kind not in "iu":
-        raise TypeError(f"nodes are given as a list or array of their id(n), not as {ids!r:.60}")
+        raise TypeError(
+            f"nodes must be given as a list or array of their id(n), not as {ids!r:.60}"
+        )
     return found.astype("<i8", copy=False)
 
 
@@ -153,7 +155,10 @@ def filled_feature(
 ) -> Array:
     """Join the pages of a property's values, with the default where an entity has none."""
     if len({page.shape[1:] for page in pages}) > 1:
-        raise FrameError(f"the values of {name!r} differ in length, but a feature has one length")
+        raise FrameError(
+            f"the values of {name!r} differ in length, but all values of a feature must have the "
+            "same length"
+        )
     if pages and is_present.all():
         return np.concatenate(pages)
     if default is None:
@@ -206,6 +211,8 @@ def _features_of(
         try:
             pages = [feature_array(values)] if values else []
         except ValueError as error:
-            raise FrameError(f"{name!r} {error}, but a feature has one length") from None
+            raise FrameError(
+                f"{name!r} {error}, but all values of a feature must have the same length"
+            ) from None
         found[name] = filled_feature(name, default, entity, ids, is_present, pages)
     return found

@@ -82,7 +82,7 @@ def _scalar_type(value: Any) -> str:
         return "point"
     if isinstance(value, UUID):
         return "uuid"
-    raise TypeError(f"{type(value).__name__} is no type of a property")
+    raise TypeError(f"{type(value).__name__} is not a supported property type")
 
 
 def text_of(value: Any) -> str:
@@ -143,7 +143,7 @@ def _integer(text: str, reading: TextConventions) -> int:
         if whole is None or _GROUPED.fullmatch(text):
             if _GROUPED.fullmatch(text):
                 return _grouped_integer(text, reading)
-            raise ValueError(f"{text!r} is no whole number")
+            raise ValueError(f"{text!r} is not a whole number")
         text = whole[1]
     number = int(text)
     if not -(2**63) <= number < 2**63:
@@ -154,12 +154,12 @@ def _integer(text: str, reading: TextConventions) -> int:
 def _grouped_integer(text: str, reading: TextConventions) -> int:
     if reading.decimal == UNKNOWN_DECIMAL:
         raise ValueError(
-            f"{text!r} may be a fraction or have separators of thousands: give the column "
+            f"{text!r} may have a decimal separator or a thousands separator: give the column "
             "decimal: ',' or decimal: '.' in the mapping"
         )
     number = _float(text, reading)
     if not number.is_integer():
-        raise ValueError(f"{text!r} is no whole number; --decimal says what parts fractions")
+        raise ValueError(f"{text!r} is not a whole number; --decimal sets the decimal separator")
     return int(number)
 
 
@@ -173,14 +173,14 @@ def _float(text: str, reading: TextConventions) -> float:
     other = "." if decimal == "," else ","
     if not reading.decimal and _GROUPED.fullmatch(text) and len(set(text) & set(",.")) == 1:
         raise ValueError(
-            f"{text!r} may be a fraction or have separators of thousands: say which with "
+            f"{text!r} may have a decimal separator or a thousands separator: say which with "
             "--decimal , or --decimal ."
         )
     if other in text and not _GROUPED.fullmatch(text.partition(decimal)[0]):
-        raise ValueError(f"{text!r} is no number with {decimal!r} before its fraction")
+        raise ValueError(f"{text!r} is not a number with {decimal!r} as its decimal separator")
     plain = text.replace(other, "").replace(decimal, ".")
     if not _NUMBER.fullmatch(plain):
-        raise ValueError(f"{text!r} is no number")
+        raise ValueError(f"{text!r} is not a number")
     return float(plain)
 
 
@@ -213,7 +213,7 @@ def _iso_date(text: str, reading: TextConventions) -> str:
         order = order or ("mdy" if second > 12 or first == second else "")
         if not order:
             raise ValueError(
-                f"{text!r} has the day first or the month: say which with --dates dmy or "
+                f"{text!r} may have the day or the month first: say which with --dates dmy or "
                 "--dates mdy"
             )
         day, month = (first, second) if order == "dmy" else (second, first)
@@ -224,7 +224,7 @@ def _date(text: str, reading: TextConventions) -> Date:
     iso = _iso_date(text, reading)
     if re.fullmatch(r"\d{5}", iso):
         raise ValueError(
-            f"{text!r} is a spreadsheet's number of a day: format the column as dates there"
+            f"{text!r} is a spreadsheet's serial date number: format the column as dates there"
         )
     # A spreadsheet gives dates a time when they are copied.
     return temporal_parse.parse_date(re.sub(r"(?<=\d)T00:00(:00(\.0+)?)?$", "", iso))
@@ -243,7 +243,7 @@ def _point(text: str, reading: TextConventions) -> Point:
         fields[name] = int(value) if name == "srid" else value if name == "crs" else float(value)
     found = point(fields)
     if found is None:
-        raise ValueError(f"{text!r} is no point")
+        raise ValueError(f"{text!r} is not a point")
     return found
 
 
@@ -251,7 +251,7 @@ def _json(text: str, reading: TextConventions) -> Any:
     try:
         return parse_json_form(json.loads(text))
     except RecursionError:
-        raise ValueError("this JSON is too deep") from None
+        raise ValueError("this JSON is nested too deeply") from None
 
 
 def parse_json_form(form: Any) -> Any:
@@ -259,7 +259,7 @@ def parse_json_form(form: Any) -> Any:
     try:
         return checked_nested(_typed(form))
     except (KeyError, TypeError, AttributeError, RecursionError):
-        raise ValueError(f"this JSON is too deep, or has a wrong {TYPE_KEY}") from None
+        raise ValueError(f"this JSON is nested too deeply, or has a wrong {TYPE_KEY}") from None
 
 
 def checked_nested(value: Any) -> Any:
@@ -322,7 +322,7 @@ def parse_list(texts: Sequence[Any], name: str, reading: TextConventions) -> Any
         kind = options.removeprefix("type:").removesuffix("}") or "FLOAT"
         whole = kind.startswith("INTEGER")
         if kind not in COORDINATE_TYPES:
-            raise ValueError(f"{kind!r} is no type of a vector's coordinates")
+            raise ValueError(f"{kind!r} is not a valid type for a vector's coordinates")
         numbers = [_number(text, whole, reading) for text in texts]
         return NumberVector.of(numbers, COORDINATE_TYPES.index(kind))
     if base == "byte[]":

@@ -148,7 +148,7 @@ def _pair(name: str, measure: Measure) -> Callable[[Any, Any], float]:
         with np.errstate(all="ignore"):
             found = float(measure(left, right))
         if not np.isfinite(found):
-            raise argument_error(name, "a vector of length 0 has no direction.")
+            raise argument_error(name, "the similarity is undefined for a zero vector.")
         return found
 
     return similarity
@@ -159,7 +159,7 @@ def _checked(name: str, value: Any) -> FloatArray:
         return value.numbers().astype(np.float64)
     for each in expect_list(name, value):
         if type(each) is not int and type(each) is not float:
-            raise wrong_type(name, "a List of Numbers with an element", each)
+            raise wrong_type(name, "a non-empty List of Numbers", each)
     if not value:
         raise argument_error(name, "a vector needs at least one dimension.")
     vector = np.array(value, dtype=np.float64)
@@ -213,12 +213,19 @@ def vector(numbers: Any, dimension: Any, coordinate_type: Any) -> NumberVector:
     if not 0 < expect_int("vector", dimension) <= DIMENSIONS_MAX:
         raise argument_error("vector", f"the dimension must be 1 to {DIMENSIONS_MAX}.")
     if not values:
-        raise argument_error("vector", f"0 numbers make no {dimension} dimensions.")
+        raise argument_error(
+            "vector",
+            f"0 numbers make no {dimension} dimensions: the length of the list must equal the "
+            "dimension.",
+        )
     if len(values) != dimension:
-        raise _wrong(f"{len(values)} numbers make no {dimension} dimensions.")
+        raise _wrong(
+            f"{len(values)} numbers make no {dimension} dimensions: the length of the list must "
+            "equal the dimension."
+        )
     for each in values:
         if type(each) is not int and type(each) is not float:
-            raise wrong_type("vector", "a List of Numbers with an element", each)
+            raise wrong_type("vector", "a non-empty List of Numbers", each)
     try:
         return NumberVector.of(values, COORDINATE_TYPES.index(coordinate_type))
     except (ValueError, OverflowError) as error:
@@ -237,7 +244,7 @@ def _read(text: str) -> list[float]:
     try:
         return [_number(part) for part in inner[1:-1].split(",")]
     except ValueError:
-        raise _wrong("the string holds something that is no number.") from None
+        raise _wrong("the string contains an element that is not a number.") from None
 
 
 def _number(text: str) -> float:
@@ -286,7 +293,9 @@ def distance(a: Any, b: Any, metric: Any) -> float:
     with np.errstate(all="ignore"):
         found = float(_DISTANCES[metric](left, right))
     if not np.isfinite(found):
-        raise argument_error(name, "the distance is not finite: a vector has no direction.")
+        raise argument_error(
+            name, "the distance is not finite, as for the cosine of a zero vector."
+        )
     return found
 
 

@@ -137,7 +137,9 @@ class _BodyReader:
             parser.fail("'('", "CONSTRAINT")
         owner, ends, implied = self._reference(NODE), [], []
         if parser.kinds[parser.at : parser.at + 2] == [")", "<"]:
-            parser.error("A relationship element type points from left to right", at=parser.at + 1)
+            parser.error(
+                "A relationship element type must point from left to right", at=parser.at + 1
+            )
         if parser.kinds[parser.at : parser.at + 2] == [")", "-"]:
             self._expect(")-[")
             ends.append(owner)
@@ -154,7 +156,10 @@ class _BodyReader:
         parser.expect(")")
         while parser.accept("REQUIRE"):
             if self._requirement(owner, None) not in (KEY, UNIQUE):
-                parser.error("An element type has types and NOT NULL in its braces", at=owner.at)
+                parser.error(
+                    "An element type can have only property types and NOT NULL in its braces",
+                    at=owner.at,
+                )
         element = ElementType(owner.entity, owner.name, tuple(dict.fromkeys(implied)), properties)
         self._elements[owner.entity, owner.name] = element, ends
 

@@ -111,7 +111,7 @@ def _exact(text: Any) -> Decimal:
     try:
         found = Decimal(text_of(text))
     except InvalidOperation:
-        raise ValueError(f"`{text}` is no number.") from None
+        raise ValueError(f"`{text}` is not a number.") from None
     if not found.is_finite() or abs(found.adjusted()) > _DIGITS_MAX:
         raise ValueError(f"`{text}` is too large or too small.")
     return found
@@ -250,7 +250,7 @@ def from_roman(text: str) -> int:
         while rest.startswith(letters):
             rest, found = rest[len(letters) :], found + value
     if rest:
-        raise ValueError(f"`{text}` is no Roman number.")
+        raise ValueError(f"`{text}` is not a Roman number.")
     return found
 
 

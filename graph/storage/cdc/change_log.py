@@ -103,7 +103,7 @@ class ChangeSegment:
             position += _LENGTH.size + length
             found.append(raw[position - length : position])
         if len(found) != self.count or position != len(raw):
-            raise CorruptionError("a segment of the change log is damaged: it is cut short")
+            raise CorruptionError("a segment of the change log is damaged: it is truncated")
         return found
 
 

@@ -105,7 +105,7 @@ class TermPage:
         )
         self.text = data[4 + bounds.nbytes + self.postings.nbytes :]
         if len(self.text) != self.begins[-1] + 1:
-            raise ValueError("the terms do not end with their page")
+            raise ValueError("the terms of an index page do not match the page's length")
 
     def term(self, number: int) -> bytes:
         return self.text[self.begins[number] + 1 : self.begins[number + 1]].tobytes()

@@ -401,7 +401,7 @@ def _compiled(expression: str) -> JavaPattern:
     try:
         return JavaPattern(f"(?sU){expression}")
     except ValueError as error:
-        raise CypherArgumentError(f"/{expression}/ is no regular expression: {error}") from None
+        raise CypherArgumentError(f"/{expression}/ is not a regular expression: {error}") from None
 
 
 def _phrase_frequency(words: list[str], terms: list[str], slop: int) -> float:

@@ -60,7 +60,7 @@ def test_what_older_clients_find_in_their_place() -> None:
 @pytest.mark.parametrize(
     ("wire", "match"),
     [
-        ("B2 56 CC 01 C7 CC 01 00", "no type"),
+        ("B2 56 CC 01 C7 CC 01 00", "not a valid marker"),
         ("B2 56 CC 01 C9 CC 01 00", "size of 1 bytes"),
         ("B2 56 CC 01 C8 CC 00", "1 to 4096"),
         ("B2 56 CC 01 C6 CC 04 7FC00000", "finite"),
@@ -88,8 +88,8 @@ def test_vectors_belong_to_bolt_6() -> None:
 @pytest.mark.parametrize("size", range(16))
 def test_a_uuid_cut_short(size: int) -> None:
     data = b"\xe0" + IDENTITY.bytes[:size]
-    with pytest.raises(PackStreamError, match="cut short"):
+    with pytest.raises(PackStreamError, match="truncated"):
         unpack(data)
-    with pytest.raises(PackStreamError, match="cut short"):
+    with pytest.raises(PackStreamError, match="truncated"):
         skip(data)
     assert skip(b"\xe0" + IDENTITY.bytes) == 17

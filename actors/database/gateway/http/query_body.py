@@ -111,14 +111,14 @@ def _checked(found: dict[str, Any], keys: dict[str, type]) -> dict[str, Any]:
     for name, value in found.items():
         kind = keys.get(name)
         if kind is None:
-            _refuse(f"{name!r:.60} means nothing here. Known are: {', '.join(keys)}.")
+            _refuse(f"{name!r:.60} is not a valid key here. The valid keys are: {', '.join(keys)}.")
         if value is not None and type(value) is not kind:
             _refuse(f"{name} must be {_KINDS[kind]}.")
     return {name: value for name, value in found.items() if value is not None}
 
 
 def _no_number(name: str) -> NoReturn:
-    raise ValueError(f"{name} is no number there")
+    raise ValueError(f"{name} is not a valid number in JSON")
 
 
 def _refuse(message: str) -> NoReturn:

@@ -177,8 +177,8 @@ def maps_of(vector: Vector, root: GraphReads) -> list[Mapping[str, Any]]:
         properties = map_of(value, root)
         if properties is None:
             raise CypherTypeError(
-                "Properties must be given as a map, a node or a relationship, but got null. "
-                "Write {} for no properties, or coalesce(value, {}) where null means that."
+                "Properties must be given as a map, a node or a relationship, but got null. Write "
+                "{} for no properties, or coalesce(value, {}) to treat null as an empty map."
             )
         maps.append(properties)
     return maps

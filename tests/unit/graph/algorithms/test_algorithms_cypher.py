@@ -201,13 +201,13 @@ def test_similarity_of_vectors() -> None:
         "RETURN round(similarity, 3)"
     )
     assert database.run(given, end=6) == [(0.816,), (0.577,), (0.816,)]
-    with pytest.raises(CypherArgumentError, match="equally long"):
+    with pytest.raises(CypherArgumentError, match="equal length"):
         database.run(given, end=5)
     assert _Database().run("CALL node_similarity.cosine('v')") == []
 
 
 @pytest.mark.parametrize(
-    ("value", "message"), [("[1, 2]", "one length"), ("7", "list on all"), ("['a']", "not 'a'")]
+    ("value", "message"), [("[1, 2]", "same length"), ("7", "list on all"), ("['a']", "not 'a'")]
 )
 def test_what_is_no_vector_is_refused(value: str, message: str) -> None:
     with pytest.raises(CypherTypeError, match=message):

@@ -450,7 +450,7 @@ def test_knn_gives_0_to_what_cannot_be_compared_and_heeds_the_cutoff() -> None:
     [
         ("DEFAULT", [[1.0], None], "`p` is missing on some nodes"),
         ("DEFAULT", [None, None], "No node has the property `p`"),
-        ("DEFAULT", [[1.0], [1.0, 2.0]], "one length on all nodes, not 1 and 2"),
+        ("DEFAULT", [[1.0], [1.0, 2.0]], "the same length on all nodes, not 1 and 2"),
         ("DEFAULT", [[1.0], 2], "a list on all nodes or on none"),
         ("DEFAULT", [1, "a"], "must hold numbers, not 'a'"),
         ("DEFAULT", [[True], [False]], "must hold numbers, not True"),

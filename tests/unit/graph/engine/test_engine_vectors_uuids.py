@@ -86,7 +86,7 @@ REFUSED = [
     ("vector(['1'], 1, INT8)", "List of Numbers"),
     ("vector([null], 1, INT8)", "List of Numbers"),
     ("vector('1, 2', 2, INT8)", "in brackets"),
-    ("vector('[1, x]', 2, INT8)", "no number"),
+    ("vector('[1, x]', 2, INT8)", "not a number"),
     ("vector([1], 1, STRING)", "not defined"),
     ("vector([1], 1, 'STRING')", "must be one of"),
     ("vector_norm([1], DOT)", "not defined"),

@@ -70,7 +70,7 @@ def test_features_that_make_no_array(subgraph, monkeypatch):
     for features, message in [
         ("age", "has no property 'age'"),
         ("misspelt", "has no property"),
-        ("odd", "a feature has one length"),
+        ("odd", "a feature must have the same length"),
         ({"rare": 0}, r"numpy.zeros\(\(2,\)\)"),
     ]:
         with pytest.raises(rayft.RayftError, match=message):

@@ -73,7 +73,7 @@ def test_an_export_of_kuzu_keeps_its_keys_and_types(command: Command, folder: st
             "CREATE NODE TABLE A (id INT64);",
             "not in the format of EXPORT DATABASE",
         ),
-        ("KNOWS_Person_Person.csv", "1,2,x\n", "csv:1: column 'since': 'x' is no whole number"),
+        ("KNOWS_Person_Person.csv", "1,2,x\n", "csv:1: column 'since': 'x' is not a whole number"),
     ],
 )
 def test_a_damaged_export_is_named(command: Command, file: str, text: Any, said: str) -> None:

@@ -28,11 +28,11 @@ PARSED: list[tuple[str, str, Any]] = [
     ("point", "{latitude: 52.5, longitude: 13.4}", WGS84Point((13.4, 52.5))),
 ]
 REFUSED = [
-    ("int", "1.5", "no whole number"),
+    ("int", "1.5", "not a whole number"),
     ("int", "9223372036854775808", "64 bits"),
     ("int", "1,234", "--decimal"),
     ("float", "1,234", "--decimal"),
-    ("float", "5 EUR", "no number"),
+    ("float", "5 EUR", "not a number"),
     ("date", "01/02/2024", "--dates"),
     ("date", "2024-02-30", "2024-02-30"),
     ("boolean", "perhaps", "neither true nor false"),
