@@ -70,7 +70,7 @@ REFUSED = [
     ("date('2024-05', 'yyyy-MM')", "needs a year, a month and a day"),
     ("date('2024-19', 'yyyy-ww')", "needs a year, a month and a day"),
     ("date('2024-05-2', 'yyyy-MM-W')", "not to parse them"),
-    ("date('2024 53 1', 'YYYY ww e')", "does not fit"),
+    ("date('2024 53 1', 'YYYY ww e')", "conflicts with"),
     ("date('2024 10 9', 'YYYY ww e')", "no day 9"),
     ("date('1986 Q1 18 11', 'yyyy QQQ d M')", "conflicts with the value 1 of the pattern letter Q"),
     ("localtime('15:00 in the morning', 'H:mm B')", "does not fit 'in the morning'"),
