@@ -49,7 +49,8 @@ def normal(rows, seed=0):
 
 
 def write(graph, text, data):
-    graph.run(text, rows=[*map(list, enumerate(data.tolist()))])
+    ids = range(len(data)) if text == CREATE else graph.node_ids()
+    graph.run(text, rows=[[ids[row], vector] for row, vector in enumerate(data.tolist())])
 
 
 def indexed(data, options=EUCLIDEAN):
@@ -61,7 +62,8 @@ def indexed(data, options=EUCLIDEAN):
 
 
 def search(graph, query, count=10):
-    return graph.column(SEARCH, query=query.tolist(), count=count)
+    """The hits, as their positions among all nodes."""
+    return graph.ranks(graph.column(SEARCH, query=query.tolist(), count=count))
 
 
 def segments(graph):
@@ -156,7 +158,8 @@ def test_each_root_finds_exactly_its_own_vectors(seed):
     for step in range(100):
         written = graph.fork() if rng.random() < 0.1 else graph
         data = normal(rng.choice([1, 1, 3, 40]), step + 1).tolist()
-        rows = [[int(rng.integers(graph.root.next_node_id)), vector] for vector in data]
+        ids = graph.node_ids()
+        rows = [[int(rng.choice(ids)), vector] for vector in data]
         text = rng.choice([CREATE, CREATE, SET, *[MATCHED + change for change in CHANGES]])
         written.run(str(text), rows=rows)
         if (action := rng.integers(12)) == 0:
@@ -172,9 +175,9 @@ def test_each_root_finds_exactly_its_own_vectors(seed):
             held = dict(
                 graph.run("MATCH (n:A) WHERE size(n.e) = $s RETURN id(n), n.e", s=len(query))
             )
-            assert sorted(search(graph, query, 9_999)) == sorted(held)
+            assert sorted(search(graph, query, 9_999)) == graph.ranks(sorted(held))
             for owner in list(held)[::40]:
-                assert search(graph, np.array(held[owner]), 1) == [owner]
+                assert search(graph, np.array(held[owner]), 1) == graph.ranks([owner])
 
 
 def index_blocks(top, store):
@@ -212,7 +215,8 @@ def test_an_erased_index_does_not_depend_on_the_deleted_vectors(rows):
         data, store = normal(rows), BlockStore()
         data[:500:3] = secret
         graph = indexed(data)
-        graph.run("MATCH (n) WHERE id(n) < 500 AND id(n) % 3 = 0 DELETE n")
+        ids = graph.node_ids()
+        graph.run("MATCH (n) WHERE id(n) IN $ids DELETE n", ids=ids[:500:3])
         before.append(index_blocks(top := store.write(graph.root), store))
         steps = purge_root(top, store)
         with pytest.raises(StopIteration) as end:
@@ -220,7 +224,7 @@ def test_an_erased_index_does_not_depend_on_the_deleted_vectors(rows):
                 next(steps)
         after.append(index_blocks(end.value.value, store))
         graph.root = open_root(end.value.value, store)
-        assert search(graph, data[7], 1) == [7]
+        assert search(graph, data[7], 1) == graph.ranks([ids[7]])
     assert before[0] != before[1] and after[0] == after[1]
 
 
@@ -277,7 +281,7 @@ def test_new_segments_share_centroids_until_the_index_has_tripled():
 def test_a_filter_finds_its_hits_in_distant_lists():
     graph = indexed(data := clustered(3_000))
     info, query = graph.root.schema.indexes["i"].info, data[0].astype(np.float32)
-    distant = np.argsort(np.linalg.norm(data - query, axis=1))[-900:]
+    distant = np.take(graph.node_ids(), np.argsort(np.linalg.norm(data - query, axis=1))[-900:])
     kept, _ = nearest.nearest(graph.root, info, query, 3, lambda ids: np.isin(ids, distant))
     among, _ = nearest.nearest_among(graph.root, info, query, 3, np.sort(distant), lambda: None)
     assert kept.tolist() == among.tolist() == distant[:3].tolist()
