@@ -53,9 +53,9 @@ def scipy_breadth_first(
         depths = partial(_depths, order, before, len(starts), len(order))
     else:
         size = _FIRST_NODES + len(starts)
-        while len(depths := _depths(order[:size], before, len(starts), depth_max)) == size:
+        while len(known := _depths(order[:size], before, len(starts), depth_max)) == size:
             size *= 8
-        order = order[: len(depths)].astype(np.int64)
+        order, depths = order[: len(known)].astype(np.int64), known
     if subgraph.weights is not None:
         subgraph = replace(subgraph, weights=None)
     links = partial(_links, subgraph, order, before)

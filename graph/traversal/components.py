@@ -16,6 +16,8 @@ __all__ = ["strong_components"]
 
 # Python searches a smaller subgraph in the time that a call of SciPy takes.
 _SCIPY_SIZE_MIN = 400
+# Peeling goes on while each round leaves at most this fraction of the subgraph.
+_REST_SHARE_MAX = 0.75
 _NODES_PER_CHECK = 4_096
 _ELEMENT_BYTES = 48
 
@@ -35,7 +37,25 @@ def strong_components(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
         # SciPy numbers the components as it completes them, but does not promise that.
         if (numbers.take(sources) <= numbers.take(subgraph.targets)).all():
             return numbers
+    if not subgraph.fits_one_call and (peeled := _by_peeling(subgraph, budget)) is not None:
+        return peeled
     return _by_tarjan(subgraph, budget)
+
+
+def _by_peeling(subgraph: Subgraph, budget: SearchBudget) -> IntArray | None:
+    """Set aside the nodes that no entry leads to, if they are many. The rest may suit SciPy."""
+    budget.check()
+    is_entered = np.zeros(len(subgraph.nodes), dtype=np.bool_)
+    is_entered[subgraph.targets] = True
+    rest = subgraph.leaving(is_entered.nonzero()[0])
+    if (
+        rest.size > _REST_SHARE_MAX * subgraph.size
+        or 4 * _ELEMENT_BYTES * rest.size > budget.left_bytes
+    ):
+        return None
+    numbers = (~is_entered).cumsum(dtype=np.int64) - 1
+    numbers[is_entered] = len(numbers) - len(rest.nodes) + strong_components(rest, budget)
+    return numbers
 
 
 def _by_scipy(subgraph: Subgraph, sources: IntArray, budget: SearchBudget) -> IntArray:

@@ -206,7 +206,8 @@ class Frontiers:
         parts = [distinct(searches * stepper.width + nodes) for searches, _, nodes in steps]
         pairs = parts[0] if len(parts) == 1 else distinct(np.concatenate(parts))
         self.pairs = pairs[~self.seen(pairs)]
-        self.searches, self.nodes = np.divmod(self.pairs, stepper.width)
+        self.searches = self.pairs // stepper.width  # several times as fast as divmod
+        self.nodes = self.pairs - self.searches * stepper.width
         stepper.visited += len(pairs)
 
     def keep(self, searches: BoolArray) -> None:

@@ -12,6 +12,7 @@ from functools import partial
 import numpy as np
 
 from rayft.graph.storage.adjacency import Incident
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.traversal.breadth import (
     reachable,
     reached_subgraph,
@@ -83,6 +84,8 @@ class NarrowTrails:
 
     def origins(self, first: int) -> IntArray:
         """For the places from ``first`` on, the given trail that each begins with."""
+        if len(self._earlier) == 1:
+            return np.zeros(self.count - first, dtype=np.int64)
         return np.array(self._origins[first:], dtype=np.int64)
 
     def advance(self, trails_min: int, length_max: int | None) -> tuple[IntArray, IntArray]:
@@ -104,9 +107,8 @@ class NarrowTrails:
         if sizes:
             self.frontier = nodes[len(nodes) - sizes[-1] :]
         self.length += len(sizes)
-        return nodes, np.arange(first_length, self.length + 1).repeat(
-            np.array(sizes, dtype=np.int64)
-        )
+        lengths = np.arange(first_length, self.length + 1)
+        return nodes, lengths if sizes.count(1) == len(sizes) else lengths.repeat(sizes)
 
     def _chain(self, subgraph: Subgraph, position: int, steps_max: int) -> IntArray:
         """Extend the only trail for as long as it has one way on, and return its new positions.
@@ -120,11 +122,11 @@ class NarrowTrails:
             entries.append(entry)
             position = targets[entry]
         taken, first = np.array(entries, dtype=np.int64), self.count
-        ids = subgraph.relationships.take(taken).tolist()
-        uses = dict(zip(ids, range(first, first + len(ids)), strict=True))
-        if len(uses) < len(ids) or not self._first_use.keys().isdisjoint(ids):
+        relationships = subgraph.relationships.take(taken)
+        ids = relationships.tolist()
+        if len(distinct(relationships)) < len(ids) or not self._first_use.keys().isdisjoint(ids):
             return NO_IDS
-        self._first_use.update(uses)
+        self._first_use.update(zip(ids, range(first, first + len(ids)), strict=True))
         self._parents += range(first - 1, first - 1 + len(ids))
         self._relationships += ids
         self._origins += self._origins[-1:] * len(ids)

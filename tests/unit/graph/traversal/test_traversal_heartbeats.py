@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from functools import partial
 
+import numpy as np
 import pytest
 from scipy.sparse import csgraph
 
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.traversal import components, network, stored, subgraph
 from tests.unit.graph.traversal.test_traversal_statements import SEARCHES, ask, chain
 
@@ -39,3 +41,17 @@ def test_no_call_exceeds_the_size_limit(monkeypatch, size_max):
     ask(chain(60), TEXTS, 60)
     assert all(size <= size_max for each in sizes.values() for size in each)
     assert all(sizes.values()) == (size_max == 400)
+
+
+def test_the_components_of_a_large_graph_are_found_in_its_core(monkeypatch):
+    """300 nodes depend on 30, among which are the cycles."""
+    monkeypatch.setattr(subgraph, "_CALL_SIZE_MAX", 100)
+    monkeypatch.setattr(components, "_SCIPY_SIZE_MIN", 0)
+    monkeypatch.setattr(components, "_by_tarjan", None)
+    tails, heads = np.random.default_rng(1).integers(300, size=(2, 450))
+    graph = subgraph.Subgraph.of_steps(tails, np.arange(450), heads // 10 * 10)
+    found = components.strong_components(graph, Budget(QueryLimits()))
+    reaches = np.isfinite(csgraph.shortest_path(graph.matrix().toarray()))
+    assert (np.equal.outer(found, found) == (reaches & reaches.T)).all()
+    assert (found[graph.sources()] <= found[graph.targets]).all()
+    assert found.max() + 1 < len(found)
