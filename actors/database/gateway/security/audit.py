@@ -248,10 +248,12 @@ def _command_event(command: Command) -> str:
 def _schema_event(text: str) -> str:
     """The name of a query's audit event if it changes the schema; otherwise empty."""
     lower = text.lower()
-    if "index" in lower or "constraint" in lower:
+    if "index" in lower or "constraint" in lower or "alter" in lower:
         start = opening(text)
         if start.explained:
             return ""
+        if start.words[:4] == ("ALTER", "CURRENT", "GRAPH", "TYPE"):
+            return " ".join(start.words[:5])
         if start.procedure in _INDEX_PROCEDURES:
             return _INDEX_PROCEDURES[start.procedure]
         for count, word in enumerate(start.words[:5], 1):

@@ -90,6 +90,7 @@ def test_who_did_what(monkeypatch: pytest.MonkeyPatch) -> None:
         ("RESTORE DATABASE BEGIN", "RESTORE DATABASE BEGIN"),
         ("RESTORE DATABASE PART", ""),
         ("DROP CONSTRAINT c IF EXISTS", "DROP CONSTRAINT"),
+        ("alter current graph type set {}", "ALTER CURRENT GRAPH TYPE SET"),
         (
             "CYPHER 5 CREATE OR REPLACE VECTOR INDEX v FOR (n:L) ON (n.p)",
             "CREATE OR REPLACE VECTOR",
