@@ -26,8 +26,8 @@ from rayft.graph.cypher.syntax.kinds import (
     is_list,
     list_of,
 )
-from rayft.graph.cypher.syntax.trees import PATTERNS, is_aggregate
-from rayft.graph.cypher.syntax.variables import descendants, free_variables
+from rayft.graph.cypher.syntax.trees import PATTERNS, is_aggregate, walk
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = [
     "ANY",
@@ -147,7 +147,7 @@ def is_constant(value: s.Expression) -> bool:
     if free_variables(value) or is_random(value) or reads_structure(value) or asserts(value):
         return False
     return not any(
-        isinstance(n, (*PATTERNS, s.CaseSubject)) or is_aggregate(n) for n in descendants(value)
+        isinstance(n, (*PATTERNS, s.CaseSubject)) or is_aggregate(n) for n in walk(value)
     )
 
 

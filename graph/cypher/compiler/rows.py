@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.properties import streams_in_order
@@ -89,7 +88,7 @@ def _aggregation(
     compiler: Compiler, plan: p.Aggregation, outer: Columns
 ) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    known: dict[Any, tuple[Compiled, ...]] = {}
+    known: dict[tuple[Expression, ...], tuple[Compiled, ...]] = {}
 
     def arguments(given: tuple[Expression, ...]) -> tuple[Compiled, ...]:
         made = tuple(compiler.expression(argument, columns) for argument in given)

@@ -8,7 +8,7 @@ refers to that column. Hence the expression compiler never meets a pattern.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar
@@ -124,8 +124,8 @@ class Statistics:
     measure: Measure = not_measured
     # The selectivities that earlier runs have observed (``statements/observations.py``).
     observed: Mapping[s.Expression, float] = field(default_factory=dict)
-    # Gives the ``limited_sort_keys`` of the statement that is being planned.
-    sort_keys: Callable[[], frozenset[s.Property]] = frozenset
+    # The ``limited_sort_keys`` of the query that is being planned.
+    sort_keys: Container[s.Property] = ()
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.
     dangling: bool = False
 
@@ -313,8 +313,9 @@ class PlannerContext:
         test, value = node.predicate, node.projection
         inner: p.Plan = p.Unwind(p.Argument(), held, item, rows=10.0)
         plan, scope = extended(plan, {held.name: source}), {**scope, item: None}
-        inner = p.Filter(*self.lift(inner, test, scope), rows=5.0) if test else inner
-        plan, listed = self._collected(plan, (inner, scope), value or s.Variable(item))
+        with self.for_each_row(plan):
+            inner = p.Filter(*self.lift(inner, test, scope), rows=5.0) if test else inner
+            plan, listed = self._collected(plan, (inner, scope), value or s.Variable(item))
         return plan, s.Case(None, ((s.IsNull(held, False), s.Literal(None)),), listed)
 
 

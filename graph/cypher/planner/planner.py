@@ -11,13 +11,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cache, partial
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.binder.clauses import BoundQuery, bind, may_delete
 from rayft.graph.cypher.functions.aggregates import definition_of
-from rayft.graph.cypher.planner.access_paths.sort_keys import limited_sort_keys
+from rayft.graph.cypher.planner.access_paths.sort_keys import LimitedSortKeys
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     Planned,
@@ -39,6 +38,7 @@ from rayft.graph.cypher.planner.projection import plan_projection, plan_rows
 from rayft.graph.cypher.planner.subqueries import applied, plan_call, plan_foreach
 from rayft.graph.cypher.planner.writes import plan_create, plan_delete, plan_merge, plan_update
 from rayft.graph.cypher.runtime.procedure import Procedures, find_procedure
+from rayft.graph.cypher.syntax.dataclass_fields import with_fields
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import Names, all_of, free_variables
 from rayft.graph.values.vector import Kind
@@ -47,6 +47,7 @@ __all__ = ["context_of", "plan_query"]
 
 _Operators = Sequence[logical.LogicalOperator]
 
+_DROPPING = (logical.Deduplication, logical.Grouping, logical.Projecting)
 # The estimated number of elements in a list, and of rows from a procedure call.
 _UNWIND_ROWS = 10.0
 
@@ -70,7 +71,7 @@ def context_of(query: BoundQuery, statistics: Statistics, procedures: Procedures
 
 
 def _with_sort_keys(statistics: Statistics, query: BoundQuery) -> Statistics:
-    return replace(statistics, sort_keys=cache(partial(limited_sort_keys, query)))
+    return with_fields(statistics, {"sort_keys": LimitedSortKeys(query)})
 
 
 def plan_pipeline(
@@ -97,9 +98,7 @@ def _plan_operators(
     context: PlannerContext, operators: _Operators, given: Scope, imported: Scope, needed: Names
 ) -> Planned:
     """Choose the physical steps for rewritten operators whose input has the variables ``given``."""
-    # Nothing is dropped before the second operator, so the reads of the first do not matter.
-    last_reads = {name: at for at, each in enumerate(operators) if at for name in each.reads}
-    last_reads.update(dict.fromkeys(needed, len(operators)))
+    last_reads = _last_reads(operators, needed)
     plan: p.Plan = p.Argument()
     scope, counted_at = given, _counting_position(operators)
     for at, operator in enumerate(operators):
@@ -120,6 +119,20 @@ def _plan_operators(
         else:
             plan, scope = _plan_operator(context, plan, operator, scope)
     return plan, scope
+
+
+def _last_reads(operators: _Operators, needed: Names) -> dict[str, int]:
+    """The position of each variable's last reader. The ``needed`` ones are read at the end.
+
+    Readers up to the first operator that drops variables are left out, since they see all of them.
+    """
+    found: dict[str, int] = {}
+    has_dropped = False
+    for at, operator in enumerate(operators):
+        if has_dropped:
+            found.update(dict.fromkeys(operator.reads, at))
+        has_dropped = has_dropped or isinstance(operator, _DROPPING)
+    return found | dict.fromkeys(needed, len(operators))
 
 
 def _counting_position(operators: _Operators) -> int | None:

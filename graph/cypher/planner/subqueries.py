@@ -83,7 +83,8 @@ def plan_foreach(
 ) -> p.Plan:
     """The plan of FOREACH on top of ``outer``, given the plan of the ``elements`` for one row."""
     pipeline = _folded(pipeline_of(clauses, elements[1], (), context.fresh))
-    body = context.plan_pipeline(context, pipeline, elements[1], {}, frozenset()).plan
+    with context.for_each_row(outer[0]), context.for_each_row(elements[0]):
+        body = context.plan_pipeline(context, pipeline, elements[1], {}, frozenset()).plan
     for plan, seen in (elements, outer):
         body = applied(context, plan, body, seen, None)
     return body

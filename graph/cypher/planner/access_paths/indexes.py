@@ -38,6 +38,7 @@ from rayft.graph.cypher.planner.probes import (
     ListProbe,
     sample_probe,
 )
+from rayft.graph.cypher.syntax.dataclass_fields import with_fields
 from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
 __all__ = ["IN_ROWS", "AccessPath", "index_paths", "list_length", "measured_range"]
@@ -74,8 +75,7 @@ class AccessPath:
     def on(self, plan: p.Plan) -> p.Plan:
         *first, last = steps_of(self.leaf)
         below = stacked([replace(step, rows=plan.rows * step.rows) for step in first], plan)
-        found: p.Plan = replace(last, input=below, rows=max(plan.rows, 1.0) * self.rows)
-        return found
+        return with_fields(last, {"input": below, "rows": max(plan.rows, 1.0) * self.rows})
 
     def answers(self, test: s.Expression) -> bool:
         return any(test is each for each in self.consumed)
@@ -170,7 +170,7 @@ class _IndexCandidate(NamedTuple):
             scan = wanted.index_range(p.Argument(), self.label, keys)
             path = self._path(scan, self._range_rows(part), *tests, implied=bounds)
             ranged = s.Property(s.Variable(wanted.variable), keys[length])
-            if part.given != part.equal and ranged in self.statistics.sort_keys():
+            if part.given != part.equal and ranged in self.statistics.sort_keys:
                 rows_max = max(index.rows_of(length) * _LIMITED_SHARE, _RANGE_ROWS_MIN)
                 path = replace(path, rows=min(path.rows, rows_max), gives_order=True)
             yield path

@@ -12,7 +12,20 @@ from rayft.graph.cypher.algebra.columns import member_of
 from rayft.graph.cypher.binder.clauses import BoundQuery
 from rayft.graph.cypher.syntax.variables import descendants
 
-__all__ = ["limited_sort_keys"]
+__all__ = ["LimitedSortKeys", "limited_sort_keys"]
+
+
+class LimitedSortKeys:
+    """The ``limited_sort_keys`` of a query, which are only computed if it has an index range."""
+
+    def __init__(self, query: BoundQuery) -> None:
+        self._query = query
+        self._keys: frozenset[s.Property] | None = None
+
+    def __contains__(self, value: object) -> bool:
+        if self._keys is None:
+            self._keys = limited_sort_keys(self._query)
+        return value in self._keys
 
 
 def limited_sort_keys(query: BoundQuery) -> frozenset[s.Property]:

@@ -72,6 +72,7 @@ from rayft.graph.cypher.planner.matching.step_predicates import (
     of_each_element,
     prune_while_growing,
 )
+from rayft.graph.cypher.syntax.dataclass_fields import with_fields
 from rayft.graph.cypher.syntax.label_logic import allowed_types
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
@@ -292,6 +293,8 @@ class PatternSolver:
 
     def _filter_bound(self) -> None:
         ready = [each.expression for each in self.graph.predicates if each.variables <= self.bound]
+        if not ready:
+            return
         self.graph.discard(ready)
         # Cheap tests first: those with a pattern inside run a plan of their own.
         ready.sort(key=has_pattern)
@@ -336,13 +339,15 @@ class PatternSolver:
 
     def _put(self, step: p.Step, rows: float, kind: Kind = Kind.OBJECT) -> None:
         """Put a step on the plan. What it binds are nodes of the pattern, or else of ``kind``."""
-        self.plan = replace(step, input=self.plan, rows=rows)
+        self.plan = with_fields(step, {"input": self.plan, "rows": rows})
         for name in sorted(bound_by(step), key=lambda name: (name in self.graph.nodes, name)):
             self._bind(name, Kind.NODE if name in self.graph.nodes else kind)
 
     def _bind(self, name: str, kind: Kind) -> None:
         self.bound.add(name)
         self.scope[name] = kind
+        if not self.ways:
+            return
         related = [each.variables for each in self.graph.predicates if name in each.variables]
         ends = frozenset((name,)).union(*related)
         for other in (*ends, *(e.variable for e in self.graph.edges if ends & {*e.parts})):
@@ -537,6 +542,8 @@ class PatternSolver:
 
     def _lookup_first(self) -> AccessPath | None:
         """A lookup that should come before the edges that lead towards it from what is bound."""
+        if all(isinstance(each.expression, s.HasLabels) for each in self.graph.predicates):
+            return None
         edges = [e for e in self._free_edges() if e.left in self.bound or e.right in self.bound]
         if not edges or any(self._edge_cost(edge) in (_BOUND, _BETWEEN) for edge in edges):
             return None
@@ -552,6 +559,8 @@ class PatternSolver:
 
     def _next_start(self) -> AccessPath | None:
         starts = self._starts(self.names)
+        if len(starts) <= 1:
+            return starts[0] if starts else None
         if any(path.seek and path.rows <= _SINGLE_ROWS for path in starts):
             # An empty scan may become long while the statement writes, and a lookup does not.
             starts = [path for path in starts if path.seek or path.rows >= 1]
@@ -579,7 +588,8 @@ class PatternSolver:
 
     def _starts(self, names: Collection[str]) -> list[AccessPath]:
         """The best access path to each unbound node and relationship among ``names``."""
-        unbound = {*names} - self.bound
+        if not (unbound := {*names} - self.bound):
+            return []
         nodes = [name for name in self.graph.nodes if name in unbound]
         edges = [edge for edge in self.graph.edges if edge.variable in unbound]
         for name in nodes:
@@ -597,6 +607,8 @@ class PatternSolver:
         """The way to a node; through a pattern that it must be in, if that is far better."""
         best, labels = self._access(name, self.bound), self.graph.labels[name]
         for predicate in self.graph.predicates:
+            if isinstance(predicate.expression, s.HasLabels):
+                continue
             if best.rows > _SEMI_JOIN_GAIN and predicate.variables - self.bound == {name}:
                 scope = {each: self.scope[each] for each in sorted(predicate.variables - {name})}
                 found = through_pattern(self.context, name, labels, predicate.expression, scope)

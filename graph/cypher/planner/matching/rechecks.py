@@ -82,7 +82,8 @@ class Rechecks:
             return p.Filter(*self._context.lift(plan, test, scope), rows=rows)
         step: p.Filter | p.SemiApply
         if has_pattern(test):
-            step = self._semi_join(test, scope)
+            with self._context.for_each_row(plan):
+                step = self._semi_join(test, scope)
             self._pending[id(test)] = step
         else:
             step = p.Filter(plan, test)
