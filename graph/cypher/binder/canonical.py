@@ -50,7 +50,7 @@ class Canonicalizer:
 
     types: Types
     numbers: Mapping[str, int]
-    # By its id, each junction with its negation, so that nested NOTs repeat no work.
+    # Caches the negation of each junction by its id, so that nested NOTs repeat no work.
     _negations: dict[int, tuple[s.Expression, s.Expression]] = field(default_factory=dict)
 
     def of(self, node: s.Expression) -> s.Expression:
@@ -106,13 +106,13 @@ class Canonicalizer:
         return s.Unary("NOT", test)
 
     def condition(self, where: s.Expression) -> s.Expression:
-        """The form of a canonical predicate for a WHERE, in which null is as good as false."""
+        """Simplify a canonical predicate further for a WHERE, which treats null like false."""
         tests = conjuncts(where)
         found = [self._without_list(test) or test for test in tests]
         return where if found == tests else self.junction("AND", found)
 
     def _negated_operand(self, test: s.Expression) -> s.Expression:
-        """Like ``negation``, for a place that checks by itself that its value is a boolean."""
+        """Negate an operand whose parent checks its type, so that a double NOT can be dropped."""
         if isinstance(test, s.Unary) and test.operator == "NOT":
             return test.operand
         return self.negation(test)
@@ -121,7 +121,7 @@ class Canonicalizer:
         return not can_fail(value, self.types, by_row=True)
 
     def _ordered(self, node: s.Binary) -> s.Binary:
-        """Put the operands of a commutative operation or a comparison into their order."""
+        """Put the operands of a commutative operation or a comparison into canonical order."""
         operator, left, right = node.operator, node.left, node.right
         if isinstance(right, _GIVEN) and not isinstance(left, _GIVEN):
             return node
@@ -138,7 +138,7 @@ class Canonicalizer:
         return node if is_random(left) and is_random(right) else s.Binary(mirrored, right, left)
 
     def _counted(self, listed: s.Expression) -> s.Expression | None:
-        """The count that equals the size of a list, if the list need not be made."""
+        """Rewrite the size of a list of matches as a count. Return None if that is not valid."""
         match listed:
             case s.CollectSubquery(query):
                 return self.of(s.CountSubquery(query))
@@ -160,7 +160,7 @@ class Canonicalizer:
         return None
 
     def _without_list(self, test: s.Expression) -> s.Expression | None:
-        """A conjunct of a WHERE without the list that it only searches."""
+        """Rewrite a conjunct that builds a list only to search it. Return None for any other."""
         match test:
             case s.Quantifier("any", name, s.PatternComprehension(pattern, where, value), passes):
                 is_plain = self._is_total(test) and not has_pattern(passes)

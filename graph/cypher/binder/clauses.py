@@ -33,7 +33,7 @@ _Tree = TypeVar("_Tree")
 
 
 class BoundQuery(NamedTuple):
-    """Bound clauses, with the kinds of their variables before and after any deletion."""
+    """Bound clauses, with the types of their variables before and after a deletion."""
 
     clauses: tuple[s.Clause, ...]
     types: Types
@@ -52,7 +52,7 @@ def bind(query: s.SingleQuery, procedures: Procedures) -> BoundQuery:
 
 
 def may_delete(tree: object, procedures: Procedures) -> bool:
-    """Whether entities may be deleted while a clause runs, also by others between its batches."""
+    """Whether a clause deletes entities, or commits so that other transactions can delete them."""
     return any(
         find_procedure(procedures, node.name).writes
         if isinstance(node, s.CallProcedure)
@@ -104,7 +104,11 @@ class _QueryBinder(ExpressionBinder):
     def subquery(
         self, query: s.Query, imported: NameScope, by_with: NameScope | None = None
     ) -> tuple[s.Query, NameScope]:
-        """If ``by_with`` is given, a leading WITH imports variables, which are added to it."""
+        """Bind a subquery, and return it with its columns.
+
+        ``by_with`` is given for a CALL without a scope clause. It receives the variables that the
+        leading WITH of each branch imports.
+        """
         shared: NameScope | None = {} if len(query.parts) > 1 else None
         parts = []
         for part in query.parts:
@@ -163,7 +167,8 @@ class _QueryBinder(ExpressionBinder):
         source, outer = self.expression(clause.source), self.scope
         self.scope, not_hidden, body = dict(outer), set(outer), []
         variable = self.declare(clause.variable, element(self.kind_of(source)))
-        if may_delete(clause, self._procedures):  # each run follows the deletions of earlier ones
+        # A later iteration sees the deletions of earlier ones.
+        if may_delete(clause, self._procedures):
             self.variables.note_deletion()
         for inner in clause.clauses:
             for name in declared_anew(inner) & not_hidden:
@@ -187,7 +192,7 @@ class _QueryBinder(ExpressionBinder):
     def _call_subquery(self, call: s.CallSubquery) -> s.CallSubquery:
         names = self.scope if call.everything else [each.name for each in call.imports or ()]
         imported, by_with = {name: self.scope[name] for name in names}, NameScope()
-        if may_delete(call, self._procedures):  # each run follows the deletions of earlier ones
+        if may_delete(call, self._procedures):  # a later call sees the deletions of earlier ones
             self.variables.note_deletion()
         query, columns = self.subquery(
             call.query, imported, by_with if call.imports is None else None
@@ -241,7 +246,8 @@ class _QueryBinder(ExpressionBinder):
         if isinstance(clause, s.Return):
             # The RETURN of an EXISTS may have no variables of its own.
             names = names or ([] if self._union_columns is None else visible)
-            names = sorted(name for name in names if not name.startswith(" "))  # not the parser's
+            # Names that the parser has generated begin with a space.
+            names = sorted(name for name in names if not name.startswith(" "))
         listed = {item.name for item in shape.items}
         items = [_handed_on(name) for name in names if name not in listed]
         merges_rows = shape.distinct or any(aggregates(item.expression) for item in shape.items)
@@ -252,7 +258,7 @@ class _QueryBinder(ExpressionBinder):
         return items
 
     def _column(self, item: s.ProjectionItem, value: s.Expression, clause: s.Clause) -> str:
-        """The identity of the column that an item with this bound value defines."""
+        """Return the identity of a projection item's column, and declare it if it is new."""
         name, variables, shared = item.name, self.variables, self._union_columns
         if shared is None or isinstance(clause, s.With):
             if type(item.expression) is s.Variable and item.expression.name == name:

@@ -34,7 +34,8 @@ class ExpressionBinder(ABC):
         self.variables = variables
         self.canonical = Canonicalizer(variables.surviving_types, variables.numbers)
         self.scope: NameScope = {}
-        # In the ORDER BY and WHERE of a projection: finds the column that an expression means.
+        # While the ORDER BY or WHERE of a projection is bound, this maps an expression to the
+        # projected column that it refers to.
         self.find_column: Callable[[s.Expression], s.Expression | None] | None = None
 
     @abstractmethod
@@ -84,7 +85,7 @@ class ExpressionBinder(ABC):
 
     @contextmanager
     def _locals(self, kinds: Mapping[str, str]) -> Iterator[None]:
-        """Declare variables that hide others of their names until the block ends."""
+        """Declare local variables, which shadow outer ones until the block ends."""
         hidden = {name: self.scope[name] for name in kinds if name in self.scope}
         for name, kind in kinds.items():
             self.declare(name, kind)
@@ -145,7 +146,7 @@ class ExpressionBinder(ABC):
         return self._identified(path)
 
     def _expressions_of(self, path: s.PathPattern) -> s.PathPattern:
-        """Bind a path's expressions. Within a quantified part, its lists are single entities."""
+        """Bind a path's expressions. Inside a quantified part, a group variable is one entity."""
         types = self.variables.surviving_types
 
         def bound(part: object) -> object:

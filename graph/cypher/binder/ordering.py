@@ -12,7 +12,7 @@ __all__ = ["operand_key", "predicate_key"]
 
 _Structure = list[tuple[str, int, str]]
 
-# The subject of a comparison stands left, and the value that is given stands right.
+# Variables and properties go to the left of a comparison, and constants to the right.
 _OPERAND_RANKS: dict[type, int] = {s.CaseSubject: 0, s.Variable: 1, s.Property: 1}
 _OPERAND_RANKS |= {s.Parameter: 3, s.Literal: 4}
 _COMPUTED_RANK = 2
@@ -38,7 +38,7 @@ def operand_key(value: s.Expression, numbers: Mapping[str, int]) -> tuple[bool, 
     """The sort key of a side of a comparison, sum or product."""
     nodes = descendants(value)
     if isinstance(value, s.FunctionCall) and value.name == "elementid":
-        # Only on the left side does it also equal an id in the form of older versions.
+        # A comparison accepts the element ids of older versions only if this call is on its left.
         return False, 0, _structure(nodes, numbers)
     reads_row = any(isinstance(node, (s.Variable, s.CaseSubject, *PATTERNS)) for node in nodes)
     rank = _OPERAND_RANKS.get(type(value), _COMPUTED_RANK)
@@ -63,7 +63,8 @@ def predicate_key(test: s.Expression, numbers: Mapping[str, int]) -> tuple[int, 
 def _structure(nodes: list[object], numbers: Mapping[str, int]) -> _Structure:
     """Describe each node by its class, the number of its variable, and its details."""
     found: _Structure = []
-    own: dict[str, int] = {}  # the expression's own variables are numbered by the text's order
+    # Local variables all get -1, since their numbers depend on the written order.
+    own: dict[str, int] = {}
     for node in nodes:
         number, details = 0, ""
         if type(node) is s.Variable:

@@ -31,7 +31,7 @@ __all__ = ["ProjectedColumns"]
 
 
 class ProjectedColumns:
-    """The items of a projection as they are written.
+    """Matches expressions in ORDER BY and WHERE against the items of their projection.
 
     All mappings lead from names to identities. The ``binder`` has the current scope, which
     changes inside a comprehension.
@@ -47,7 +47,8 @@ class ProjectedColumns:
     ) -> None:
         self._shape, self._before, self._columns = shape, before, columns
         self._imported, self._binder = imported, binder
-        # The name of a column always means that column, whichever item has a variable of that name.
+        # A column's name refers to that column, even if another item projects an older variable of
+        # the same name.
         self._items = {
             item.expression: columns[item.name]
             for item in shape.items
@@ -79,12 +80,15 @@ class ProjectedColumns:
         return new if new == old else s.Fallback(new, old)
 
     def _is_ambiguous(self, item: s.Expression) -> bool:
-        """Whether an item reads a redefined name. After ``b AS a``, 0.6.0 read the new a, too."""
+        """Whether an item reads a redefined name, so that 0.6.0 resolved it differently.
+
+        A plain renaming such as ``b AS a`` does not count, since 0.6.0 also read the new ``a``.
+        """
         values = [self._redefined[name] for name in self._redefined.keys() & free_variables(item)]
         return bool(values) and s.Variable not in map(type, values) and not aggregates(item)
 
     def _has_two_readings(self, written: s.Expression) -> bool:
-        """Whether an expression has an ambiguous item, and may be replaced as a whole."""
+        """Whether an expression contains an ambiguous item, and may become a ``Fallback``."""
         if not self._ambiguous or has_pattern(written):
             return False
         if _is_junction(written) or isinstance(written, (s.Lambda, s.MapLiteral)):
@@ -118,7 +122,8 @@ class ProjectedColumns:
         types = self._binder.variables.types
         if item not in self._ambiguous or all(types[self._columns[n]] in ENTITIES for n in changed):
             return False
-        # Rows cannot decide these: a pattern fails in a step of its own, and null never fails.
+        # A ``Fallback`` cannot handle two cases, so they are decided here: a subquery raises its
+        # error in a separate step, and a missing property is null and raises none.
         is_static = has_pattern(item) or any(map(self._becomes_property, changed))
         return is_static and self._can_fail(self._bound(item, None))
 
@@ -153,7 +158,7 @@ class ProjectedColumns:
     def _bound(
         self, written: s.Expression, reading: Callable[[s.Expression], s.Expression | None] | None
     ) -> s.Expression:
-        """Bind an expression with another way to find the columns in it."""
+        """Bind an expression, using ``reading`` to resolve its references to columns."""
         binder, outer = self._binder, self._binder.find_column
         binder.find_column = reading
         bound = binder.expression(written)

@@ -15,9 +15,10 @@ _Part = TypeVar("_Part")
 
 
 def inlined(tree: _Tree, values: Mapping[str, s.Expression]) -> _Tree | None:
-    """The tree with values in place of some variables; None if it needs one of them as a column.
+    """Replace variables by their values. Return None if a replacement is impossible.
 
-    A pattern can only take another variable, and a subquery with clauses takes no replacement.
+    A pattern's variable can only be replaced by another variable. Nothing is replaced in a tree
+    that contains a full subquery.
     """
     names = {name: value.name for name, value in values.items() if isinstance(value, s.Variable)}
     others = {s.Variable(name): value for name, value in values.items() if name not in names}
@@ -32,7 +33,7 @@ def inlined(tree: _Tree, values: Mapping[str, s.Expression]) -> _Tree | None:
 
 
 def replaced(tree: _Tree, new: Mapping[_Part, object]) -> _Tree:
-    """The tree with the values of ``new`` in place of all parts that equal its keys."""
+    """Replace each subtree that equals a key of ``new`` by that key's value."""
     classes = {*map(type, new)}
 
     def replacement(node: object) -> object:

@@ -15,7 +15,7 @@ __all__ = ["VariableTable"]
 
 
 class VariableTable:
-    """Gives out identities, and records what is known of each variable.
+    """Assigns unique identities to variables, and records their types.
 
     Attributes:
         numbers: the position of each variable in the order of declarations.
@@ -24,7 +24,7 @@ class VariableTable:
     """
 
     def __init__(self, unsuffixed: Mapping[str, int]) -> None:
-        """``unsuffixed`` has, for some names, the number of the variable that gets no suffix."""
+        """``unsuffixed`` reserves each of its names for the variable with the given number."""
         self.numbers: dict[str, int] = {}
         self.types: dict[str, str] = {}
         self.surviving_types: dict[str, str] = {}

@@ -1,9 +1,9 @@
 """The planner's shared state: scope, fresh names, statistics, and pattern lifting.
 
-A ``Scope`` says which variables are bound where a clause begins and what each is known to hold.
+A ``Scope`` lists the variables that are bound before a clause, with the types of their columns.
 Patterns inside expressions (``(a)-->(b)`` as a predicate, ``COUNT {}``, comprehensions) are
-*lifted*: a ``RollUp`` below the clause computes each as a hidden column, and the expression
-refers to that column. Hence the expression compiler never meets a pattern.
+*lifted*: a ``RollUp`` below the clause computes each as a hidden column, and the expression refers
+to that column. So the expression compiler never meets a pattern.
 """
 
 from __future__ import annotations
@@ -55,13 +55,13 @@ __all__ = [
     "united",
 ]
 
-# The kind of each variable: NODE, RELATIONSHIP, OBJECT (a path or a list of relationships), PLAIN,
-# or None (unknown).
+# How each variable's column is stored: as ids (NODE, RELATIONSHIP), as OBJECT (a path or a list of
+# relationships), as PLAIN, or in an unknown form (None). ``types_of`` gives the Cypher types.
 Scope = dict[str, Kind | None]
 Planned = tuple[p.Plan, Scope]  # a plan, and the variables of its rows
 Patterns = tuple[s.PathPattern, ...]
-# How relationships are followed: the label of the nodes that they are followed from, their types,
-# and the direction.
+# Describes an expansion for estimates: the label of its source nodes, its relationship types, and
+# its direction.
 Way = tuple[str | None, tuple[str, ...], str]
 # A value with no node or relationship anywhere in it. The planner needs no finer kinds of these.
 PLAIN = Kind.STRING
@@ -75,7 +75,8 @@ _Subquery = (
     | s.PatternCount
     | s.PatternPredicate
 )
-# Among fewer rows, values do not repeat enough to be worth a column.
+# The minimum number of input rows for passing property values to a subquery instead of their
+# entities. With fewer rows, caching its results by value does not pay.
 _MANY_ROWS = 100
 _TYPES: dict[Kind | None, str] = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
 
@@ -94,7 +95,7 @@ class IndexUse:
     distinct: float
 
     def rows_of(self, length: int | None = None) -> float:
-        """Entries expected for one value of each of the first ``length`` keys; None: of all.
+        """Estimate the entries that match an equality on the first ``length`` keys, or on all.
 
         For a prefix of the keys, all keys are assumed to be equally selective.
         """
@@ -105,7 +106,7 @@ class IndexUse:
 
 @dataclass(frozen=True)
 class Statistics:
-    """Counts that cost estimates rest on, taken from a root at planning time."""
+    """The counts and samples of the graph from which the planner estimates costs."""
 
     nodes: float
     relationships: float
@@ -142,7 +143,7 @@ class PlannedQuery(NamedTuple):
 
 
 def united(parts: list[PlannedQuery], *, distinct: bool, in_order: bool = False) -> PlannedQuery:
-    """The UNION of some parts. ``in_order``: its rows follow those around a subquery."""
+    """Plan a UNION. With ``in_order``, its rows keep the order of the subquery's outer rows."""
     if len(parts) == 1:
         return parts[0]
     (_, names, kinds), rows = parts[0], sum(part.plan.rows for part in parts)
@@ -157,10 +158,10 @@ def united(parts: list[PlannedQuery], *, distinct: bool, in_order: bool = False)
 
 @dataclass
 class PlannerContext:
-    """One planning run: statistics and a source of fresh hidden names.
+    """The state that is shared while one query is planned.
 
-    ``plan_pattern`` and ``plan_pipeline`` are the functions of these names. They and the lifting of
-    patterns need one another.
+    ``plan_pattern`` and ``plan_pipeline`` are passed in to avoid an import cycle: they lift
+    patterns, and lifting calls them.
     """
 
     statistics: Statistics
@@ -170,13 +171,13 @@ class PlannerContext:
     query: BoundQuery
     # The labels that earlier clauses have required of variables, for estimates.
     labels: dict[str, set[str]] = field(default_factory=dict)
-    # Whether a pattern is being planned as a way to one of its nodes (``matching/semi_joins.py``).
+    # Whether the pattern of a semi-join is being planned (``matching/semi_joins.py``).
     in_semi_join: bool = False
-    # The way by which clauses before have found each node, for estimates.
+    # The expansion by which an earlier clause has reached each node, for estimates.
     reached: dict[str, Way] = field(default_factory=dict)
     # The nodes whose distinct values are all that is read of their pattern, for estimates.
     distinct_ends: set[str] = field(default_factory=set)
-    # Whether a clause that is planned already may delete what a variable holds.
+    # Whether an earlier clause may have deleted the entity in a variable.
     has_deleted: bool = False
     # The estimated number of outer rows for which the current subquery runs.
     runs: float = 1.0
@@ -209,7 +210,7 @@ class PlannerContext:
         return self.plan_pipeline(self, pipeline, scope, imported, kept)
 
     def named(self, path: s.PathPattern) -> s.PathPattern:
-        """A path of single relationships with a name for each of these and of its nodes."""
+        """Give a hidden name to each anonymous node and relationship of a fixed-length path."""
         nodes = tuple(replace(n, variable=n.variable or self.fresh("n")) for n in path.nodes)
         steps = tuple(replace(r, variable=r.variable or self.fresh("r")) for r in path.singles)
         return replace(path, nodes=nodes, relationships=steps)
@@ -224,13 +225,13 @@ class PlannerContext:
     # ----------------------------------------------------------------- lifting of patterns
 
     def filtered(self, plan: p.Plan, predicates: Iterable[s.Expression], scope: Scope) -> p.Plan:
-        """``plan`` with a filter for each predicate; the estimate of its rows stays."""
+        """Add a filter for each predicate, without changing the row estimate."""
         for predicate in predicates:
             plan = p.Filter(*self.lift(plan, predicate, scope), rows=plan.rows)
         return plan
 
     def lift(self, plan: p.Plan, tree: _Tree, scope: Scope) -> tuple[p.Plan, _Tree]:
-        """A tree without patterns in its expressions, and the plan that computes those."""
+        """Replace the subqueries in a tree by columns, and extend the plan to compute them."""
         if not has_pattern(tree):
             return plan, tree
 
@@ -255,7 +256,7 @@ class PlannerContext:
         return plan, lifted
 
     def _computed(self, plan: p.Plan, node: _Subquery, scope: Scope) -> tuple[p.Plan, s.Expression]:
-        """The plan with a column for a pattern; one that needs no variable is computed once."""
+        """Add a column with the result of a subquery. An uncorrelated subquery runs only once."""
         if not scope or not scope.keys().isdisjoint(free_variables(node)):
             plan, node, values = self.with_values(plan, node, scope)
             with self.for_each_row(plan):
@@ -265,7 +266,10 @@ class PlannerContext:
         return p.Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
 
     def with_values(self, plan: p.Plan, tree: _Tree, seen: Scope) -> tuple[p.Plan, _Tree, Scope]:
-        """The plan with columns for ``logical/arguments.py``, the subquery, and those columns."""
+        """Pass property values to a subquery instead of entities (``logical/arguments.py``).
+
+        Returns the plan with a column for each value, the rewritten subquery, and the new columns.
+        """
         if plan.rows < _MANY_ROWS:
             return plan, tree, {}
         tree, items = by_values(tree, self.types_of(seen), self.fresh)
@@ -307,7 +311,7 @@ class PlannerContext:
     def _unwound(
         self, plan: p.Plan, node: s.ListComprehension, scope: Scope
     ) -> tuple[p.Plan, s.Case]:
-        """A list comprehension with a pattern inside: unwind, filter, and collect again."""
+        """Plan a list comprehension that contains a pattern: unwind, filter, and collect again."""
         plan, source = self.lift(plan, node.source, scope)
         item, held = node.variable, s.Variable(self.fresh("l"))
         test, value = node.predicate, node.projection

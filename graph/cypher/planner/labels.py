@@ -1,8 +1,8 @@
 """Label expressions for the planner: what they imply, and how many nodes pass them.
 
-``n:A&(B|C)&!D`` becomes ``n:A``, ``n:B|C`` and ``n:!D``, so that a plain label goes the way of all
-plain labels, and each of the others is a predicate of its own. ``n:B|C``, and ``n:B OR n:C`` just
-as well, can be answered by the union of the nodes of both.
+``n:A&(B|C)&!D`` is split into the predicates ``n:A``, ``n:B|C`` and ``n:!D``, so that ``n:A`` can
+use a label scan or an index. Both ``n:B|C`` and ``n:B OR n:C`` can be answered by the union of two
+scans.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ __all__ = ["label_conjuncts", "label_share", "label_test", "labels_in", "named_b
 
 
 def label_conjuncts(predicate: s.Expression) -> list[s.Expression]:
-    """A label expression of a variable as predicates that must all hold; others as they are."""
+    """Split a label expression into its conjuncts. Any other predicate is returned unchanged."""
     if not isinstance(predicate, s.MatchesLabels) or not isinstance(predicate.subject, s.Variable):
         return [predicate]
     found: list[s.Expression] = []
@@ -36,7 +36,7 @@ def label_conjuncts(predicate: s.Expression) -> list[s.Expression]:
 
 
 def label_test(predicate: s.Expression) -> tuple[str, s.LabelTerm] | None:
-    """The variable and the label expression of a predicate that is no more than that."""
+    """The variable and the label expression of a predicate that tests nothing but labels."""
     match predicate:
         case s.HasLabels(s.Variable(name), labels):
             return name, joined("&", map(s.LabelName, labels))
@@ -49,16 +49,17 @@ def label_test(predicate: s.Expression) -> tuple[str, s.LabelTerm] | None:
 
 
 def labels_in(tests: Iterable[s.Expression], variable: str) -> list[str]:
-    """The labels that some predicates plainly require of a variable."""
+    """The labels that predicates of the form ``variable:Label`` require."""
     own = [t for t in tests if isinstance(t, s.HasLabels) and t.subject == s.Variable(variable)]
     return [label for test in own for label in test.labels]
 
 
 def named_by(predicate: s.Expression, subject: s.Variable) -> s.DynamicLabels | None:
-    """The labels or types that a predicate asks of ``subject`` by a value.
+    """The dynamic labels or types that a predicate requires of ``subject``, if any.
 
-    That is what ``x:$(value)``, ``value IN labels(x)``, ``type(x) = value`` and
-    ``type(x) IN values`` do. Only the first of them means exactly the same as the result.
+    The recognized forms are ``x:$(value)``, ``value IN labels(x)``, ``type(x) = value`` and
+    ``type(x) IN values``. Only the first is equivalent to the result, so the others must stay as
+    filters.
     """
     if isinstance(predicate, s.MatchesLabels) and isinstance(
         test := predicate.test, s.DynamicLabels
@@ -81,14 +82,17 @@ def named_by(predicate: s.Expression, subject: s.Variable) -> s.DynamicLabels | 
 
 
 def _is_looked_up(value: s.Expression) -> bool:
-    """Whether a value needs no computation, which could fail for rows that a filter never sees."""
+    """Whether a value is a literal, parameter or variable, or a property of one.
+
+    A computed value could fail in a scan for rows that the written filter never sees.
+    """
     while isinstance(value, s.Property):
         value = value.subject
     return isinstance(value, (s.Literal, s.Parameter, s.Variable))
 
 
 def label_share(term: s.LabelTerm, statistics: Statistics) -> float:
-    """The share of all nodes that is expected to pass."""
+    """Estimate the fraction of all nodes that match a label expression."""
     if isinstance(term, s.LabelName):
         return min(statistics.label_count(term.name) / max(statistics.nodes, 1.0), 1.0)
     if isinstance(term, s.NotLabel):

@@ -1,7 +1,7 @@
 """From a query to a physical plan: bind it, rewrite its logical plan, and choose steps for that.
 
-The planner keeps a scope (what is bound, and what it is known to hold) beside the growing plan.
-Steps that write consume their input first, so a plan never sees half of a clause's effects.
+The planner tracks the bound variables and their column types beside the growing plan. Steps that
+write consume their input first, so a plan never sees half of a clause's effects.
 
 Planning needs statistics and the list of indexes, so a plan belongs to a root's schema; the
 engine plans again when that changes. Rewrites of whole physical plans are in ``rules/``.
@@ -53,11 +53,11 @@ _UNWIND_ROWS = 10.0
 
 
 def plan_query(query: s.Query, statistics: Statistics, procedures: Procedures) -> PlannedQuery:
-    """The plan of an analysed query, before the rules."""
+    """Plan an analysed query. ``rules.rewrite_plan`` is applied to the result afterwards."""
     first, *others = [bind(part, procedures) for part in query.parts]
     context = context_of(first, statistics, procedures)
     parts = [context.plan_clauses(first.clauses, {}, {})]
-    for branch in others:  # it has its own variables
+    for branch in others:  # each branch of a UNION has its own variables
         own = _with_sort_keys(statistics, branch)
         context = replace(context, statistics=own, query=branch, labels={}, reached={})
         parts.append(context.plan_clauses(branch.clauses, {}, {}))

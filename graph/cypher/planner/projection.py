@@ -16,7 +16,7 @@ __all__ = ["plan_projection", "plan_rows"]
 def plan_projection(
     context: PlannerContext, plan: p.Plan, items: logical.Items, live: tuple[str, ...], scope: Scope
 ) -> Planned:
-    """Compute some items, and keep of the other variables only the ``live`` ones."""
+    """Plan a projection that computes ``items`` and passes on the ``live`` variables."""
     plan, items = context.lift(plan, items, scope)
     listed = dict(items)
     items += logical.passing(tuple([name for name in live if name not in listed]))
@@ -55,7 +55,7 @@ def _scope_of(items: logical.Items, scope: Scope) -> Scope:
 
 
 def _merged(context: PlannerContext, scope: Scope) -> Scope:
-    """Note that equal rows are merged, so that a hub has no more rows than any other node."""
+    """Stop assuming that these nodes are skewed towards hubs, since duplicates have been merged."""
     context.reached = {name: way for name, way in context.reached.items() if name not in scope}
     return scope
 

@@ -1,4 +1,4 @@
-"""How many relationships nodes of a label have, and where they lead: averages over a sample.
+"""Estimates degrees, neighbours' labels and property values from samples of the graph.
 
 A count of each type is not enough to tell how many rows an expansion gives: a country has thousands
 of inhabitants, and an inhabitant lives in one country. The sample is spread over all ids, and a
@@ -22,7 +22,7 @@ __all__ = ["Sample"]
 
 _NODES_MAX = 1_024
 _RELATIONSHIPS_MAX = 16_384
-# Fewer ends of relationships say little about their labels and degrees.
+# The minimum number of sampled end nodes from which labels and degrees are estimated.
 _ENDS_MIN = 64
 _ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
 _ARRIVALS_MAX = 256
@@ -70,7 +70,8 @@ class _Known:
         return has_room and all(abs(new - old) * _DRIFT_PARTS <= old for new, old in pairs)
 
 
-# By a graph's catalog of types, which its versions share. Threads at worst take a sample twice.
+# The cache is keyed by a graph's catalog of types, which all its versions share. A race between
+# threads at worst takes a sample twice.
 _KNOWN: WeakKeyDictionary[object, _Known] = WeakKeyDictionary()
 
 
@@ -273,9 +274,9 @@ class Sample:
 
 
 def _distinct(counts: list[int], sampled: float) -> float:
-    """The number of distinct values in a whole, by their counts in a share of it.
+    """Estimate the distinct values of a population from their frequencies in a sample.
 
-    The values that the sample has once tell how many it lacks (Haas and Stokes 1998, Duj1).
+    The values that occur once indicate how many were missed (Haas and Stokes 1998, Duj1).
     """
     held, once = sum(counts), counts.count(1)
     return held * len(counts) / (held - once + once * sampled) if held else _UNSEEN_VALUES

@@ -18,16 +18,16 @@ from rayft.graph.storage.schema import POINT, RANGE, SEARCHED, TEXT
 
 __all__ = ["Counted", "graph_magnitude", "noting_counts", "statistics_of"]
 
-Counted = tuple[bool, str]  # whether it is a label or else a type, and its name
+Counted = tuple[bool, str]  # True for a label or False for a relationship type, and its name
 
-# A plan is made anew when the number of nodes or of relationships has grown or shrunk by a factor
-# of about 2 ** _BITS: estimates only choose between ways that are all correct.
+# A statement is planned again when the number of nodes or relationships has changed by a factor of
+# about 2 ** _BITS. Until then, an outdated plan may be slower but is still correct.
 _BITS = 3
 _SHARED_PLANS_ENTITIES_MAX = 10_000
 
 
 def noting_counts(statistics: Statistics, asked: set[Counted]) -> Statistics:
-    """The same statistics, which add to ``asked`` the labels and types that a plan rests on."""
+    """Wrap statistics so that they record in ``asked`` each label and type that is looked up."""
 
     def label_count(label: str) -> int:
         asked.add((True, label))

@@ -52,7 +52,7 @@ def plan_call(context: PlannerContext, plan: p.Plan, join: DependentJoin, scope:
 def applied(
     context: PlannerContext, plan: p.Plan, inner: p.Plan, seen: Scope, found: Scope | None
 ) -> p.Apply:
-    """Each row of ``plan`` with each of ``inner``, which imports ``seen`` and binds ``found``.
+    """Plan a dependent join with ``inner``, which imports ``seen`` and binds ``found``.
 
     If ``found`` is None, the rows of ``plan`` pass through unchanged.
     """
@@ -65,9 +65,10 @@ def applied(
 
 
 def _folded(pipeline: Pipeline) -> Pipeline:
-    """``MERGE ... SET ...`` for one row is MERGE with the items ON CREATE and ON MATCH.
+    """Fold each SET that follows a leading MERGE into its ON CREATE and ON MATCH items.
 
-    As one clause it runs for many outer rows at once where each must see what the last one did.
+    That is equivalent for a single row. The merged clause can run for a batch of outer rows,
+    although each row must see the writes of the previous one.
     """
     while True:
         match pipeline.operators[:2]:

@@ -16,12 +16,12 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["plan_create", "plan_delete", "plan_merge", "plan_update"]
 
-# By the numbers of nodes and relationships that a MERGE would create.
+# The vectorized forms of MERGE, by the numbers of nodes and relationships that it would create.
 _FAST_WAYS = {(1, 0): "node", (0, 1): "relationship", (1, 1): "neighbour"}
 
 
 class _Created:
-    """What a pattern creates, collected path by path."""
+    """Collects the nodes, relationships and paths that a pattern creates."""
 
     def __init__(self, context: PlannerContext, scope: Scope) -> None:
         self.context = context
@@ -56,7 +56,7 @@ class _Created:
             self.scope[pattern.variable] = Kind.OBJECT
 
     def with_ends(self, plan: p.Plan, scope: Scope) -> p.Plan:
-        """Make columns of ids of the ends that are bound in ``scope``, and note that there."""
+        """Convert the already bound end nodes into id columns, and update ``scope``."""
         for name in (end for new in self.relationships for end in (new.source, new.target)):
             if scope.get(name, Kind.NODE) is not Kind.NODE:
                 plan, scope[name] = p.AsEntity(plan, name, True, rows=plan.rows), Kind.NODE
@@ -81,7 +81,7 @@ def _read_by(pattern: s.PathPattern) -> Names:
 
 
 def plan_create(context: PlannerContext, plan: p.Plan, clause: s.Create, scope: Scope) -> Planned:
-    """CREATE. Paths that read what an earlier path of the clause creates run after it."""
+    """Plan a CREATE. A path that reads an earlier path's entities gets a separate step."""
     created = _Created(context, scope)
     for pattern in clause.patterns:
         if _read_by(pattern) & (created.scope.keys() - scope.keys()):
@@ -133,7 +133,7 @@ def plan_delete(context: PlannerContext, plan: p.Plan, clause: s.Delete, scope: 
 
 
 def plan_merge(context: PlannerContext, plan: p.Plan, clause: s.Merge, scope: Scope) -> Planned:
-    """MERGE, by one of the fast ways where row order cannot show, else row by row."""
+    """Plan a MERGE: vectorized if the order of the rows cannot matter, and otherwise row by row."""
     # With a name for everything, the search and the creation bind the same columns.
     plan, pattern = context.lift(plan, context.named(clause.pattern), scope)
     scope_in = scope | dict.fromkeys(_read_by(pattern) - scope.keys())
@@ -155,9 +155,9 @@ def plan_merge(context: PlannerContext, plan: p.Plan, clause: s.Merge, scope: Sc
 def _fast_way(merge: p.Merge, scope: Scope) -> str:
     """Which vectorized form a MERGE can use: see ``plan.Merge``.
 
-    The fast ways look up all rows at once and then create what is missing. That is the same as
-    row after row if what ON CREATE and ON MATCH write cannot change what a later row finds, and
-    if the values that the pattern compares with do not depend on the graph's state.
+    These forms look up all rows at once, and then create the missing entities. That equals running
+    row by row if ON CREATE and ON MATCH cannot change a later row's match, and if the pattern's
+    property values do not depend on the graph.
     """
     way = _FAST_WAYS.get((len(merge.nodes), len(merge.relationships)), "")
     made: list[p.CreateNode | p.CreateRelationship] = [*merge.nodes, *merge.relationships]
@@ -166,7 +166,8 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
     actions = {item.action for item in items}
     if not way or (merge.relationships and reads_structure(maps)):  # such as the degree of an end
         return ""
-    # The operator compares what ``+=`` writes with the node's keys only.
+    # The operator checks the keys that ``+=`` writes against those of the node, but not against
+    # those of the relationship.
     if way == "neighbour" and (merge.named or ("merge" in actions and made[1].properties)):
         return ""
     entities = {name for name, kind in scope.items() if kind is not PLAIN}
@@ -176,7 +177,7 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
         if names & entities or actions & {"add_labels", "remove_labels"}:
             return ""
     if all(item.action not in ("merge", "replace") for item in merge.on_match):
-        # Of what the rows hold, only the properties that ON MATCH names can change.
+        # In the entities of the input rows, only the properties that ON MATCH sets can change.
         entities &= _may_change((maps, items), {item.key for item in merge.on_match})
     entities |= (own := {new.variable for new in made})
     keys = {key for each in maps if isinstance(each, s.MapLiteral) for key, _ in each.items}
@@ -189,7 +190,7 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
             "property": item.key not in keys and read <= {item.subject.name},
             "add_labels": True,
             "remove_labels": labels.isdisjoint(item.labels),
-            "merge": not read,  # its keys are in the data; the operator looks before it begins
+            "merge": not read,  # the operator checks the map's keys at run time
         }
         if not is_harmless.get(item.action):
             return ""
@@ -197,7 +198,7 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
 
 
 def _may_change(tree: object, keys: set[str]) -> frozenset[str]:
-    """The variables of which a tree reads one of ``keys``, or more than single properties."""
+    """The variables that a tree uses as a whole, or of which it reads one of ``keys``."""
 
     def visit(node: object) -> s.Literal | None:
         if isinstance(node, s.Property) and isinstance(node.subject, s.Variable):

@@ -1,13 +1,12 @@
-"""Access paths: how the entities of one pattern variable can be found, and how many there will be.
+"""Chooses the access path for one pattern variable: a lookup by id or index, or a scan.
 
-The one with the fewest expected rows is taken: by id, by an index (``indexes.py``), by label, all
-nodes. A predicate that the path answers exactly is *consumed*; where it may give too much
-(``elementId``) the predicate stays as a filter.
+The path with the fewest estimated rows wins. A predicate that the path answers exactly is
+*consumed*. If the path may return extra rows, as for ``elementId``, the predicate stays as a
+filter.
 
-``n:A|B`` is the union of the best way to an ``A`` and the best way to a ``B``: with an index on
-either, two lookups. So is ``[r:A|B]`` with an index on either type, and an OR of predicates
-(``disjunctions.py``). ``n:$(names)`` and ``name IN labels(n)`` are looked up when the names are
-known.
+``n:A|B`` becomes the union of the best access paths for ``A`` and for ``B``. The same holds for
+``[r:A|B]`` with an index on each type, and for an OR of predicates (``disjunctions.py``). The
+labels of ``n:$(names)`` and ``name IN labels(n)`` are resolved at run time.
 """
 
 from __future__ import annotations
@@ -68,14 +67,14 @@ def _by_labels(wanted: Conditions, labels: Set[str], statistics: Statistics) -> 
     if not paths and not scans:
         everything = p.AllNodesScan(p.Argument(), variable)
         return AccessPath(variable, statistics.nodes, False, (), everything)
-    # A label without nodes is no reason to scan it: the statement itself may fill it.
+    # An empty label counts as one row, because the statement itself may add nodes to it.
     return min(paths + scans, key=lambda path: path.rows if path.seek else max(path.rows, 1.0))
 
 
 def relationship_access(
     edge: Edge, bound: Set[str], statistics: Statistics, tests: list[s.Expression]
 ) -> AccessPath | None:
-    """The best way to the relationships of a pattern by id, index or a named type, if any."""
+    """The best access path to an edge's relationships by id, index or dynamic type, if any."""
     if edge.many or edge.search or edge.left == edge.right or not tests:
         return None
     wanted = Conditions(edge.variable, tests, bound, RELATIONSHIP)
@@ -97,7 +96,7 @@ def relationship_access(
 def either_end(
     edge: Edge, graph: PatternGraph, bound: Set[str], estimates: Estimates
 ) -> AccessPath | None:
-    """The way to a relationship for an OR about both of its ends: ``a.id = 1 OR b.id = 1``."""
+    """The access path to a relationship for an OR over its ends: ``a.id = 1 OR b.id = 1``."""
     name, ends = edge.variable, edge.ends
     tests = [each.expression for each in graph.predicates if each.variables.issuperset(ends)]
     if edge.many or edge.searched or ends[0] == ends[1] or not bound.isdisjoint(ends) or not tests:
@@ -136,7 +135,7 @@ def _by_id(wanted: Conditions) -> Iterator[AccessPath]:
 
 
 def _any_label(wanted: Conditions, test: s.Expression, counts: Statistics) -> Iterator[AccessPath]:
-    """The union for a test that a node has all labels of one of several sets."""
+    """Yield a union of access paths for alternative labels, such as ``n:A|(B&C)``."""
     named = label_test(test)
     if named is None or named[0] != wanted.variable or has_pattern(test):
         return
@@ -146,7 +145,7 @@ def _any_label(wanted: Conditions, test: s.Expression, counts: Statistics) -> It
     if all(hasattr(part.leaf, "label") for part in parts):
         union = union_of(parts)
         consumed = (*union.consumed, test) if names_of(named[1], "|") else union.consumed
-        # One part may look up a value of the rows so far while another scans: then it needs them.
+        # If any branch depends on the input row, the union must run for each row, like a lookup.
         yield replace(union, seek=union.seek or union.needs(wanted.known), consumed=consumed)
 
 
@@ -157,7 +156,7 @@ def _dynamic(wanted: Conditions, test: s.Expression, counts: Statistics) -> Iter
             (k, each.value) for k, each in reversed(wanted.equal.items()) if not is_path(k)
         )
         scan = p.DynamicLabelScan(p.Argument(), wanted.variable, named.names, named.every, equal)
-        # Nothing is known of the labels; an index is likely where properties are asked for.
+        # The labels are unknown until run time. If properties are compared, an index is likely.
         rows = counts.nodes * (0.01 if equal else 0.1)
         consumed = (test,) if isinstance(test, s.MatchesLabels) else ()
         yield AccessPath(wanted.variable, rows, bool(free_variables(scan)), consumed, scan)

@@ -1,7 +1,7 @@
 """Extracts from predicates the conditions by which one variable can be looked up.
 
-Each comparison is read once, from both of its sides. Lookups by id or index, ordered scans and the
-hints of plain scans all ask here.
+Each comparison is examined in both directions. Lookups by id or index, ordered scans and the
+filters of plain scans all use this module.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _MIRRORED = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
 class Compared(NamedTuple):
-    """``subject operator value``, as ``test`` says it. ``key``: the property that is compared."""
+    """The predicate ``test`` as ``subject operator value``. ``key`` is the compared property."""
 
     subject: s.Expression
     key: str | None
@@ -45,7 +45,7 @@ class Compared(NamedTuple):
 
 
 class Conditions:
-    """Predicates that all hold for a ``variable``, which is found when others are ``known``.
+    """The predicates on a ``variable`` that is looked up after the ``known`` ones are bound.
 
     ``comparisons`` are those with a known value, and ``equal`` has the first equality of each key.
     """
@@ -79,7 +79,7 @@ class Conditions:
         return [each for each in self.comparisons if each.key == key and each.operator in operators]
 
     def range(self, keys: Sequence[str]) -> p.KeyRange:
-        """The part of an index on ``keys`` that the predicates leave."""
+        """The range of an index on ``keys`` that the predicates select."""
         equal = tuple(self.equal[key].value for key in takewhile(self.equal.__contains__, keys))
         found = p.KeyRange(equal)
         for each in self.bounds(keys[len(equal)]) if len(equal) < len(keys) else ():
@@ -92,7 +92,7 @@ class Conditions:
         return found
 
     def bounds(self, key: str) -> list[Compared]:
-        """The first prefix of a key, or else its first lower and its first upper bound."""
+        """The first STARTS WITH on a key, or else its first lower and its first upper bound."""
         sides = self.on(key, ">", ">=")[:1] + self.on(key, "<", "<=")[:1]
         return self.on(key, "STARTS_WITH")[:1] or sides
 
@@ -106,7 +106,7 @@ class Conditions:
 
 
 def readings(test: s.Expression) -> Iterator[tuple[s.Expression, str, s.Expression]]:
-    """A comparison as it is written, and from right to left if it can be read so."""
+    """Yield a comparison as it is written, and mirrored if its operator allows that."""
     if isinstance(test, s.Binary) and test.operator in COMPARISONS:
         yield test.left, test.operator, test.right
         if test.operator in _MIRRORED:
@@ -141,7 +141,7 @@ def property_at(variable: str, key: str) -> s.Expression:
 
 
 def ensured_by(step: p.Plan) -> list[s.Expression]:
-    """Predicates that hold for all rows of a filter, or that a lookup has answered itself."""
+    """The predicates that a filter or an index lookup guarantees for its output rows."""
     if not isinstance(step, (p.IndexRange, p.IndexSeek)):
         return conjuncts(step.predicate if isinstance(step, p.Filter) else None)
     values = step.values if isinstance(step, p.IndexSeek) else step.equal

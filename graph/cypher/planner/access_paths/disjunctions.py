@@ -1,8 +1,8 @@
 """An OR whose branches can each be looked up is the union of these lookups.
 
 ``n.id = $a OR n.code = $b`` takes two lookups. A branch that does not mention the variable, as in
-the optional filter ``$id IS NULL OR n.id = $id``, *guards* the way that would be taken without the
-OR: that way runs only where the branch is true. The OR itself stays as a filter.
+the optional filter ``$id IS NULL OR n.id = $id``, is a *guard*: the access path that would be used
+without the OR runs only if the guard is true. The OR itself stays as a filter.
 """
 
 from __future__ import annotations
@@ -20,16 +20,17 @@ from rayft.graph.cypher.syntax.trees import conjuncts, junction_operands
 
 __all__ = ["union_of", "with_disjunctions"]
 
-# More lookups than this take longer to plan and to start than most scans take.
+# The maximum number of lookups in a union. More take longer to plan and start than most scans.
 _BRANCHES_MAX = 256
 # The share of runs in which a guard is expected to be true.
 _GUARD_SHARE = 0.75
-# Beside a guard, lookups must be this selective: a plain scan can do more, such as give an order.
+# A guarded union is used only if its lookups return at most this fraction of the usual path's rows,
+# because a plain scan has other advantages, such as its order.
 _GUARDED_SHARE_MAX = 0.1
-# Branches may overlap, so even many wide ones are expected to find less than a scan.
+# A union's estimate is capped at this fraction of a scan's rows, since its branches may overlap.
 _UNION_SHARE_MAX = 0.9
 
-# The best way to the variable, given these predicates.
+# A function that returns the best access path for a list of predicates.
 Access = Callable[[list[Expression]], AccessPath | None]
 
 
@@ -49,7 +50,7 @@ def union_of(parts: Sequence[AccessPath], *implied: Expression) -> AccessPath:
 def with_disjunctions(
     wanted: Conditions, best: AccessPath | None, access: Access
 ) -> AccessPath | None:
-    """``best``, or a union for an OR among the predicates if that is expected to find less."""
+    """Return ``best``, or the union for an OR if that has fewer estimated rows."""
     others = [each for each in wanted.tests if not _is_disjunction(each)]
     if len(others) == len(wanted.tests):
         return best
@@ -87,7 +88,7 @@ def _is_disjunction(test: Expression) -> bool:
 def _with_guards(
     usual: AccessPath, lookups: list[AccessPath], guards: list[Expression], bound: Set[str]
 ) -> AccessPath:
-    """The lookups, and the ``usual`` way where a guard is true; or that alone, if it is as good."""
+    """Unite the lookups with the guarded ``usual`` path, or return that alone if it is as good."""
     if sum(lookup.rows for lookup in lookups) > usual.rows * _GUARDED_SHARE_MAX or len(guards) > 1:
         return usual
     if all(lookup.gives_order for lookup in lookups):  # one ordered scan serves all branches

@@ -1,16 +1,16 @@
-"""Ways to nodes or relationships through an index, with the rows that each is expected to give.
+"""Access paths through indexes, with their row estimates.
 
-What an index can answer, among the predicates on one variable whose other side is known beforehand:
+An index can answer these predicates on one variable, if the compared value is already known:
 
 * equality of all its properties; or of the first few, and then a range of the next;
 * a list that the value of a property is in, wherever an equality would do;
 * ``STARTS WITH``, and of a text index ``ENDS WITH``, ``CONTAINS`` and equality;
 * of a point index distances, boxes and equality.
 
-Expected rows come from the number of entries and of distinct keys, and for a range from the values
-of its bounds. So of two indexes the one that tells more is taken. A predicate that an index answers
-exactly is *consumed*; the others stay as filters. Relationships found by an index get their ends
-from ``BoundRelationship``.
+Estimates come from the numbers of entries and distinct keys, and for a range from the values of its
+bounds. So the more selective of two indexes wins. A predicate that an index answers exactly is
+*consumed*; the others stay as filters. A later step binds the end nodes of relationships that an
+index has found.
 """
 
 from __future__ import annotations
@@ -43,16 +43,20 @@ from rayft.graph.cypher.syntax.variables import all_of, free_variables
 
 __all__ = ["IN_ROWS", "AccessPath", "index_paths", "list_length", "measured_range"]
 
-IN_ROWS = 5.0  # members expected of a list whose length is not known
+IN_ROWS = 5.0  # the assumed length of a list whose value is not known
 _WIDER = 1.01  # breaks ties between indexes in favour of the narrower one, or a range index
-_BOUNDED_SHARES = (1.0, 0.3, 0.1)  # of a range with unknown values, by the number of its bounds
-# Fewer entries say nothing about those that a statement may add, so their ranges are guessed.
+# The selectivity of a range with 0, 1 or 2 bounds whose values are not known.
+_BOUNDED_SHARES = (1.0, 0.3, 0.1)
+# In an index with fewer entries, the size of a range is guessed and not counted, because the
+# statement itself may add many more.
 _COUNTED_ENTRIES_MIN = 100
-# A range may fill while its plan is in use, so it never counts as a lookup of one entity.
+# The minimum estimate for a range. An empty range may grow while its plan is cached, so it must not
+# look like a unique lookup.
 _RANGE_ROWS_MIN = 2.0
-_LIMITED_SHARE = 0.1  # of an index, expected to be read at most if a LIMIT can end the scan
-_AREA_SHARE = 0.05  # of all points, expected in an area
-_SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # share that is expected
+# The largest fraction of an index that a scan below a LIMIT is expected to read.
+_LIMITED_SHARE = 0.1
+_AREA_SHARE = 0.05  # the assumed selectivity of a box or distance
+_SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # assumed selectivities
 
 
 @dataclass(frozen=True)
@@ -70,7 +74,7 @@ class AccessPath:
     leaf: p.Plan
     entity: str = NODE
     implied: tuple[s.Expression, ...] = ()
-    gives_order: bool = False  # it is a range of one of the ``limited_sort_keys``
+    gives_order: bool = False  # whether the path scans a range of one of the ``limited_sort_keys``
 
     def on(self, plan: p.Plan) -> p.Plan:
         *first, last = steps_of(self.leaf)
@@ -108,7 +112,7 @@ def index_paths(wanted: Conditions, label: str, statistics: Statistics) -> Itera
 def measured_range(
     wanted: Conditions, label: str | None, keys: tuple[str, ...], statistics: Statistics
 ) -> float | None:
-    """The entities in the range that is wanted of some keys, by an index or else by a sample."""
+    """Estimate the entities in the selected range of ``keys``, by an index or else by a sample."""
     if label is not None and any(i.keys == keys for i in statistics.indexes(wanted.entity, label)):
         counted = statistics.measure(IndexProbe(wanted.entity, label, keys, wanted.range(keys)))
         if counted is not None:
@@ -119,7 +123,7 @@ def measured_range(
 
 
 def list_length(members: s.Expression, statistics: Statistics) -> float:
-    """The members expected of a list. Short parameters count as equal, and so share a plan."""
+    """Estimate a list's length. All short parameters get one estimate, and so share a plan."""
     if isinstance(members, s.ListLiteral):
         return len(members.items)
     return max(statistics.measure(ListProbe(members)) or 0.0, IN_ROWS)
@@ -131,7 +135,7 @@ class _IndexCandidate(NamedTuple):
     wanted: Conditions
     label: str
     used: IndexUse
-    indexes: tuple[IndexUse, ...]  # all on the label
+    indexes: tuple[IndexUse, ...]  # all indexes on the label
     statistics: Statistics
 
     def _path(
@@ -150,7 +154,7 @@ class _IndexCandidate(NamedTuple):
         return p.Argument(), self.wanted.variable, self.label
 
     def by_range(self) -> Iterator[AccessPath]:
-        """Equality of the first properties, if any, and a range or a list for the next one."""
+        """Yield the paths with equalities on the first keys, and a range or list on the next."""
         wanted, index, keys = self.wanted, self.used, self.used.keys
         part = wanted.range(keys)
         length = len(part.equal)
@@ -213,12 +217,12 @@ class _IndexCandidate(NamedTuple):
         return max(rows, min(list_length(listed.value, self.statistics) * member_rows, size))
 
     def by_search(self) -> Iterator[AccessPath]:
-        """The ways through a text or point index."""
+        """Yield the access paths through a text or point index."""
         wanted, index, key = self.wanted, self.used, self.used.keys[0]
         for each in wanted.on(key, *_SEARCHES) if index.kind == "text" else ():
             yield self._path(self._search(each), self._search_rows(each) * _WIDER, each.test)
         if equal := wanted.equal.get(key):
-            # The index does not know all values, so the predicate is tested again.
+            # These indexes do not hold values of all types, so the predicate stays as a filter.
             yield self._path(self._search(equal), index.rows_of() * _WIDER, implied=(equal.test,))
         for test, shape, point, values in _areas(wanted) if index.kind == "point" else ():
             if property_of(wanted.variable, point) == key and wanted.knows(values):

@@ -19,7 +19,7 @@ from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["factors", "members_of"]
 
-# A longer list of properties is not made a tree of ORs, which would be as deep.
+# The maximum length of a list of properties that is rewritten as ORs, which limits their depth.
 _PROPERTIES_MAX = 8
 
 
@@ -33,12 +33,12 @@ def _property(expression: s.Expression) -> bool:
 
 
 def factors(predicate: s.Expression | None) -> list[s.Expression]:
-    """The operands of a tree of ANDs, ORs with common factors taken apart."""
+    """Split a predicate into conjuncts, and factor out those that all branches of an OR share."""
     return [factor for test in conjuncts(predicate) for factor in _factored(test)]
 
 
 def _factored(predicate: s.Expression) -> list[s.Expression]:
-    """Conjuncts that together say what one predicate says."""
+    """Rewrite one predicate as equivalent conjuncts that an index may answer."""
     match predicate:
         case s.Quantifier("any") if (found := as_membership(predicate)) and _property(found.left):
             return [found]

@@ -25,7 +25,11 @@ _OBSTACLES = frozenset((DependentJoin, Mutation, s.CallProcedure, s.CallSubquery
 def by_values(
     tree: _Tree, seen: Types, fresh: Callable[[str], str]
 ) -> tuple[_Tree, dict[str, s.Expression]]:
-    """A subquery with variables for such properties of the columns ``seen``, and their values."""
+    """Replace a subquery's reads of outer properties by new variables.
+
+    ``seen`` has the types of the outer variables. Returns the rewritten subquery, and the property
+    that each new variable holds.
+    """
     properties: dict[s.Expression, str] = {}
     for node in descendants(tree):
         if type(node) in _OBSTACLES:

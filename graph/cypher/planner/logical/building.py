@@ -40,7 +40,7 @@ def pipeline_of(
 ) -> Pipeline:
     """The logical plan of clauses whose input has the variables ``given``.
 
-    ``imported`` are those of them that come from around a subquery.
+    ``imported`` are the given variables that a subquery imports from its outer query.
     """
     operators: list[LogicalOperator] = []
     bound, columns = set(given), None
@@ -113,7 +113,7 @@ def _projection(
         yield Pagination(shape.skip, shape.limit)
     if where is not None:
         yield Selection(tuple(conjuncts(where)))
-    if shape.order_by:  # the columns that only the sort needs end here
+    if shape.order_by:  # drop the columns that only the sort needs
         yield Projecting(passing(tuple(dict(items))))
 
 
@@ -124,7 +124,8 @@ def _grouping(
     results = {value: name for name, value in items if is_aggregate(value)}
     if len(keys) + len(results) == len(items):
         return [Grouping(keys, tuple((name, value) for value, name in results.items()))]
-    # A pattern beside an aggregate reads a key as the variable from before.
+    # A key that is a variable keeps its original identity, because a pattern beside an aggregate
+    # may refer to it.
     held = {n: value if isinstance(value, s.Variable) else s.Variable(n) for n, value in keys}
     columns = {value: held[name] for name, value in keys}
 

@@ -110,7 +110,7 @@ def inline_constants(plan: _Plan) -> _Plan:
 
 
 def unify_nodes(plan: _Plan, types: Types) -> _Plan:
-    """Make one node of two that must be equal.
+    """Merge two node variables that a predicate requires to be equal.
 
     ``MATCH (a)-->(b), (c)-->(d) WHERE b = c`` becomes ``MATCH (a)-->(b), (b)-->(d)``,
     followed by ``b AS c``.
@@ -140,7 +140,7 @@ def _unified(join: PatternJoin, types: Types) -> tuple[PatternJoin, Projecting] 
 
 
 def equated(test: s.Expression) -> tuple[str, ...]:
-    """The different variables of ``a = b``, or of the same test of their ids."""
+    """The distinct variables in ``a = b`` or ``id(a) = id(b)``; none for other predicates."""
     match test:
         case s.Binary("=", s.Variable(one), s.Variable(other)):
             return (one,) if one == other else (one, other)
@@ -179,7 +179,7 @@ def _is_plain(projection: Projecting, types: Types) -> bool:
 
 
 def _merged(lower: Projecting, upper: LogicalOperator, types: Types) -> LogicalOperator | None:
-    """One operator in place of a projection and the next operator, if there is one."""
+    """Merge a projection into the next operator. Return None if that is not possible."""
     values = computed(lower.items)
     if not values and isinstance(upper, (Grouping, Projecting)):
         return upper
@@ -194,7 +194,7 @@ def _merged(lower: Projecting, upper: LogicalOperator, types: Types) -> LogicalO
 def _moved_before(
     first: LogicalOperator, between: Projecting, last: LogicalOperator, types: Types
 ) -> PatternJoin | None:
-    """The join ``last`` in terms of the output of ``first``, if it may follow that directly."""
+    """Rewrite ``last`` so that it can run before the projection. Return None if it cannot."""
     if not isinstance(first, PatternJoin) or not isinstance(last, PatternJoin):
         return None
     if not all(may_join(join.match) and _is_total_per_row(join, types) for join in (first, last)):

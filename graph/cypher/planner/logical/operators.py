@@ -236,7 +236,7 @@ class Pagination(LogicalOperator):
 
 @dataclass(frozen=True)
 class Mutation(LogicalOperator):
-    """Changes the graph for all rows, before any row goes on."""
+    """Applies an updating clause to all rows before the next operator sees any of them."""
 
     clause: s.Create | s.Delete | s.Foreach | s.Merge | s.Remove | s.Set
 
@@ -252,7 +252,7 @@ def join_with(
     *,
     optional: bool = False,
 ) -> PatternJoin:
-    """A join of the class that fits the patterns."""
+    """Create a ``RecursiveJoin`` or a plain ``PatternJoin``, depending on the patterns."""
     kind = RecursiveJoin if any(map(is_recursive, patterns)) else PatternJoin
     return kind(patterns, predicates, binds, optional)
 
@@ -263,10 +263,10 @@ def is_recursive(path: s.PathPattern) -> bool:
 
 
 def passing(names: tuple[str, ...]) -> Items:
-    """The items that hand on some variables."""
+    """Create projection items that pass variables through unchanged."""
     return tuple([(name, s.Variable(name)) for name in names])
 
 
 def computed(items: Items) -> dict[str, s.Expression]:
-    """The items that bind a new variable, and do not just hand one on."""
+    """The projection items that bind a new variable, without those that pass one through."""
     return {n: value for n, value in items if type(value) is not s.Variable or value.name != n}

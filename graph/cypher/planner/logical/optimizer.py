@@ -26,7 +26,7 @@ from rayft.graph.cypher.syntax.variables import Names, has_pattern
 
 __all__ = ["optimized"]
 
-# A longer pipeline is a script. It gets only the pushdown, so that planning takes linear time.
+# A pipeline with more operators gets only predicate pushdown, so that planning takes linear time.
 _OPERATORS_MAX = 192
 # Most small statements have these operators after a single MATCH, and need no rewrite.
 _PLAIN_RESULTS = ([Projecting], [Grouping], [Mutation], [Mutation, Projecting])
@@ -35,7 +35,7 @@ _PLAIN_RESULTS = ([Projecting], [Grouping], [Mutation], [Mutation, Projecting])
 def optimized(
     operators: Sequence[LogicalOperator], needed: Names, types: Types
 ) -> list[LogicalOperator]:
-    """Operators with the same effects and the same values of the variables ``needed``."""
+    """Rewrite a pipeline, preserving its effects and the values of the ``needed`` variables."""
     plan = [*operators]
     if not _may_gain(plan, needed):
         return plan

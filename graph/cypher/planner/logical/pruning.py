@@ -48,7 +48,7 @@ _Plan = list[LogicalOperator]
 
 
 def prune(plan: _Plan, needed: Names, types: Types) -> _Plan:
-    """The plan without the work that the variables ``needed`` at its end do not depend on."""
+    """Remove the computations that the ``needed`` result variables do not depend on."""
     return _Pruner(plan, needed, types).run()
 
 
@@ -120,7 +120,7 @@ class _Pruner:
     # ----------------------------------------------------------------- collected lists
 
     def _with_counts(self, grouping: Grouping) -> Grouping:
-        """Count in place of each ``collect`` of which later operators read only sizes."""
+        """Replace ``collect`` by ``count`` where later operators read only the list's size."""
         found: Items = ()
         for name, value in grouping.aggregates:
             listed = None if name in self._needed else _as_collect(value)
@@ -128,7 +128,7 @@ class _Pruner:
         return grouping if found == grouping.aggregates else Grouping(grouping.keys, found)
 
     def _counts(self, name: str, listed: s.FunctionCall) -> Items:
-        """The counts that replace a list, which later operators then read; maybe none."""
+        """Return the counts that can replace a list, if any, and make later operators read them."""
         columns: dict[s.Expression, str] = {}
         later, has_written = [*self._later], False
         for at, operator in enumerate(later):
@@ -151,7 +151,7 @@ class _Pruner:
         return tuple((column, count) for count, column in columns.items())
 
     def _count_for(self, node: object, name: str, listed: s.FunctionCall) -> s.Expression | None:
-        """The aggregate that equals a node, if that is the size of the list or of a part of it."""
+        """The count that equals ``node``, if that is the size of the whole or filtered list."""
         if not isinstance(node, s.FunctionCall) or node.name != "size":
             return None
         value = listed.arguments[0]
@@ -170,7 +170,7 @@ class _Pruner:
         return None
 
     def _without_list(self, grouping: Grouping) -> _Plan:
-        """The operators that replace a ``collect`` and its UNWIND, which is removed; maybe none."""
+        """Cancel a ``collect`` against its UNWIND, and return the replacing operators, if any."""
         (name, value), *others = grouping.aggregates
         if others or (listed := _as_collect(value)) is None or self._can_fail(listed):
             return []
@@ -188,8 +188,8 @@ class _Pruner:
         return rows
 
     def _may_ungroup(self, grouping: Grouping, later: _Plan) -> bool:
-        """Whether nobody can tell that the rows of a group no longer come together."""
-        # Of other equal keys, such as 1 and 1.0, a group would show only the first.
+        """Whether the result stays the same if the rows of a group are no longer adjacent."""
+        # Keys that are not entities can be equal but distinguishable, such as 1 and 1.0.
         if any(kind_of(key, self._types) not in ENTITIES for _, key in grouping.keys):
             return False
         unordered = (PatternJoin, Projecting, Selection)  # matches come in no promised order

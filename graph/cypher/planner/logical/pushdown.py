@@ -6,9 +6,9 @@
     OPTIONAL MATCH (a)-->(b) WITH * WHERE b.k = 1          MATCH (a)-->(b) WHERE b.k = 1
     OPTIONAL MATCH (a)-->(b) WITH * WHERE b IS NULL        WITH * WHERE NOT EXISTS { (a)-->(b) }
 
-There an index can answer it, and the operators in between see fewer rows. A *simple* predicate only
-compares properties and constants. It passes every operator that treats each value of its variables
-apart and has no effects. Any other predicate may be costly, and moves only to the nearest join.
+In the join an index can answer the predicate, and the operators in between see fewer rows. A
+*simple* predicate only compares properties and constants. It moves past every operator that has no
+effects and commutes with it. Any other predicate may be costly, and moves only to the nearest join.
 
 If a predicate can fail and would meet rows that it was not written for, it stays where it is. The
 join then gets a copy ``TRY predicate``, which keeps the rows for which the predicate fails.
@@ -63,7 +63,8 @@ _Plan = list[LogicalOperator]
 
 # A predicate passes at most this number of operators, so that planning takes linear time.
 _DISTANCE_MAX = 64
-# The nodes that a predicate may gain at a projection. Without a limit, each could double its size.
+# The maximum number of syntax nodes by which inlining one projection may enlarge a predicate.
+# Without a limit, each projection could double its size.
 _GROWTH_MAX = 100
 
 
@@ -81,7 +82,7 @@ class _Stop(NamedTuple):
 
 
 def push_down_predicates(plan: _Plan, types: Types) -> _Plan:
-    """The plan with each predicate in the earliest join that can test it."""
+    """Move each predicate into the earliest join that can test it."""
     done: _Plan = []
     for operator in plan:
         _append(done, operator, types)
@@ -222,7 +223,7 @@ def _is_simple_operand(value: s.Expression) -> bool:
 
 
 def _into_subquery(join: DependentJoin, tests: tuple[s.Expression, ...]) -> _Plan:
-    """The join with predicates at the end of each branch, from where they will move on."""
+    """Append predicates to each branch of a subquery, whose own pushdown moves them further."""
     if join.optional or has_pattern(tests) or not set() < free_variables(tests) <= join.binds:
         return []
     branches = [replace(b, operators=(*b.operators, Selection(tests))) for b in join.branches]
@@ -232,12 +233,12 @@ def _into_subquery(join: DependentJoin, tests: tuple[s.Expression, ...]) -> _Pla
 def _into_join(
     join: PatternJoin, test: s.Expression, added: tuple[s.Expression, ...], types: Types
 ) -> _Plan:
-    """Operators for the rows of a join that pass ``test``, whose form in the join is ``added``."""
+    """Push ``test`` into a join as ``added``. Return the new operators, or none if it must stay."""
     for path in join.patterns:
         # A predicate on the path of shortestPath() would decide which path is the shortest.
         if path.shortest and (free_variables(test) & names_of_path(path) or not is_simple(test)):
             return []
-        # Within a longer pattern, another one might be searched for far more rows.
+        # Inside a pattern with relationships, a subquery might run for far more rows.
         if path.relationships and has_pattern(test):
             return []
     if join.optional and match_can_fail(join.patterns, join.match.where, types, by_row=True):

@@ -1,8 +1,8 @@
 """A path pattern as a finite automaton that accepts at least the pattern's paths.
 
-The automaton asks of each node and relationship what can be judged there alone. It leaves out that
-relationships must differ, upper bounds, and predicates that span several steps. So if it accepts no
-walk between two nodes, the pattern has no path, and no path is shorter than its shortest walk.
+The automaton tests only the predicates on a single node or relationship. It ignores relationship
+uniqueness, upper bounds, and predicates that span several steps. So if it accepts no walk between
+two nodes, the pattern has no path, and no path is shorter than its shortest walk.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class _Builder:
     def _local(
         self, tests: list[s.Expression | None], names: dict[str | None, str]
     ) -> s.Expression | None:
-        """The conditions that are about one step, whose variables ``names`` gives."""
+        """The conjuncts that read only one step. ``names`` maps its variables to step columns."""
         renamed = {name: to for name, to in names.items() if name and name not in self.scope}
         parts = [rename_variables(part, renamed) for test in tests for part in conjuncts(test)]
         return all_of(

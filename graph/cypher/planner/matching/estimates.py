@@ -28,20 +28,20 @@ from rayft.graph.cypher.syntax.variables import free_variables
 __all__ = ["SIDES", "Estimates", "Reached"]
 
 SIDES = {s.Direction.OUT: "out", s.Direction.IN: "in", s.Direction.BOTH: "both"}
-# For each node that was found over a relationship, the way by which it was.
+# The expansion by which each node was reached.
 Reached = Mapping[str, Way]
 
 _HOPS_MAX = 8
 _SEARCH_HOPS_MAX = 16
 _ROWS_MAX = 1e12
 _SHARE_MIN = 0.001
-# Fewer relationships than this say nothing about those that a statement may add.
+# A sample of fewer entities is not trusted, because the statement itself may add many more.
 _SAMPLED_MIN = 100
 
 
 @dataclass(slots=True)
 class Estimates:
-    """Estimates for the variables of one pattern. ``labels``: what each node must have."""
+    """Estimates for the variables of one pattern. ``labels`` has each node's required labels."""
 
     statistics: Statistics
     labels: Mapping[str, Collection[str]]
@@ -69,23 +69,23 @@ class Estimates:
         return max(float(count), 1.0)
 
     def way(self, edge: Edge, source: str) -> Way:
-        """How the other end of an edge is reached from ``source``."""
+        """Describe the expansion of an edge from ``source``."""
         return self.label(source), edge.types, SIDES[edge.direction_from(source)]
 
     def reached_over(self, edge: Edge, source: str, reached: Reached) -> dict[str, Way]:
-        """The ways to all nodes, once an edge is followed.
+        """Return ``reached`` as it is after an edge has been expanded from ``source``.
 
-        Its source, too, then comes in as many rows as it has such relationships.
+        The source also counts as reached, because it now occurs once for each such relationship.
         """
         back = {} if edge.many else {source: self.way(edge, edge.other(source))}
         return {**back, **reached, edge.other(source): self.way(edge, source)}
 
     def branching(self, edge: Edge, source: str) -> float:
-        """The degree of the nodes within a path, which have such relationships for certain."""
+        """The average degree of a path's inner nodes, which have at least one such relationship."""
         return self.statistics.degree(None, *self.way(edge, source)[1:])
 
     def fan_out(self, edge: Edge, source: str, reached: Reached | None = None) -> float:
-        """Rows for each row when the edge is followed from ``source``, which may be ``reached``."""
+        """Estimate the output rows per input row when an edge is expanded from ``source``."""
         if reached and source in reached and not edge.many:
             return self.statistics.degree_behind(reached[source], self.way(edge, source))
         degree = self.statistics.degree(*self.way(edge, source))
@@ -127,7 +127,8 @@ class Estimates:
     def leads_to_one(self, edge: Edge, source: str) -> bool:
         """Whether the sample shows that nodes like ``source`` have at most one such edge."""
         count = self.statistics.relationships_of(edge.types)
-        # Otherwise most of them belong to a few hubs, which the sample has missed.
+        # The sampled degree must account for at least half of the relationships. Otherwise the
+        # sample has missed a few hubs.
         explained = self.fan_out(edge, source) * self.nodes(source) >= count / 2
         single = self.branching(edge, source) <= 1
         return single and explained and count >= _SAMPLED_MIN and not edge.many
@@ -170,7 +171,7 @@ class Estimates:
         return max(found)
 
     def _guessed_share(self, predicate: s.Expression) -> float:
-        """The share that passes by rules of thumb."""
+        """The default selectivity of a predicate, for which no statistics exist."""
         match predicate:
             case s.HasLabels(_, labels):
                 return prod(label_share(s.LabelName(name), self.statistics) for name in labels)
@@ -185,7 +186,7 @@ class Estimates:
         return 1.0 if isinstance(predicate, (s.Literal, s.Parameter)) else 0.3
 
     def _sampled_share(self, predicate: s.Expression, reached: Reached) -> float | None:
-        """The share that passes a test of a property, by a sample of its values."""
+        """The selectivity of a predicate on a property, estimated from a sample of its values."""
         if not self.types:  # without relationships there is little to choose
             return None
         match predicate:
@@ -220,7 +221,7 @@ class Estimates:
             rows = self.statistics.measure(probe)
         if rows is None:
             return None
-        if is_bound == [False, True]:  # the lower bound has the share of both
+        if is_bound == [False, True]:  # the estimate for the lower bound covers the whole range
             return 1.0
         types = self.types.get(name)
         total = self.statistics.relationships_of(types) if types else self.nodes(name)

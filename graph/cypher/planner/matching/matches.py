@@ -1,8 +1,8 @@
-"""Which MATCH clauses are planned as one, and which apart from the rows before them.
+"""Decides which MATCH clauses are planned together, and which independently of their input.
 
-``MATCH (a)-->(k) MATCH (b)-->(k) MATCH (a)-[:KNOWS]-(b)`` means a single pattern, but for the rule
-that the relationships of one clause differ. Planned one by one, all pairs of the first two clauses
-are made before the third tests them.
+``MATCH (a)-->(k) MATCH (b)-->(k) MATCH (a)-[:KNOWS]-(b)`` is a single pattern, except that
+relationship uniqueness applies to each clause separately. If the clauses were planned one by one,
+the first two would produce all pairs before the third tests them.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def _is_bound(condition: Expression) -> bool:
 
 
 def continues_pattern(before: Sequence[Match], clause: Match) -> bool:
-    """Whether a MATCH goes on from the nodes of those before it, and can be planned with them."""
+    """Whether a MATCH shares nodes with the preceding ones, and can be planned with them."""
     matches = (*before, clause)
     # Within a longer pattern, a subquery might run for far more rows.
     if not all(map(may_join, matches)) or has_pattern(tuple(before)):

@@ -1,9 +1,8 @@
-"""The order in which the relationships of a pattern are followed.
+"""Join ordering: chooses the order in which the relationships of a pattern are expanded.
 
-Which step gives the fewest rows *now* says little about the steps after it: from a country to its
-few cities, then to the cities of the next person, gives all pairs of cities before anybody has
-asked who knows whom. So orders are searched, cheapest first (Dijkstra), and the cost of one is the
-sum of the rows that its steps make. A relationship whose two ends are bound is followed at once.
+A greedy choice is not enough, because the step with the fewest rows may force large steps after it.
+So Dijkstra's algorithm searches the orders, where the cost of an order is the sum of the rows that
+its steps produce. A relationship between two bound nodes is always expanded at once.
 """
 
 from __future__ import annotations
@@ -18,22 +17,22 @@ __all__ = ["best_order"]
 
 # The maximum number of sets of bound nodes to explore. After that, the cheapest prefix is used.
 _STATES_MAX = 128
-# In longer patterns the next relationship is the one with the fewest rows.
+# Patterns with more relationships than this are ordered greedily.
 _EDGES_MAX = 12
 
 
 def best_order(
     graph: PatternGraph, edges: list[Edge], known: Set[str], estimates: Estimates, reached: Reached
 ) -> tuple[float, list[Edge]]:
-    """The least cost for each row so far, and the order that has it.
+    """Return the lowest cost per input row, and the order of edges that has this cost.
 
-    The order has edges that each lead from what is bound to a new node. It is empty, and all
-    costs are alike, for patterns that are too long to be searched.
+    Each edge in the order leads from a bound node to a new one. For a pattern that is too long to
+    be searched, the cost is 0 and the order is empty.
     """
     if len(edges) > _EDGES_MAX:
         return 0.0, []
     count = 0
-    # Cost, a number to compare before the rest, rows, what is bound, how it was reached, the order.
+    # A state holds: cost, tie-breaker, rows, bound variables, their expansions, and the order.
     heap: list[_State] = [(0.0, count, 1.0, frozenset(known), reached, ())]
     seen: set[frozenset[str]] = set()
     while True:

@@ -1,10 +1,9 @@
 """Planning of selected paths: ``SHORTEST 2 GROUPS (a) ((x)-->(y)-->(z))+ (b)``.
 
-Where the path is one repeated step, the solver makes a search of it. Any other path is found by its
-own plan between its two nodes, and the shortest are taken of what that plan gives. The nodes are
-found first, with all that the clause says of them alone: that changes no selection, since paths are
-only compared if they have the same ends. What it says of the rest is tested afterwards.
-An end that may be any node is looked for only among those that a search from the other one reaches.
+If the path is one repeated step, the solver plans a search. For any other path, an inner plan lists
+the paths between its two end nodes, and the shortest are selected. The end nodes are found first,
+with the predicates that read only them. That does not change the selection, which is made for each
+pair of ends. The other predicates are tested afterwards.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ def finds_ends_first(pattern: s.PathPattern, where: s.Expression | None, scope: 
 
 
 def _has_open_end(pattern: s.PathPattern, where: s.Expression | None, scope: Scope) -> bool:
-    """Whether one end of a path is not bound, and no condition names the nodes that it may be."""
+    """Whether an end of a path is neither bound nor constrained by a predicate."""
     equal = [c for c in conjuncts(where) if isinstance(c, s.Binary) and c.operator in ("=", "IN")]
     named = scope.keys() | free_variables(tuple(equal))
     return any(
@@ -52,7 +51,7 @@ def _has_open_end(pattern: s.PathPattern, where: s.Expression | None, scope: Sco
 
 
 def any_steps(pattern: s.PathPattern) -> s.RelationshipPattern:
-    """One relationship of variable length that connects at least the ends of a path."""
+    """A variable-length relationship that matches a superset of a pattern's paths."""
     parts = [*map(repetition, pattern.relationships)]
     singles = [single for once, _, _ in parts for single in once.singles]
     longest = sum(inf if most is None else most * len(once.singles) for once, _, most in parts)
@@ -72,7 +71,7 @@ def is_one_search(pattern: s.PathPattern) -> bool:
     if isinstance(step, s.QuantifiedPath):
         return judged_by_steps(step.path)
     if step.filter is not None and len(step.filter.variables) > 2:
-        return False  # it looks at the way so far, which a search from both ends does not know
+        return False  # a bidirectional search cannot give the filter the path so far
     return step.hops is not None and step.search is None and not has_pattern(step)
 
 

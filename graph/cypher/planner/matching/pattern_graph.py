@@ -99,14 +99,14 @@ class Edge:
         return self.search is not None or self.selector is not None
 
     def overlaps(self, other: Edge) -> bool:
-        """Whether one relationship could match both, and must not."""
+        """Whether two edges need a check that they match different relationships."""
         if self.mode is s.PathMode.WALK or self.clause != other.clause:
             return False
         return not self.types or not other.types or bool(set(self.types) & set(other.types))
 
 
 def of_step(function: s.Lambda) -> s.Expression:
-    """The body, with the columns of a step for its variables."""
+    """A lambda's body, with its variables renamed to the columns of a step."""
     names = dict(zip(function.variables, p.STEP_COLUMNS, strict=False))
     body: s.Expression = rename_variables(function.body, names)
     return body
@@ -168,13 +168,13 @@ def _has_any(subject: s.Expression, values: tuple[s.Expression, ...]) -> s.Match
 
 
 def named_types(edge: Edge, tests: list[s.Expression], bound: Set[str]) -> s.DynamicLabels | None:
-    """The types that a test allows by a value of the ``bound`` variables, if the edge has none."""
+    """The dynamic types that a predicate requires of an untyped edge, if they are known by now."""
     found = (named_by(test, s.Variable(edge.variable)) for test in tests if not edge.types)
     return next((each for each in found if each and free_variables(each) <= bound), None)
 
 
 def join_key(test: s.Expression, bound: Set[str], alone: Set[str]) -> tuple[s.Expression, ...]:
-    """The sides of an equality between what is bound and some of ``alone``; otherwise none."""
+    """The two sides of an equality that joins ``bound`` with ``alone``; none for other tests."""
     for left, right in equal_sides(test):
         if set() < free_variables(left) <= bound and set() < free_variables(right) <= alone:
             return () if has_pattern(test) else (left, right)
@@ -185,7 +185,7 @@ def join_key(test: s.Expression, bound: Set[str], alone: Set[str]) -> tuple[s.Ex
 class Predicate:
     expression: s.Expression
     variables: frozenset[str]
-    # Edges whose steps are tested by it already: see ``step_predicates.py``.
+    # The edges into which the predicate has been pushed down (``step_predicates.py``).
     tested: set[str] = field(default_factory=set)
 
 
@@ -194,7 +194,7 @@ class PatternGraph:
     nodes: list[str] = field(default_factory=list)
     labels: dict[str, set[str]] = field(default_factory=dict)
     edges: list[Edge] = field(default_factory=list)
-    # The steps that make paths and lists of their nodes, until the columns for them are bound.
+    # The steps that build paths and lists of nodes. They wait here until their inputs are bound.
     paths: list[p.BuildPath] = field(default_factory=list)
     lists: list[p.StepNodes] = field(default_factory=list)
     predicates: list[Predicate] = field(default_factory=list)
@@ -235,12 +235,12 @@ class PatternGraph:
         return found
 
     def join_keys(self, bound: set[str], names: set[str]) -> list[s.Expression]:
-        """The equalities between what is bound and ``names``."""
+        """The equalities that join the ``bound`` variables with ``names``."""
         linking = [t for t in self.predicates if len(t.variables) > 1 and t.variables & names]
         return [t.expression for t in linking if join_key(t.expression, bound, names)]
 
     def split_off(self, names: set[str]) -> PatternGraph:
-        """Remove the edges among ``names`` and the predicates on these alone, as a graph.
+        """Move the edges in ``names``, and the predicates on only those names, to a new graph.
 
         Predicates with patterns stay: they are expensive, and fewer rows may be left for them.
         """

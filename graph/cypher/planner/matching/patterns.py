@@ -5,11 +5,11 @@ properties among them). It is then solved step by step: apply every predicate wh
 bound; else follow an edge whose two ends are bound; else the next edge from a bound node in the
 order that ``matching/order.py`` has found; else begin the next component with its cheapest leaf.
 
-A node that an index finds at once is looked up before any edge leads to it: the edge between two
-bound nodes is walked from the end with fewer relationships, so a hub costs nothing.
+A node with a unique lookup is bound before any edge leads to it. An edge between two bound nodes is
+expanded from the end with fewer relationships, which avoids expanding a hub.
 
-A component that does not depend on the rows so far is planned by itself and joined: by a hash
-join if an equality links it to what is bound, by a product if not.
+A component that does not depend on the input rows is planned separately. It is joined by a hash
+join if an equality links it to a bound variable, and otherwise by a Cartesian product.
 """
 
 from __future__ import annotations
@@ -93,14 +93,14 @@ _SCANNED_NODES = 50
 # estimates must lie.
 _STARTS_MAX = 4
 _ALIKE = 10.0
-# With more starts than this, no long scan is added to the best ones for its selective predicates.
+# With more candidate starts than this, large scans with selective predicates are not considered.
 _COMPARED_MAX = 32
 
 # A lookup with at most this estimated number of rows is treated like one by a unique key.
 _SINGLE_ROWS = 1.5
 # An alternative replaces the default plan only if it is estimated to be cheaper by this factor.
 _CLEARLY = 2.0
-# A scan can stop at a LIMIT or give an order, so a semi-join must save much more.
+# The factor by which a semi-join must beat a scan, which can stop at a LIMIT or give an order.
 _SEMI_JOIN_GAIN = 4.0
 # The cost of a row in a hash join's table, relative to a row from an index lookup.
 _HASHED = 3.0
@@ -110,7 +110,8 @@ _OUTER_ROWS = 10.0
 _SCANS = (p.AllNodesScan, p.NodeLabelScan, p.AccessUnion)
 # The cost of a relationship in a scan by type, relative to one found by expanding a node.
 _SCANNED = 0.5
-# Costs of edges with nothing left to find: one that is bound, and those between two bound nodes.
+# Negative costs, so that these edges come first: a relationship that is already bound, a
+# relationship between two bound nodes, and a variable-length path between two bound nodes.
 _BOUND, _BETWEEN, _PATHS_BETWEEN = -3.0, -2.0, -1.0
 
 
@@ -127,14 +128,16 @@ class PatternSolver:
         self.graph = PatternGraph()
         self.solved: list[Edge] = []
         self.inside: list[s.Expression] = []  # predicates of single nodes and relationships
-        self.names: frozenset[str] = frozenset()  # all but what subqueries bind for themselves
+        # All variables except the local ones of subqueries.
+        self.names: frozenset[str] = frozenset()
         self.estimates = Estimates(context.statistics, self.graph.labels)
         self.reached = {name: way for name, way in context.reached.items() if name in scope}
-        self.order: list[Edge] = []  # to follow next
+        self.order: list[Edge] = []  # the edges to expand next
         self.clauses = 0
-        self.start: AccessPath | None = None  # the last one that was taken
+        self.start: AccessPath | None = None  # the access path that was chosen last
         self.rechecks = Rechecks(context, scope)
-        # The best ways to unbound variables, until something is bound that may give better ones.
+        # Caches the best access paths to each unbound variable. Binding a related variable
+        # invalidates the entry.
         self.ways: dict[str, list[AccessPath]] = {}
 
     # ----------------------------------------------------------------- building the graph
@@ -190,7 +193,7 @@ class PatternSolver:
         self.estimates.types |= {edge.variable: edge.types for edge in edges}
         is_acyclic = path.mode is s.PathMode.ACYCLIC
         name = path.variable or (self.context.fresh("p") if is_acyclic else None)
-        if len(edges) == 1 and edges[0].searched:  # the search has the path at hand
+        if len(edges) == 1 and edges[0].searched:  # the search builds the path itself
             edges[0].path = name
         elif name is not None:
             steps = tuple(edge.variable for edge in edges)
@@ -215,7 +218,7 @@ class PatternSolver:
         left: str,
         right: str,
     ) -> Edge:
-        """A quantified path becomes a relationship of variable length if steps can be judged."""
+        """Create a step's edge. A simple quantified path becomes a variable-length relationship."""
         once, least, most = repetition(step)
         is_quantified = isinstance(step, s.QuantifiedPath) or step.quantified
         is_group = is_quantified and not judged_by_steps(once)
@@ -248,7 +251,7 @@ class PatternSolver:
     # ----------------------------------------------------------------- solving
 
     def solve(self, *matches: s.Match) -> Planned:
-        """Plan some MATCH clauses together, with what the graph has already."""
+        """Add MATCH clauses to the pattern graph, and plan the whole graph."""
         for match in matches:
             self._add(match.patterns, match.where)
         self._coerce_bound()
@@ -338,7 +341,7 @@ class PatternSolver:
         return is_ready
 
     def _put(self, step: p.Step, rows: float, kind: Kind = Kind.OBJECT) -> None:
-        """Put a step on the plan. What it binds are nodes of the pattern, or else of ``kind``."""
+        """Append a step to the plan. Its new variables have ``kind``, unless they are nodes."""
         self.plan = with_fields(step, {"input": self.plan, "rows": rows})
         for name in sorted(bound_by(step), key=lambda name: (name in self.graph.nodes, name)):
             self._bind(name, Kind.NODE if name in self.graph.nodes else kind)
@@ -374,17 +377,18 @@ class PatternSolver:
         return edge.left if edge.left in self.bound else edge.right
 
     def _edge_cost(self, edge: Edge) -> float | None:
-        """Expected rows for each row so far, or ``None`` if the edge cannot be followed yet."""
+        """Estimate an edge's rows per input row. Return None if it cannot be expanded yet."""
         if not edge.needs & self.names <= self.bound:
             return None
         left, right = edge.left in self.bound, edge.right in self.bound
         if edge.variable in self.bound:
-            anywhere = edge.many and edge.minimum == 0 and not (left or right)  # if it is empty
+            # An empty list of relationships does not determine its end nodes.
+            anywhere = edge.many and edge.minimum == 0 and not (left or right)
             return None if edge.searched or anywhere else _BOUND
         if not left and (not right or edge.forwards):
             return None
         if edge.searched:
-            # After everything else: it costs more than any other step.
+            # A search comes last, since it costs more than any other step.
             first = left != right and self._worth_finding(edge)
             return None if first else 1e18
         if left and right:
@@ -394,7 +398,7 @@ class PatternSolver:
     def _worth_finding(self, edge: Edge) -> bool:
         """Whether the free end of a search has few enough candidates to look them up first.
 
-        A search from one end sees all that can be reached; one between two nodes sees little.
+        A search from one end visits all reachable nodes; a bidirectional search visits far fewer.
         """
         if edge.selector and (edge.selector.count != s.Literal(1) or edge.minimum > 1):
             return True  # the k-th shortest path must be looked for between two nodes
@@ -407,7 +411,7 @@ class PatternSolver:
         label = self.estimates.label(free)
         named = any(not statistics.few_values("node", label, key) for key in keys)
         if not named and (edge.weight is not None or edge.forwards):
-            return False  # such rows do not search together
+            return False  # these searches cannot be batched
         reached = self.estimates.reach(edge, self._source(edge))
         rows = 1.0 if self._is_one_row() else max(self.plan.rows, _OUTER_ROWS)
         ends = 1.0 if named else self._kept(access)
@@ -541,7 +545,7 @@ class PatternSolver:
     # ----------------------------------------------------------------- starts
 
     def _lookup_first(self) -> AccessPath | None:
-        """A lookup that should come before the edges that lead towards it from what is bound."""
+        """A lookup that is cheaper than reaching its variable from the bound nodes, if any."""
         if all(isinstance(each.expression, s.HasLabels) for each in self.graph.predicates):
             return None
         edges = [e for e in self._free_edges() if e.left in self.bound or e.right in self.bound]
@@ -566,7 +570,7 @@ class PatternSolver:
             starts = [path for path in starts if path.seek or path.rows >= 1]
         best = (ranked := sorted(starts, key=self._rows_of))[:_STARTS_MAX]
         few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
-        # A long scan pays if its predicates leave few rows to go on from.
+        # A large scan may still be the best start if its predicates are selective.
         tested = [w for w in ranked[len(few) :] if {*map(type, self._own_tests(w))} - {s.HasLabels}]
         if tested and self.graph.edges and len(starts) <= _COMPARED_MAX:
             narrowest = min(tested, key=self._kept)
@@ -576,7 +580,7 @@ class PatternSolver:
         return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
 
     def _rows_of(self, start: AccessPath) -> float:
-        """The rows that a start makes for each row so far, by a hash join if it has keys."""
+        """Estimate a start's rows per input row, assuming a hash join if there are join keys."""
         keys = self.graph.join_keys(self.bound, {start.variable})
         if not keys or start.needs(self.bound):
             return start.rows
@@ -604,7 +608,7 @@ class PatternSolver:
         return [way for name in (*nodes, *(e.variable for e in edges)) for way in self.ways[name]]
 
     def _best_way(self, name: str) -> AccessPath:
-        """The way to a node; through a pattern that it must be in, if that is far better."""
+        """The best access path to a node, including semi-joins through EXISTS predicates."""
         best, labels = self._access(name, self.bound), self.graph.labels[name]
         for predicate in self.graph.predicates:
             if isinstance(predicate.expression, s.HasLabels):
@@ -654,7 +658,7 @@ class PatternSolver:
         return [t.expression for t in self.graph.predicates if t.variables == {start.variable}]
 
     def _kept(self, start: AccessPath) -> float:
-        """Rows that remain of a start after the predicates that it does not answer itself."""
+        """Estimate the rows of a start that pass the remaining predicates on its variable."""
         tests = filterfalse(start.accounts_for, self._own_tests(start))
         return prod((self.estimates.share(test, {}) for test in tests), start=start.rows)
 
@@ -664,7 +668,7 @@ class PatternSolver:
         return node_access(wanted, self.graph.labels[name], self.context.statistics)
 
     def _begin(self, start: AccessPath) -> None:
-        self.order = []  # it was made for other bound nodes
+        self.order = []  # the order was chosen for a different set of bound nodes
         is_first = isinstance(self.plan, p.Argument) and not self.outer
         if is_first and (scan := self._relationship_scan(start)):
             self._scan_relationships(scan, start.rows)
@@ -678,7 +682,7 @@ class PatternSolver:
             self._bind(start.variable, Kind.NODE if start.entity == NODE else Kind.RELATIONSHIP)
 
     def _relationship_scan(self, start: AccessPath) -> Edge | None:
-        """An edge from whose relationships it is better to begin than from a node."""
+        """The edge whose relationship scan is cheaper than the node scan ``start``, if any."""
         if start.seek or not isinstance(start.leaf, _SCANS):
             return None
         statistics = self.context.statistics
@@ -720,7 +724,7 @@ class PatternSolver:
     # ----------------------------------------------------------------- joins
 
     def _apart(self, start: AccessPath) -> set[str]:
-        """The variables to find once and to join; none if ``start`` should run for each row."""
+        """The variables to plan as the other side of a join; none if ``start`` runs per row."""
         alone = {start.variable}
         if start.needs(self.bound):
             return alone if self._cheaper_joined(start) else set()
@@ -739,7 +743,8 @@ class PatternSolver:
             return alone
         # A product tests the other predicates of the node once, and not for each row.
         is_filtered = bool(start.implied) or self._kept(start) < start.rows
-        is_range = isinstance(start.leaf, p.IndexRange)  # it would give a small chunk for each row
+        # A range scan per row would produce many small chunks.
+        is_range = isinstance(start.leaf, p.IndexRange)
         return alone if self.plan.rows > 1 and (is_filtered or is_range) else set()
 
     def _cheaper_joined(self, lookup: AccessPath) -> bool:
@@ -764,7 +769,7 @@ class PatternSolver:
         return bool(keys) and not any(way.needs(self.bound) for way in self._starts(names))
 
     def _is_one_row(self) -> bool:
-        """Whether the rows so far are certainly one at most: all was found by unique keys."""
+        """Whether the plan so far has at most one row, because all its lookups are unique."""
         plan = self.plan
         while isinstance(plan, (p.Filter, p.IndexSeek, p.IdSeek)) and repeats_no_rows(plan):
             plan = plan.input
@@ -798,7 +803,7 @@ class PatternSolver:
             self._bind(name, found[name] or Kind.OBJECT)
 
     def _unwind_membership(self, names: set[str], state: Unmatched) -> None:
-        """Make a key of ``n.id IN row.ids``: each member of the list gets a row of its own."""
+        """Turn ``n.id IN row.ids`` into a join key by unwinding the list."""
         for predicate in self.graph.predicates:
             test = predicate.expression
             if not isinstance(test, s.Binary) or test.operator != "IN":
@@ -827,7 +832,7 @@ def plan_pattern(
     if where and has_search and (found := plan_shortest(context, plan, patterns, where, scope)):
         return found
     if len(patterns) > 1 and any(pattern.selector is not None for pattern in patterns):
-        # Allowed where relationships may repeat: then the paths are found one after the other.
+        # The analysis allows this only if relationships may repeat, so the paths are independent.
         for pattern in patterns[:-1]:
             plan, scope = plan_pattern(context, plan, (pattern,), None, scope)
         patterns = patterns[-1:]

@@ -1,11 +1,10 @@
-"""A node that must be part of a pattern can be found from the other end of that pattern.
+"""Semi-joins as access paths: finds a node from the other end of an EXISTS pattern.
 
 ``MATCH (p:Post) WHERE EXISTS { (p)<-[:WROTE]-(:User {id: $id}) }`` is how GraphQL libraries filter
 by a relationship. Tested for each post, it costs as much as all posts. The pattern alone, with
 ``p`` not bound, begins at the user and finds the few posts that can pass. The predicate stays.
 
-An OR, as in a test whether a user owns something or may see it, is the union of the ways through
-its branches.
+An OR of such predicates becomes the union of the access paths of its branches.
 """
 
 from __future__ import annotations
@@ -30,14 +29,14 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["through_pattern"]
 
-# Each branch of an OR is planned twice.
+# The maximum number of branches of an OR, since each of them is planned twice.
 _BRANCHES_MAX = 8
 
 
 def through_pattern(
     context: PlannerContext, variable: str, labels: set[str], predicate: s.Expression, scope: Scope
 ) -> tuple[AccessPath, float] | None:
-    """The way to a node through the pattern that a predicate requires, and the rows that it makes.
+    """The access path to a node through the pattern of a predicate, and its cost in rows.
 
     ``scope``: the other variables of the predicate, which are bound.
     """
@@ -73,8 +72,8 @@ def _through_one(
     if all(node.variable != variable for path in patterns for node in path.nodes):
         return None
     tests = [s.HasLabels(s.Variable(variable), (label,)) for label in sorted(labels)]
-    # The pattern is planned again for the predicate. If those inside it were, too, planning would
-    # take twice as long with each level of nesting.
+    # The pattern is planned a second time for the filter. Nested patterns get no semi-join, or
+    # planning time would double with each level.
     context.in_semi_join = True
     inner, _ = context.plan_pattern(
         context, Argument(), patterns, all_of([*tests, *conjuncts(where)]), scope

@@ -1,9 +1,9 @@
 """Predicates of a MATCH on the path that ``shortestPath(...)`` finds.
 
-They say which path is wanted: the shortest of those that pass, as in Neo4j. What must hold for all
-relationships or nodes of the path becomes a test of each step, and the search stays what it was.
-Any other predicate makes a selected path of it, ``SHORTEST 1 (p = (a)-[*]->(b) WHERE ...)``, for
-which the plain search is tried first: its path often passes, and other ways are many.
+As in Neo4j, the result is the shortest path that satisfies the predicates. A predicate on all
+relationships or nodes becomes a test of each step of the search. Any other predicate turns the
+pattern into ``SHORTEST 1 (p = (a)-[*]->(b) WHERE ...)``. The plain search is then tried first,
+because its path often passes and listing the others is expensive.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ __all__ = ["plan_shortest"]
 def plan_shortest(
     context: PlannerContext, plan: Plan, patterns: Patterns, where: s.Expression, scope: Scope
 ) -> Planned | None:
-    """Plan patterns if a predicate is about a shortest path among them."""
+    """Plan patterns with a predicate on their shortest path. Return None if there is none."""
     found, left = list(patterns), list[s.Expression]()
     for predicate in conjuncts(where):
         for place, pattern in enumerate(found):
@@ -54,7 +54,7 @@ def plan_shortest(
 def _tested(
     context: PlannerContext, pattern: s.PathPattern, predicate: s.Expression
 ) -> tuple[s.PathPattern, list[s.Expression]] | None:
-    """The path with a predicate as the test of its steps, and what its first node must pass."""
+    """Move a predicate into a path's steps. Also return the tests for the path's first node."""
     if not isinstance(predicate, s.Quantifier) or predicate.quantifier != "all":
         return None
     judged = "" if pattern.shortest is None else judges_each(pattern, predicate)
@@ -62,7 +62,7 @@ def _tested(
     if not isinstance(step, s.RelationshipPattern) or step.hops is None:
         return None
     if step.filter is not None and len(step.filter.variables) > 2:
-        return None  # it looks at the way so far
+        return None  # the filter reads the path so far
     test, name = predicate.predicate, predicate.variable
     names = context.fresh("r"), context.fresh("n")
     body = rename_variables(test, {name: names[0 if judged == "relationships" else 1]})

@@ -9,8 +9,8 @@ fails. So each new step is tested with the one before it. The list may hold the 
 nodes of the path, or a value of each. ``allReduce`` is tested on the path so far in the same way,
 and a total predicate on ``nodes(p)[1..-1]`` at each node from which the path goes on.
 
-The predicate stays unless those tests say all of it, as they do for the pairs of one repeated step.
-It also stays if it may fail, since only a path that matches may raise an error.
+The original predicate is removed only if the step tests are equivalent to it, as they are for the
+pairs of one repeated step. It stays if it can fail, since only a matching path may raise an error.
 """
 
 from __future__ import annotations
@@ -48,10 +48,10 @@ _STEPS_MAX = 8
 def move_into_steps(
     graph: PatternGraph, edge: Edge, others: Iterable[Edge], bound: set[str]
 ) -> None:
-    """Add to the test of ``edge`` what the graph's predicates ask of each of its steps.
+    """Push predicates of the form ``all(x IN ...)`` down into the step test of ``edge``.
 
-    A predicate leaves the graph when all parts of variable length in its path have the test. What
-    it asks of the path's other nodes or relationships takes its place.
+    When all variable-length parts of its path have the test, the predicate is replaced by tests on
+    the path's remaining nodes or relationships.
     """
     repeated = {each.variable for each in (edge, *others) if each.many}
     for predicate in [*graph.predicates]:
@@ -73,7 +73,7 @@ def move_into_steps(
 
 
 def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expression]:
-    """A total predicate on all nodes or relationships of a short, fixed path, as one for each."""
+    """Split an ``all()`` over a short, fixed path into one test per element, if none can fail."""
     if not isinstance(test, s.Quantifier) or test.quantifier != "all":
         return [test]
     singles = {edge.variable for edge in graph.edges if not (edge.many or edge.searched)}
@@ -94,7 +94,7 @@ def _may_move(test: s.Expression) -> bool:
 
 
 def length_bound(graph: PatternGraph, edge: Edge) -> tuple[s.Expression, bool] | None:
-    """A parameter that the length of ``edge`` must stay below, and whether it may be equal."""
+    """The upper bound that a predicate sets on an edge's length, and whether it is inclusive."""
     paths = [path.variable for path in graph.paths if edge.variable in path.relationships]
     lengths = [call("size", s.Variable(edge.variable))]
     lengths += [call("length", s.Variable(name)) for name in paths]
@@ -109,10 +109,10 @@ def length_bound(graph: PatternGraph, edge: Edge) -> tuple[s.Expression, bool] |
 
 
 def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> _Elements:
-    """The lists of which some elements are steps of ``edge``.
+    """Find the list expressions that contain the nodes or relationships of ``edge``.
 
-    Each has the column of a step that holds them, all edges of variable length that have some, and
-    the variables that hold the others.
+    Each list maps to the step column for its elements, the variable-length edges that contribute to
+    it, and the variables of its remaining elements.
     """
     paths = {path.variable: path for path in graph.paths if edge.variable in path.relationships}
     own: dict[str | None, str] = {edge.variable: EDGE}
@@ -129,7 +129,7 @@ def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> _Elements:
 
 
 def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> None:
-    """Add to the tests of ``edge`` what the graph's predicates imply for its parts."""
+    """Add the step tests that predicates on the whole path imply, so that paths end early."""
     own: _Lists = {s.Variable(edge.variable): _RELATIONSHIPS}
     paths, begin = [own], (FROM, edge.left) if edge.left in bound else (STEP, edge.right)
     for path in graph.paths:
@@ -176,7 +176,7 @@ def _inner_tests(
 
 
 def _prefix_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
-    """An ``allReduce`` over one of the lists, as one over the path so far."""
+    """Rewrite an ``allReduce`` over a whole path as a test of the path so far."""
     match test:
         case s.Index(s.Reduce(pair, first, name, source, body), place):
             if written_name(pair) == REDUCED_PAIR and source in lists:
