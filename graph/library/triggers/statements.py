@@ -93,8 +93,8 @@ def _with_parameters(statement: str, names: Collection[str]) -> str:
             imports.update(each.position for each in node.imports)
             kept = [cypher_name(each.name) for each in node.imports if each.name not in names]
             edits[node.imports[0].position] = ends[node.imports[-1].position], ", ".join(kept)
-        elif getattr(node, "variable", None) in names:
-            raise _declared(node.variable)
+        elif (variable := getattr(node, "variable", "")) in names:
+            raise _declared(variable)
     for start, (end, replacement) in sorted(edits.items(), reverse=True):
         text = text[:start] + replacement + text[end:]
     return text
