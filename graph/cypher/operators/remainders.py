@@ -23,7 +23,7 @@ __all__ = ["RemainderCheck", "RemainderQuery", "matching_rows"]
 
 # Work is counted in rows of operators and in steps of checked paths. The first limit takes a few
 # milliseconds, and the second a few seconds.
-_TRIAL_WORK_MAX, _WORK_MAX = 1 << 16, 1 << 24
+_TRIAL_WORK_MAX, _WORK_MAX = 1 << 14, 1 << 24
 
 
 class RemainderQuery(Enum):

@@ -71,13 +71,18 @@ class RemainderPlanner:
         failing = steps.applied(s.Unary("NOT", _is_accepted(steps)), failure_passes=True)
         hops_max = None if passing.maximum is None else max(passing.maximum - 1, 0)
         before, after = self._context.fresh("n"), self._context.fresh("n")
-        parts = [
-            self._part(passing, (passing.left, before), 0, hops_max),
-            self._part(failing, (before, after), 1, 1),
-            self._part(passing, (after, passing.right), 0, hops_max),
-        ]
+        # The middle part is the first failed step, as seen from the end that the rows have.
+        clean, is_forwards = steps.applied(failure_passes=False), passing.left in self._scope
+        left = self._part(clean if is_forwards else passing, (passing.left, before), 0, hops_max)
+        middle = self._part(failing, (before, after), 1, 1)
+        right = self._part(passing if is_forwards else clean, (after, passing.right), 0, hops_max)
         # As in separate clauses, the parts may use the same relationships.
-        graph = self._graph(replace(part, clause=-at) for at, part in enumerate(parts, 1))
+        left.clause, middle.clause, right.clause = -1, -2, -3
+        is_undirected = passing.direction is s.Direction.BOTH and passing.group is None
+        if is_undirected and passing.mode is not s.PathMode.WALK:
+            # But the walk must not leave a dead end over the failed step itself.
+            middle.clause = right.clause if is_forwards else left.clause
+        graph = self._graph([left, middle, right])
         plan = self._solved(graph, self._input, self._scope)
         return p.Distinct(_result(plan, s.Literal(0)), (p.REMAINDER_RESULT,))
 

@@ -96,7 +96,9 @@ def test_a_worker_hands_back_a_part_with_a_failed_step(chains):
     assert workers.done.count("failed") == 1
 
 
-@pytest.mark.parametrize("steps", ["-[r WHERE r.ok]->+", " (()-[:S]->()-[r:R WHERE r.ok]->())+ "])
+@pytest.mark.parametrize(
+    "steps", ["-[r WHERE r.ok]->+", "-[r WHERE r.ok]-*", " (()-[:S]->()-[r:R WHERE r.ok]->())+ "]
+)
 def test_a_failed_step_is_judged_without_listing_all_paths(steps, monkeypatch):
     monkeypatch.setattr(remainders, "_TRIAL_WORK_MAX", 100)
     graph = Graph(
