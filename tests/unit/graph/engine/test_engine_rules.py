@@ -206,7 +206,7 @@ def test_each_path_gets_its_own_random_value(value: str) -> None:
 
 def test_the_table_of_effects_has_every_plan_node() -> None:
     nodes = {v for v in vars(p).values() if isinstance(v, type) and issubclass(v, p.Plan)}
-    assert set(effects.NODES) == nodes - {p.PathMethod, p.Plan, p.Step}
+    assert set(effects.NODES) == nodes - {p.FallibleStep, p.PathMethod, p.Plan, p.Step}
     assert all(issubclass(node, p.Step) == hasattr(node, "input") for node in nodes)
 
 
