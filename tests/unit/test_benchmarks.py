@@ -55,6 +55,7 @@ WITH_SERVERS = {
     "opened",
     "past",
     "readers",
+    "recursive",
     "retrieval",
     "roles",
     "snapshot_latency",
