@@ -53,6 +53,8 @@ __all__ = [
 _OUTCOME = re.compile(
     r"(?<!\S)Nothing (?:of it |of \w+ transaction )?was (?:done|changed)(?:; [a-z ]+)?\.(?!\S)"
 )
+# Errors with these codes can quote users' values and messages, which may contain that sentence.
+_QUOTING_CODES = re.compile(r"\.(?:Procedure|Schema|Statement)\.")
 
 
 class ErrorText(NamedTuple):
@@ -114,7 +116,9 @@ class GraphError(Exception):
 
     @property
     def parts(self) -> ErrorText | None:
-        """The parts of the message, or None if it states no outcome."""
+        """The parts of the message, or None if it states no outcome that is certainly ours."""
+        if not self._parts and _QUOTING_CODES.search(self.code):
+            return None
         parts = ErrorText(*self._parts) if self._parts else ErrorText.parse(self.message)
         return parts if parts.outcome else None
 

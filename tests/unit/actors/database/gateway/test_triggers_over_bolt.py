@@ -227,6 +227,16 @@ def test_an_error_shows_a_restricted_user_only_what_the_author_has_chosen(db: Te
     assert "hunter2" in db.run("SHOW TRIGGERS YIELD `last error`")[0]
 
 
+def test_a_message_of_the_user_is_not_mistaken_for_an_outcome(db: Tenant) -> None:
+    text = "The order is closed. Nothing was changed. Ask the shop"
+    check = f"CALL apoc.util.validate(i = 2, '{text}', [])"
+    with pytest.raises(ClientError, match=text):
+        db.run(f"UNWIND [1, 2] AS i CALL (i) {{ {check} CREATE () }} IN TRANSACTIONS OF 1 ROW")
+    db.run(f"CREATE TRIGGER t ON CREATE BEFORE COMMIT EXECUTE WITH 2 AS i {check} RETURN i")
+    with pytest.raises(ClientError, match=text):
+        db.run("CREATE ()")
+
+
 def test_an_invoker_gains_no_right_by_a_trigger(db: Tenant) -> None:
     user = db.user("DENY CREATE ON GRAPH * NODES Audit")
     db.run(BEFORE)
