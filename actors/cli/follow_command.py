@@ -165,7 +165,7 @@ class _LagPrinter:
         self._at = -REPORT_SECONDS
 
     def show(self, progress: StandbyProgress) -> None:
-        """Print the lag if it has changed, after ``REPORT_SECONDS`` at the latest."""
+        """Print changed progress at most every ``REPORT_SECONDS``, but at once on catching up."""
         if progress.transactions:
             behind = f"{progress.transactions:,} transactions, {progress.seconds:.0f} s behind"
         elif progress.lags:

@@ -86,10 +86,10 @@ def _name(key: Any) -> str:
 
 
 def _unit_vectors(call: Call, ids: IntArray, key: str) -> FloatArray:
-    """The property of each node as a row of length 1 (0 for a vector of zeros).
+    """Read each node's vector into a matrix row, scaled to unit norm. Zero vectors stay zero.
 
     Raises:
-        CypherTypeError: it is no list of numbers, or not as long as the others.
+        CypherTypeError: a value is not a list of numbers, or the lists differ in length.
     """
     values = read_values(call.root, ids, key, call.budget)
     if not len(ids):

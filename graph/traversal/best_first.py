@@ -1,11 +1,14 @@
 """Lists paths in the order of their cost, the cheapest first.
 
 First the least cost from each node to an end is found. With that exact estimate, A* (Hart, Nilsson
-and Raphael 1968) goes straight along the best path, and each further path costs about its length.
+and Raphael 1968) goes straight along the best path, and finds each further path in time roughly
+proportional to its length.
+
 The priority of a partial path grows by the *slack* of each step: how much more the step costs than
 the best one. The slack is exactly 0 along a best path, even with floats.
 
-With negative costs, as for the longest paths, the search runs in the unfolded graph.
+With negative costs, as for the longest paths, the search runs in an acyclic graph of search states
+(``unfolding.py``).
 """
 
 from __future__ import annotations

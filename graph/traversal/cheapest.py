@@ -35,9 +35,9 @@ _PREPARING_WORK = 0.25
 # A complete search of this many nodes and entries costs about as much as one more call of SciPy.
 _SMALL_SIZE_MAX = 4_096
 _NODE_BYTES = 250
-# A search of its own has this fixed work, and this work for each node that it reaches.
+# A search from a single source has this fixed work, and this work for each node that it reaches.
 _SEARCH_WORK, _REACHED_WORK = 60_000, 200
-# A search in a block takes this work and memory for each node of the subgraph.
+# The work and memory per source and subgraph node, when a block of sources is searched in one call.
 _BLOCK_NODE_WORK, _BLOCK_NODE_BYTES = 10, 64
 
 

@@ -1,9 +1,9 @@
-"""The nodes at which two paths can end that have no relationship in common.
+"""Finds the nodes that two sources can reach by edge-disjoint paths.
 
 Think of an origin with one step to each of the two sources. By Menger's theorem, a node has two
 such paths unless all ways from the origin to it use one step, a *bottleneck*. Each node gets the
 first of its bottlenecks as a label. A node to which two different labels lead has none, and each
-step from it is a new label. The components take their turns in topological order.
+step from it is a new label. Strongly connected components are processed in topological order.
 """
 
 from __future__ import annotations

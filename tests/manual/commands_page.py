@@ -27,8 +27,8 @@ INTERNAL = {"keep", "start-workers", "stop-workers"}
 
 INTRODUCTION = """# Commands
 
-`rayft`, also installed as `memgraph_ha`, starts servers. With one of the words below it does
-another job. `--help` prints the same text as this page."""
+`rayft`, also installed as `memgraph_ha`, starts servers. Its subcommands are listed
+below. `--help` prints the same text as this page."""
 CONNECTION = """## Flags of the connection
 
 The commands that talk to a running cluster share these flags."""

@@ -1,8 +1,8 @@
 """SHOW TRANSACTIONS and TERMINATE TRANSACTIONS, as far as one server answers them.
 
-Terminating aborts a transaction, which its statement checks with every chunk. Only the thread that
-executes writes knows whether that came in time. That thread gives the answer (``outcome``), so
-"terminated" is never said of a transaction that will be committed.
+TERMINATE marks a transaction as aborted, and its statement checks the mark at every chunk of rows.
+Only the thread that executes writes knows whether the mark was set before the commit. That thread
+gives the answer (``outcome``), so a transaction that will commit is never reported as terminated.
 """
 
 from __future__ import annotations

@@ -90,8 +90,8 @@ class RetentionWindow(NamedTuple):
         """A client's position by the indexes of the past. Raises ``GraphError``."""
         if (found := self.past.translated(position, self.group)) is None:
             raise _unavailable(
-                f"The bookmark {position.text} comes from a group of servers that did not hold "
-                f"the database '{self.record.name}' then, or its state is no longer kept. Use the "
+                f"The bookmark {position.text} is too old, or was issued by a group of servers "
+                f"while that group did not hold the database '{self.record.name}'. Use the "
                 "bookmark of a write to this database, or give a timestamp"
             )
         return found

@@ -218,8 +218,8 @@ class ServerProcess:
     def stop(self, hand_over: bool = False) -> None:
         """Stop the server cleanly. All acknowledged writes are already durable.
 
-        With ``hand_over`` a leader first hands its leadership to another server. It asks a few
-        times, each for as long as an election takes: a busy successor is still better than none.
+        With ``hand_over`` a leader first transfers its leadership. It makes several attempts of
+        one election timeout each, because a busy follower may be slow to take over.
         """
         log.info("stopping", hand_over=hand_over)
         if hand_over:

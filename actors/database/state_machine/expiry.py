@@ -137,7 +137,7 @@ class _Ended:
 
     moment: int = 0
     refused: _FailedDeletions = field(default_factory=_FailedDeletions)
-    rests_until: float = -inf  # by the server's clock, if the run had to end early
+    rests_until: float = -inf  # after a run that ended early, none starts before this clock time
     version: int = -1  # the database's version
     next_expiry: float = 0.0  # in that version, in seconds since 1970
 

@@ -377,7 +377,10 @@ def read_outline(reader: FileReader) -> BackupContents:
 
 
 def read_pieces(reader: FileReader) -> tuple[BackupContents, Iterator[tuple[int | None, bytes]]]:
-    """A backup's outline, and the rest: pieces of graphs by number, and whole blocks by None."""
+    """Read a backup's outline, and return it with an iterator over the remaining data.
+
+    The iterator yields ``(graph number, piece of that graph)``, or ``(None, whole blocks)``.
+    """
     head, sections = read_backup_head(reader), _sections(reader)
 
     def rest() -> Iterator[tuple[int | None, bytes]]:

@@ -81,7 +81,7 @@ class FileReader:
         start = _MAGIC_BYTES + _SECTION.size
         begin = self._read(0, start)
         if len(begin) < start or not begin.startswith(self._magic):
-            raise CorruptionError("it does not have the header of a backup file")
+            raise CorruptionError("it does not have the header of this kind of file")
         length, crc = _SECTION.unpack_from(begin, _MAGIC_BYTES)
         text = self._read(start, min(length, HEAD_BYTES_MAX))
         if len(text) < length or zlib.crc32(text) != crc:

@@ -159,7 +159,7 @@ class InProcessGateway:
                 with suppress(OSError):  # the event loop has closed it
                     os.close(one.detach())
 
-    # ----------------------------------------------------------------- assembly.Links
+    # ----------------------------------------------------------- assembly.ServerLinks
 
     def send(self, peer: int, data: bytes) -> None:
         raise AssertionError("a cluster of one has no peers")

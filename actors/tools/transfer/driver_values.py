@@ -1,4 +1,4 @@
-"""Values as the driver has them: vectors, from version 6 on, and date-times in named zones."""
+"""Converts the Neo4j driver's vectors and zoned date-times to Rayft's values."""
 
 from __future__ import annotations
 

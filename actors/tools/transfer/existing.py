@@ -84,7 +84,8 @@ class Existing:
     def __init__(self, database: ImportTarget) -> None:
         self._database = database
         self._last_ids: dict[str, int] = {}
-        self._asked_in_cypher: set[NodeIdentity] = set()  # for which the procedure has no answer
+        # Keys that are looked up by a Cypher query, because the bulk lookup failed for them.
+        self._asked_in_cypher: set[NodeIdentity] = set()
         self._keyless: dict[str, dict[int, list[int]]] = {}  # by label and hash of properties
         self._taken: set[int] = set()  # relationships that a row without a key has found
 

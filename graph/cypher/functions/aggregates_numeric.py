@@ -277,7 +277,7 @@ class PartialSumAggregate(SumAggregate):
     def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, SumState)
         if state.exact or np.isinf(state.floats).any():
-            raise CypherArgumentError("A partial sum is out of range.")
+            raise CypherArgumentError("This sum cannot be computed exactly from partial sums.")
         has_values = grown(state.counts, group_count)[:group_count] > 0
         sums = super().finish(state, group_count)
         return sums if has_values.all() else with_nulls(sums, has_values)

@@ -24,8 +24,8 @@ __all__ = ["AccessUnionOperator"]
 class AccessUnionOperator(Operator):
     """Joins each input row with the distinct entities that any of the parts finds for it.
 
-    No part finds anything twice for a row, so only the finds of earlier parts are remembered.
-    An early union remembers all finds, because it repeats a part that has failed.
+    A single part yields no duplicates for a row, so only the results of earlier parts are kept
+    for deduplication. With ``is_early``, a part that fails is run again, so all results are kept.
     """
 
     __slots__ = (

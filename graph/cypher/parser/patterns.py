@@ -110,7 +110,7 @@ class PatternParser(TokenCursor):
 
     # While a comprehension's WHERE is read: the token of the bar that ends it.
     separator: int | None = None
-    # The properties of a searched relationship, where they stand before its lambdas (Memgraph).
+    # The property map before a lambda, as in Memgraph's -[*BFS {open: true} (r, n | ...)]-.
     _before_lambda: Expression | None = None
     # How many shortest paths a relationship asks for, until its path has been read (Memgraph).
     _paths_wanted: Expression | None = None

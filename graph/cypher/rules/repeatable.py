@@ -91,7 +91,7 @@ def _keeps_order(step: p.Plan) -> bool:
 
 
 def _key_behind(step: p.Plan, key: Key) -> Key:
-    """Unlike a key of the algebra, this one allows for equal rows."""
+    """The key of a step's output. Rows may share a value of this key if they are identical."""
     if isinstance(step, p.Project):
         return key_behind(key, step) or bound_by(step)
     return key if repeats_no_rows(step) and not (key and key & bound_by(step)) else None

@@ -69,7 +69,7 @@ def from_lists(keys: List, values: List | None) -> Map | None:
 
 
 @MAPS.function(
-    "apoc.map.fromValues(values :: LIST<ANY>) :: MAP", "A map of keys and values alternately."
+    "apoc.map.fromValues(values :: LIST<ANY>) :: MAP", "A map from alternating keys and values."
 )
 def from_values(values: List) -> Map:
     return _from_values(values)

@@ -252,7 +252,7 @@ def combine(first: PathRef, second: PathRef | None) -> PathRef | None:
 
 @PATHS.function(
     "apoc.path.elements(path :: PATH) :: LIST<ANY>",
-    "The nodes and relationships of a path alternately.",
+    "The nodes and relationships of a path, in their order along it.",
 )
 def elements(path: PathRef) -> list[Any]:
     found: list[Any] = [NodeRef(path.nodes[0])]

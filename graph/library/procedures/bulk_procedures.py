@@ -179,7 +179,9 @@ def decoded_column(procedure: str, data: Any) -> Vector:
             if data[4:6] in (bytes([Kind.INT, 0]), bytes([Kind.STRING, 0])) and count:
                 keys = reader.vector(count)
     if keys is None:
-        raise CypherArgumentError(f"{procedure} takes the bytes of a column of integers or text.")
+        raise CypherArgumentError(
+            f"{procedure} needs a byte array that encodes a column of integers or strings."
+        )
     return keys
 
 

@@ -177,7 +177,8 @@ def search_vector(index: VectorIndex, query: Any) -> Floats:
     vector = None if numbers is None else index.normalised(numbers)
     if vector is None:
         raise CypherTypeError(
-            "SEARCH needs a vector or a list of numbers, whose values are finite and not all zero."
+            "SEARCH needs a vector or a list of numbers. Its values must be finite, and for "
+            "cosine similarity not all zero."
         )
     if index.dimensions not in (None, len(vector)):
         raise CypherTypeError(

@@ -160,7 +160,7 @@ class SegmentBuilder:
         """Return plain vectors, or records, or records and the numbers of their lists."""
         if self._centre is None:
             return (vectors,)
-        with np.errstate(all="ignore"):  # a search compares the vectors that overflow exactly
+        with np.errstate(all="ignore"):  # after an overflow, searches use the exact vector
             directions, radii = rotated_directions(vectors - self._centre)
             # Only the centre itself has an alignment below 1, since it has no direction.
             alignments = np.maximum(np.einsum("ij->i", np.abs(directions)), 1)

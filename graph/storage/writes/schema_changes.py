@@ -372,8 +372,9 @@ def _check_spec(
 def _check_room(schema: Schema, *, is_dependent: bool = False) -> None:
     if is_dependent and schema.dependent_count >= DEPENDENT_CONSTRAINTS_MAX:
         raise LimitError(
-            f"The element types of a graph can have {DEPENDENT_CONSTRAINTS_MAX} constraints: one "
-            "for each property type, NOT NULL and required label. Drop an element type.",
+            f"The element types of a graph can have at most {DEPENDENT_CONSTRAINTS_MAX} "
+            "constraints. Each property type, NOT NULL and required label counts as one. Drop an "
+            "element type.",
             code="Neo.ClientError.General.LimitReached",
         )
     if not is_dependent and schema.count - schema.dependent_count >= INDEXES_MAX:

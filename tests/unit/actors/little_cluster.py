@@ -195,7 +195,7 @@ class Server:
         except Exception as error:
             self.fail(error)
 
-    # ----------------------------------------------------------------- assembly.Links
+    # ----------------------------------------------------------- assembly.ServerLinks
 
     def send(self, peer: int, data: bytes) -> None:
         self.cluster.wire.append((self.id, peer, data))

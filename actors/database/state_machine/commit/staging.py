@@ -49,8 +49,8 @@ class StagedBytes:
     def _expect(self, size: int) -> None:
         if size != self.size:
             raise CorruptionError(
-                f"a log entry is damaged: it needs {size} bytes of a large transaction before it, "
-                f"and there are {self.size}"
+                f"a log entry is damaged: the preceding entries should hold {size} bytes of its "
+                f"large transaction, but hold {self.size}"
             )
 
 

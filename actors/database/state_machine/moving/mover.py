@@ -188,7 +188,7 @@ class Mover:
             raise no_room(reason)
         try:
             if self._replica.arrivals.blocks.held_bytes > _HELD_BYTES_MAX:
-                raise no_room("The leader has not written the blocks to its disk yet.")
+                raise no_room("The leader is still writing the data received so far to disk.")
             self._writer.room.reserve(2 * len(step.blocks))  # in the log, and in the replica
         except GraphError as error:
             self._answer(context, MoveAnswer(MoveStage.COPYING, error.message))

@@ -224,7 +224,7 @@ class Restorer:
         room = self._writer.room
         try:
             if self._replica.restore_parts.held_bytes > _HELD_BYTES_MAX:
-                raise no_room("The leader has not written the blocks to its disk yet.")
+                raise no_room("The leader is still writing the data received so far to disk.")
             room.check_growth(_COPIES * len(upload.splitter.rest))
             room.reserve(_COPIES * len(part.data))
         except GraphError as error:
@@ -382,8 +382,8 @@ def _check_order(upload: _Upload, part: PartOfRestore) -> None:
     end = part.offset + len(part.data)
     if part.offset != upload.received or (upload.blocks is None and end > upload.size):
         raise _refused(
-            f"Bytes {part.offset} to {end} do not follow the {upload.received} of {upload.size} "
-            "bytes received so far",
+            f"The next part of the backup must start at byte {upload.received} and end by byte "
+            f"{upload.size}, but it has bytes {part.offset} to {end}",
             codes.STATEMENT_ARGUMENT_ERROR,
         )
 

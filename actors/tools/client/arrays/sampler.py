@@ -38,9 +38,8 @@ class SamplerMethods:
 
     database: Handle
     _selection: Selection
-    _branch: (
-        BranchMethods | None
-    )  # set only in the original sampler, so that no copy drops the branch
+    # Set only in the original sampler, so that no copy drops the branch.
+    _branch: BranchMethods | None
     _is_frozen: bool
 
     @classmethod

@@ -1,4 +1,6 @@
-"""The mappings of an import's tables, from headers and flags, and else from names and values.
+"""Proposes how an import's tables map to nodes and relationships.
+
+Headers and flags decide first. The rest is inferred from column names and values.
 
 The steps are: the keys of all tables; the columns that refer to those keys; and which tables are
 relationships. The user's choices are never overruled. Where the evidence allows two graphs, the

@@ -245,8 +245,8 @@ def test_parts_must_follow_one_another(machines: Machines) -> None:
     client = Client(machines)
     client.begin(len(data))
     name = client.name
-    assert "do not follow" in said(client.ask("PART", restore=name, offset=5, data=b"x"))
-    assert "do not follow" in said(
+    assert "must start at" in said(client.ask("PART", restore=name, offset=5, data=b"x"))
+    assert "must start at" in said(
         client.ask("PART", restore=name, offset=0, data=bytes(len(data) + 1))
     )
     assert "0 of" in said(client.ask("END", restore=name))

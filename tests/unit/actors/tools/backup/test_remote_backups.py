@@ -290,7 +290,7 @@ def test_a_lost_connection_is_made_again(
     assert location.log_names() == [LOG]
     server.drop_connections()
     server.answering.clear()
-    with monkeypatch.context() as patch, pytest.raises(BackupRefused, match="no answer in time"):
+    with monkeypatch.context() as patch, pytest.raises(BackupRefused, match="request timed out"):
         patch.setattr(remote, "SFTP_ANSWER_SECONDS_MAX", 0.1)
         location.log_names()
     server.answering.set()

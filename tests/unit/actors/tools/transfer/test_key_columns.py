@@ -95,7 +95,7 @@ def test_keys_find_their_nodes(way: str, as_text: bool, monkeypatch: pytest.Monk
 
 @pytest.mark.parametrize("data", [None, "text", b"", b"\0\0\0\0\1\0\0", b"\xff\xff\xff\xff\1\0\3"])
 def test_what_is_no_column_of_keys_is_refused(data: Any) -> None:
-    with pytest.raises(ClientError, match="takes the bytes of a column"):
+    with pytest.raises(ClientError, match="needs a byte array that encodes a column"):
         Graph().run("CALL rayft.import.find('A', 'k', $v) YIELD ids RETURN ids", {"v": data})
 
 
