@@ -165,6 +165,7 @@ def carried_out(
         FileProblem: no rows were imported.
         ImportStopped: what was imported stays, and the message says how to go on.
     """
+    meaning = plan.meaning  # taken first, so that an import resumes after a new graph type
     plan = plan.fitted_to(cluster)
     found, encoding = plan.files, plan.options.encoding
     # Like an upload, a downloaded script is in a new folder each time.
@@ -175,7 +176,7 @@ def carried_out(
     paths = [path for path in found.paths if path not in found.scripts]
     digest = found.external.digest if found.external else ""
     cut_off = unfinished(cluster)
-    name = name_of(paths, plan.meaning + digest, cut_off)
+    name = name_of(paths, meaning + digest, cut_off)
     others = (source for one in plan.tables if not one.table.paths for source in one.table.sources)
     shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(others)])))[:200]
     if digest and any(key != name and files == shown for key, files in cut_off.items()):

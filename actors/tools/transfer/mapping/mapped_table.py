@@ -38,6 +38,7 @@ class MappedTable:
 
     With ``append``, rows without a key are not matched with equal ones in the graph.
     ``implied_labels`` has the further labels of the nodes that references create, by their label.
+    ``added_labels`` are the mapping's labels that come from the graph type, and not from the user.
 
     Raises:
         FileProblem: the mapping does not fit the table.
@@ -50,11 +51,13 @@ class MappedTable:
         *,
         append: bool = False,
         implied_labels: Mapping[str, Sequence[str]] | None = None,
+        added_labels: Sequence[str] = (),
     ) -> None:
         mapping.validate(table.origin, table.header)
         table.text_columns = {n for n, column in mapping.columns.items() if column.type == "string"}
         self.table = table
         self.mapping = mapping
+        self.added_labels = added_labels
         self._append = append
         self._implied_labels = implied_labels or {}
         self._own_columns = mapping.own_columns(table.header)
@@ -70,7 +73,13 @@ class MappedTable:
     def with_mapping(
         self, mapping: TableMapping, implied_labels: Mapping[str, Sequence[str]]
     ) -> MappedTable:
-        return MappedTable(self.table, mapping, append=self._append, implied_labels=implied_labels)
+        return MappedTable(
+            self.table,
+            mapping,
+            append=self._append,
+            implied_labels=implied_labels,
+            added_labels=[label for label in mapping.labels if label not in self.mapping.labels],
+        )
 
     def nodes(self) -> Iterator[Batch]:
         mapping = self.mapping

@@ -65,7 +65,10 @@ class TableComparison:
         self._progress = progress
         self._skips_missing = skips_missing
         self._existing = Existing(database)
-        self._nodes = Matcher(database, of_nodes=True, adopts_nodes=keeps_nodes)
+        self._implied = {(t.mapping.labels[0], label) for t in tables for label in t.added_labels}
+        self._nodes = Matcher(
+            database, of_nodes=True, adopts_nodes=keeps_nodes, implied=self._implied
+        )
         self._relationships = Matcher(database, of_nodes=False)
         self._difference = Difference(
             self._nodes.changes, self._relationships.changes, keeps_nodes=keeps_nodes
@@ -134,10 +137,12 @@ class TableComparison:
 
         gained, lost = self._difference.gained_labels, self._difference.lost_labels
         kept = having(bool)
+        named = {one for labels in nodes for one in labels if (labels[0], one) not in self._implied}
         for label in dict.fromkeys(chain(*nodes)):
             wanted, stored = having({label}.issubset), self._nodes.stored(label).ids
             gained[label] = without(wanted, stored)
-            lost[label] = common(without(stored, wanted), kept)
+            if label in named:
+                lost[label] = common(without(stored, wanted), kept)
         self._count_changed(joined_ids([*gained.values(), *lost.values()]))
 
     def _compare_relationships(self, table: IdTable) -> None:

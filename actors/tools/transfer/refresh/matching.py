@@ -7,7 +7,7 @@ batches were seen, these are paired with the unclaimed entities (``pairing.py``)
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Hashable, Sequence
+from collections.abc import Container, Hashable, Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -42,11 +42,19 @@ class Matcher:
     """Sees each batch once, and fills ``changes`` with the rows that add or change something.
 
     With ``adopts_nodes``, a new row takes the node that has its key and one of its further labels.
+    ``implied`` has the pairs of a first label and a label that only the graph type has added. Such
+    a label adopts no node, because unrelated labels with their own keys may imply it, too.
     """
 
     def __init__(
-        self, database: ImportTarget, *, of_nodes: bool, adopts_nodes: bool = False
+        self,
+        database: ImportTarget,
+        *,
+        of_nodes: bool,
+        adopts_nodes: bool = False,
+        implied: Container[tuple[str, str]] = (),
     ) -> None:
+        self._implied = implied
         self._adopts_nodes = adopts_nodes
         self._database = database
         self._of_nodes = of_nodes
@@ -111,7 +119,8 @@ class Matcher:
         for shape, rows, numbers in settled:
             changes = self.changes[shape.names[0]]
             for label in shape.names[1:]:
-                if shape.key and (label in self.changes or self._adopts_nodes) and len(rows.added):
+                adopts = self._adopts_nodes and (shape.names[0], label) not in self._implied
+                if shape.key and (label in self.changes or adopts) and len(rows.added):
                     check_readable(self._database, label, shape.key, of_nodes=True)
                     stored = self.stored(label)
                     places = self._pair(rows, shape, stored, np.isin(stored.ids, ids))

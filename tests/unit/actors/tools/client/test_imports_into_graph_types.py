@@ -56,6 +56,35 @@ def test_foreign_keys_follow_their_keys_and_a_refresh_keeps_other_nodes(db):
     assert list(linked.single()) == [["a", "b"], "8", 4]
 
 
+def test_a_refresh_adopts_nodes_only_by_labels_that_the_user_names(db):
+    db.query("CREATE (:Team:Item {id: '7'}), (:Team:Item {id: '8'})")
+    db.refresh_nodes(pd.DataFrame({"id": [7]}), "Package", key="id", keep_nodes=True)
+    assert not db.query("MATCH (n:Team:Package) RETURN n").all()
+    db.refresh_nodes(pd.DataFrame({"id": [7, 8]}), ["Package", "Item"], key="id", keep_nodes=True)
+    assert db.query("MATCH (n {id: '8'}) RETURN collect(n:Package)").single()[0] == [True]
+
+
+def test_a_refresh_does_not_remove_a_label_that_another_table_implies(db):
+    db.query("ALTER CURRENT GRAPH TYPE ADD {(:Tool => {id :: STRING})}")
+    db.query("CREATE (:Tool:Item {id: 'saw'})")
+    Path("tools.csv").write_text("id\nsaw\n")
+    Path("teams.csv").write_text("id\nred\n")
+    db.refresh_files("tools.csv", "teams.csv", max_removed=1)
+    assert db.query("MATCH (n:Item) RETURN count(n)").single()[0] == 2
+
+
+def test_an_import_resumes_after_the_graph_type_has_changed(db):
+    Path("teams.csv").write_text("id\nred\n")
+    Path("more.cypher").write_text("CREATE (:Owner);\n")
+    with pytest.raises(Exception, match="does not declare"):
+        db.import_files("teams.csv", "more.cypher")
+    db.query("MATCH (t:Team) RETURN t").single()
+    db.run_script("""ALTER CURRENT GRAPH TYPE OPEN; MATCH (t:Team) SET t:Owner;
+        ALTER CURRENT GRAPH TYPE ALTER {(:Team => :Item&Owner {id :: STRING})}""")
+    db.import_files("teams.csv", "more.cypher")
+    assert db.query("MATCH (n) RETURN count(n)").single()[0] == 2
+
+
 def test_created_ends_get_implied_labels_and_a_reversed_mapping_is_refused(db):
     frame = pd.DataFrame({"p": [1], "t": [7]})
     package, team = ("Package", {"id": "p"}), ("Team", {"id": "t"})
