@@ -97,13 +97,19 @@ class PredicateFallbackNode(FallbackNode):
             if not is_value_error(error):
                 raise
             return np.arange(chunk.length)  # an entity is deleted
-        keys = [
-            [(type(v), v) if type(v) in _EXACT else row for row, v in enumerate(column)]
-            for column in columns
-        ]
+        parts = [*map(_equality_keys, columns)]
+        keys = parts[0] if len(parts) == 1 else zip(*parts, strict=True)
         firsts: dict[object, int] = {}
-        rows = map(firsts.setdefault, zip(*keys, strict=True), range(chunk.length))
+        rows = map(firsts.setdefault, keys, range(chunk.length))
         return np.fromiter(rows, np.int64, chunk.length)
+
+
+def _equality_keys(values: list[object]) -> list[object]:
+    """A hashable key for each value. Values with equal keys behave alike."""
+    types = {*map(type, values)}
+    if types.issubset(_EXACT) and not types >= {bool, int}:  # Python takes True for 1
+        return values
+    return [(type(v), v) if type(v) in _EXACT else row for row, v in enumerate(values)]
 
 
 def caught_predicate_error(context: Context) -> GraphError | None:
