@@ -90,6 +90,7 @@ class Churn:
                 system.use(name).query(text)
         self._db = system.use(NAME)
         self._backups = deployment.place.path / "backups"
+        self._backups_peak_mb = 0.0
         program = [sys.executable, "-m", "rayft", "backup", f"{self._backups}/", "--users"]
         flags = ["--every=1m", "--keep=2", f"--address={deployment.address(1)}"]
         self._backup_command = deployment.place.run_program(program + flags)
@@ -121,7 +122,9 @@ class Churn:
         command = self._backup_command
         assert command.process.poll() is None, command.output
         memory_mb = psutil.Process(command.process.pid).memory_info().rss / 2**20
-        return Sample("the backups", {"memory_mb": memory_mb, "folder_mb": size_mb(self._backups)})
+        # The folder's size swings with the writes since its oldest backup, so its peak is judged.
+        self._backups_peak_mb = max(self._backups_peak_mb, size_mb(self._backups))
+        return Sample("the backups", {"memory_mb": memory_mb, "peak_mb": self._backups_peak_mb})
 
     def _replace_sessions(self, db: rayft.Database, sessions: int) -> None:
         number, first = self.rounds, self.rounds * sessions
