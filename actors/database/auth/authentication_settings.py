@@ -20,7 +20,7 @@ class OidcSettings:
     issuer: str
     audience: Sequence[str]  # a token must be for one of these
     jwks_uri: str = ""  # the URL of the signing keys; if empty, it comes from discovery
-    discovery_uri: str = ""  # empty means the usual place below the issuer
+    discovery_uri: str = ""  # if empty, /.well-known/openid-configuration below the issuer's URL
     username_claim: str = "sub"
     groups_claim: str = "groups"
     # The roles of each group. If this is empty, each group means the role of the same name.
@@ -53,7 +53,8 @@ class AuthenticationSettings:
     enabled: bool = False
     # (name, hashed password) of the administrator that a cluster without users is given.
     administrator: tuple[str, str] | None = field(default=None, repr=False)
-    # The fields of ``OidcSettings``. Earlier releases could not unpickle that class.
+    # The fields of ``OidcSettings`` as a mapping, because earlier releases cannot unpickle that
+    # class.
     oidc: Mapping[str, Any] | None = None
 
 

@@ -27,7 +27,7 @@ __all__ = ["moved_homes", "renamed", "replaced"]
 
 
 def renamed(change: UserChange, users: Users, *, has_ids: bool) -> UserChange:
-    """Complete a change that gives one user a new name."""
+    """Extend the renaming of a user so that privileges about the user follow the new name."""
     (user,), (old_name,) = change.users, change.dropped
     roles = []
     for role, held in _about(users, old_name, user.name):
@@ -40,7 +40,11 @@ def renamed(change: UserChange, users: Users, *, has_ids: bool) -> UserChange:
 
 
 def replaced(change: UserChange, users: Users, unique: str) -> UserChange:
-    """Complete a change that creates, replaces or drops one user. ``unique`` is for a new id."""
+    """Extend a change that creates, replaces or drops one user.
+
+    Grants about the former user of that name are removed. The new user's id is derived from
+    ``unique``.
+    """
     (name,) = (*change.dropped, *(user.name for user in change.users))
     if unique:
         created = tuple(replace(user, id=user_id(name, unique)) for user in change.users)
@@ -63,9 +67,10 @@ def _about(users: Users, *names: str) -> Iterator[tuple[str, list[RolePrivilege]
 
 
 def moved_homes(users: Users, directory: DatabaseDirectory, change: DirectoryChange) -> Users:
-    """The users after a change of ``directory``; the same object if it concerns nobody's home.
+    """Update users' home databases after a change of the database directory.
 
-    Each server works this out as it applies the change, so another rule needs another format.
+    Returns the same object if no home is affected. Each server computes this itself when it applies
+    the change, so changing this logic requires a new format version.
     """
     pairs = ((directory.numbered(record.number), record) for record in change.stored)
     new_names = {old.name: new.name for old, new in pairs if old and old.name != new.name}

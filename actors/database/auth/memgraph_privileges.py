@@ -1,10 +1,11 @@
-"""Memgraph's privileges: how they are stored, and which of ours they come to.
+"""Memgraph's privileges: how they are stored, and how they translate to Rayft's privileges.
 
 Memgraph allows an operation only if the user has the privilege for its clause (``GRANT MATCH``) and
 a permission on the label (``GRANT READ ON NODES CONTAINING LABELS :A``), from any roles that may
 use the database. Neither half alone is one of our privileges. So both are stored as they were
 written, with the action ``MEMGRAPH`` and their word as the key, and ``translated`` joins them when
-the roles of a user are summed. Where none of ours means the same, the user gets less.
+the roles of a user are summed. Where Rayft has no exact equivalent, the translation errs towards
+fewer rights.
 
 Source: Memgraph's manual, "Role-based access control" and "Multi-role users", and its
 ``src/auth/models.cpp``.
@@ -31,7 +32,8 @@ __all__ = ["NO_DEFAULT_DATABASE", "is_access", "may_manage", "translated"]
 
 _P: Final = PrivilegeAction
 
-# In Memgraph a role may use the default database until that is revoked. This records that it was.
+# In Memgraph a role may use the default database until that access is revoked. This marker records
+# the revocation.
 NO_DEFAULT_DATABASE: Final = RolePrivilege(_P.MEMGRAPH, denied=True, key="DATABASE")
 
 # The actions allowed by each privilege that needs no permission on labels.
@@ -43,7 +45,8 @@ _ALONE: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     "TRANSACTION_MANAGEMENT": (_P.TRANSACTION_MANAGEMENT,),
     "TRIGGER": (_P.TRIGGER,),
 }
-# Actions that a denial removes even if one of our roles allows them. A grant does not allow them.
+# The actions that denying each Memgraph privilege removes, even if a Rayft role allows them.
+# Granting the Memgraph privilege does not allow these actions.
 _ONLY_DENIED: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     "DURABILITY": (_P.BACKUP,),
     "MULTI_DATABASE_EDIT": (_P.DATABASE_MANAGEMENT, _P.ALIAS_MANAGEMENT),
@@ -55,7 +58,8 @@ _TOGETHER: Final = (
     ({"DUMP"}, (_P.SHOW_INDEX, _P.SHOW_CONSTRAINT)),
     ({"CONFIG", "DELETE", "INDEX", "MATCH"}, (_P.TTL_MANAGEMENT,)),
 )
-# A privilege of ours on elements, with the clause and the permission that it takes.
+# Each entry is a Rayft action on nodes or relationships, followed by the Memgraph clause privilege
+# and the label permission that it requires.
 _ON_ELEMENTS: Final = (
     (_P.MATCH, "MATCH", "READ"),
     (_P.CREATE, "CREATE", "CREATE"),
@@ -76,7 +80,10 @@ def is_access(privilege: RolePrivilege) -> bool:
 
 
 def may_manage(held: Iterable[RolePrivilege]) -> bool:
-    """Whether AUTH counts for a user with these privileges: it needs the default database."""
+    """Whether Memgraph's AUTH privilege takes effect for a user with these privileges.
+
+    AUTH requires access to the default database.
+    """
     return not any(one == NO_DEFAULT_DATABASE or (one.denied and is_access(one)) for one in held)
 
 
@@ -85,8 +92,8 @@ def translated(
 ) -> Iterator[RolePrivilege]:
     """The privileges of some roles in one database, with Memgraph's translated to Rayft's.
 
-    ``own`` are those that the user has without a role; they are one of ``roles``, too.
-    ``manages`` is what ``may_manage`` says of all privileges of these roles.
+    ``own`` holds the privileges granted directly to the user, which also form one entry of
+    ``roles``. ``manages`` is what ``may_manage`` says of all privileges of these roles.
     """
     theirs: list[RolePrivilege] = []
     is_mixed = False
@@ -111,9 +118,10 @@ def translated(
 def _narrowing(
     own: Iterable[RolePrivilege], counted: set[RolePrivilege]
 ) -> Iterator[RolePrivilege]:
-    """A user's own grants on labels, for a database that only a role has opened.
+    """Yield a user's direct grants on labels, in a database that only a role gives access to.
 
-    They take the place of the rules for ``*`` there too, but allow nothing that those do not.
+    As elsewhere, a rule for a label overrides the rules for ``*``. But here it can only narrow
+    them, and never allows more than they do.
     """
     ruled = {(one.element, one.name) for one in counted}
     for_all = {(one.element, one.key) for one in counted if not one.name}
@@ -127,7 +135,9 @@ def _narrowing(
 
 
 def _updates_what_it_reads(rules: list[RolePrivilege]) -> bool:
-    """Whether UPDATE covers each node that READ covers. Memgraph asks it of a relationship's ends.
+    """Whether the UPDATE permission covers every node that READ covers.
+
+    Memgraph requires UPDATE on the end nodes in order to create or delete a relationship.
 
     Our privileges to create and delete relationships cannot tell one end from another.
     """
@@ -156,8 +166,9 @@ def _of_elements(
 ) -> Iterator[RolePrivilege]:
     """Join the permissions on nodes or on relationships with the clauses that are granted.
 
-    The rules for a name take the place of those for ``*``, so they may allow more or less. But a
-    denial of ``*`` stays whole if the user ``is_mixed``: it also has to cancel grants ON GRAPH.
+    The rules for a label or type override those for ``*``, so they may allow more or less. But a
+    denial of ``*`` is not overridden if the user also has Neo4j-style grants ON GRAPH
+    (``is_mixed``), because it must cancel those, too.
     """
     denied = {(one.name, one.key) for one in rules if one.denied}
     granted = {(one.name, one.key) for one in rules} - denied

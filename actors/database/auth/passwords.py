@@ -6,8 +6,8 @@ software writes too::
     $scrypt$ln=14,r=8,p=5$<salt>$<hash>          both in base64 without padding
 
 so that a later version may raise their cost and still read old hashes. The parameters are those of
-OWASP's list with the least memory: 16 MiB and about 0.3 s of a core. That is the point of them, and
-also why this must never run in an event loop's thread (the interpreter is free meanwhile).
+OWASP's list with the least memory: 16 MiB and about 0.3 s of a core. This cost is intended, so
+hashing must never run in an event loop's thread. It releases the GIL.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ __all__ = [
     "matches",
 ]
 
-# Longer ones are refused: nobody types them.
+# Longer passwords are refused, since nobody would type them.
 PASSWORD_BYTES_MAX = 1_024
 _LOG_N, _R, _P = 14, 8, 5
 _SALT_BYTES = 16
@@ -65,7 +65,10 @@ def blank_hashes(data: bytes) -> bytes:
 
 
 def is_own_hash(text: str) -> bool:
-    """Whether a hash has exactly our parameters. Others could take any time to check."""
+    """Whether a hash has exactly our scrypt parameters.
+
+    With other parameters, checking a password could take arbitrarily long.
+    """
     match = _HASH.match(text)
     if match is None or tuple(map(int, match.groups()[:3])) != (_LOG_N, _R, _P):
         return False
@@ -76,7 +79,7 @@ def is_own_hash(text: str) -> bool:
 
 
 def matches(password: str, kept: str) -> bool:
-    """Whether a password matches the hash ``kept``, in the same time either way."""
+    """Whether a password matches the hash ``kept``. The comparison takes constant time."""
     match = _HASH.match(kept)
     if match is None:
         raise ValueError("this is not a valid password hash")

@@ -69,7 +69,7 @@ class Allowed:
         return _covers(action, denied, name) if name else bool(denied)
 
     def is_narrower_than(self, other: Allowed) -> bool:
-        """Whether these privileges lack a grant of the other ones, or have a further denial."""
+        """Whether these privileges lack a grant that ``other`` has, or add a denial to it."""
         lost = any(not each.denied for each in other.privileges - self.privileges)
         return lost or any(each.denied for each in self.privileges - other.privileges)
 
@@ -160,7 +160,7 @@ class Permissions:
         return found
 
     def everywhere(self) -> list[Allowed]:
-        """The permissions in each database, both as the home database and otherwise."""
+        """The permissions in each database, once as if it were the user's home and once not."""
         homes = (False, True)
         return [self.in_database(place, is_home) for place in self._places for is_home in homes]
 

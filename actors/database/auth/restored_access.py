@@ -1,10 +1,11 @@
 """The leader's decision on the users, roles and denials of a backup (``saved_access.py``).
 
 A restore only adds. Before a graph arrives, its database gets the denials that held for it in the
-backup, and those that its original has in this cluster now. They go to the roles and users that
-exist here. Roles, grants and users come only on request, after all graphs.
+backup, and those that the backed-up database has in this cluster now. They go to the roles and
+users that exist here. Roles, grants and users come only on request, after all graphs.
 
-A login is the index of the log entry that sets a password, so one change creates one user at most.
+A user's login number is the index of the log entry that sets a password, so one change creates one
+user at most.
 """
 
 from __future__ import annotations
@@ -41,7 +42,8 @@ from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 __all__ = ["AccessReport", "AccessRequest", "decide_access", "readers_of"]
 
 _Pair = tuple[DatabaseRecord, DatabaseRecord]  # a database of the backup, and one of this cluster
-# A user succeeds one user of each cluster from which data has come.
+# The limit on ``User.succeeds``. A user inherits the identity of one user from each cluster whose
+# data was restored here.
 _SUCCEEDED_MAX = 16
 
 
@@ -54,8 +56,8 @@ class AccessRequest(Struct, frozen=True):
     # been restored earlier.
     databases: tuple[tuple[DatabaseRecord, str], ...]
     with_users: bool = False
-    # By name, for databases of further groups. The first group does not hear that a restore has
-    # changed their UUIDs.
+    # The current UUIDs of the databases in other groups, by name. The first group is not told when
+    # a restore changes them.
     uuids: dict[str, str] = {}
 
 
@@ -64,10 +66,12 @@ class AccessReport(Struct):
 
     denied: list[str] = []  # the names that have received denials
     absent: list[str] = []  # the names that had denials, but do not exist here
-    readers: list[str] | None = None  # if denials may be lost, and the client may know
+    # Who can read the restored data. It is set only if denials may have been lost, and the client
+    # is allowed to know.
+    readers: list[str] | None = None
     kept: list[str] = []  # users who exist here, and keep their passwords
     withheld: dict[str, list[str]] = {}  # the roles from the backup that those users do not get
-    refused: list[str] = []  # users whose names belong to others by now
+    refused: list[str] = []  # the backup's users whose names now belong to different users
     waiting: list[str] = []  # users who are yet to be created, each by a request of its own
 
 
@@ -81,7 +85,8 @@ def decide_access(
 ) -> tuple[UserChange | None, AccessReport]:
     """The change for a request, or None if nothing changes. Raises ``GraphError``.
 
-    With ``names_successors``, the triggers of users who were renamed go to their namesakes here.
+    With ``names_successors``, the triggers of the backup's renamed users pass to the users of the
+    same name in this cluster.
     """
     try:
         saved = decode_access(request.saved) if request.saved else Users()
@@ -120,7 +125,10 @@ def decide_access(
 def _copies(
     request: AccessRequest, pairs: Sequence[_Pair], directory: DatabaseDirectory
 ) -> Iterator[_Pair]:
-    """Other databases that hold the backup's graphs, possibly restored before the roles."""
+    """Yield the other databases that hold a graph of the backup, each with its backup record.
+
+    They may have been restored before the roles were.
+    """
     by_uuid: dict[str, list[DatabaseRecord]] = {}
     for record, _ in request.databases:
         by_uuid.setdefault(record.uuid, []).append(record)
@@ -156,7 +164,8 @@ class _AccessMerge:
         self, record: DatabaseRecord, target: DatabaseRecord, directory: DatabaseDirectory
     ) -> list[DatabaseRecord]:
         """The other databases of this cluster that a backup's graph may have come from."""
-        numbered = directory.numbered(record.number) or record  # a dropped one leaves privileges
+        # The database may have been dropped, but privileges on its number remain.
+        numbered = directory.numbered(record.number) or record
         if self._is_same_cluster and numbered.created_ms == record.created_ms:
             found = [numbered]
         elif (target.uuid, target.name) == (record.uuid, record.name):
@@ -167,8 +176,9 @@ class _AccessMerge:
         return [one for one in found if one.number != target.number]
 
     def add_denials(self, source: Users, record: DatabaseRecord, target: DatabaseRecord) -> None:
-        """Let the denials that ``source`` has for the database ``record`` hold for ``target``."""
-        homes = set(record.names) - set(target.names)  # whose denials ON HOME miss the target
+        """Copy the denials that ``source`` has on the database ``record`` to ``target``."""
+        # For users with one of these home databases, denials ON HOME would not apply to the target.
+        homes = set(record.names) - set(target.names)
         left_home = {role for one in source if one.home in homes for role in (PUBLIC, *one.roles)}
         for name, role in source.roles.items():
             places = [record.number, EVERY_DATABASE]
@@ -189,7 +199,7 @@ class _AccessMerge:
                     self.report.denied.append(own.name)
 
     def _roles_called(self, name: str) -> list[str]:
-        """The roles here that have a name, or had it."""
+        """The roles of this cluster that are called ``name``, or were before a rename."""
         exists = name in self._present.roles or name in self._roles
         return [name] * exists + self._renamed.get(name, [])
 
@@ -239,7 +249,8 @@ class _AccessMerge:
                 if not (self._is_same_cluster or (user.id and own.id == user.id)):
                     self._restrict_namesake(own, roles, privileges)
                     continue
-                # A role that was revoked since stays revoked.
+                # Grant only roles that this restore creates, so that a role revoked since the
+                # backup stays revoked.
                 roles = [name for name in roles if name not in self._present.roles]
             elif self._present.named(user.name):
                 self.report.refused.append(user.name)
@@ -252,7 +263,10 @@ class _AccessMerge:
                 self._extend(own, roles, privileges)
 
     def add_successors(self, saved: Users) -> None:
-        """Let each renamed user of another cluster be succeeded by its namesake, and no other."""
+        """Pass the identities of another cluster's renamed users to the users of the same name.
+
+        Any other user who has inherited one of these identities loses it.
+        """
         names = {
             identity: own.name
             for user in saved
@@ -283,7 +297,7 @@ class _AccessMerge:
             self.report.withheld[user.name] = withheld
 
     def _only_denies(self, name: str) -> bool:
-        """Whether a role has denials and no grants, with those that the backup adds."""
+        """Whether a role has denials and no grants, counting the privileges from the backup."""
         held = self._present.roles.get(name, UserRole()).privileges
         added = self._roles.get(name, RoleChange(name)).added
         return {one.denied for one in (*held, *added)} == {True}
@@ -296,7 +310,8 @@ class _AccessMerge:
                 raise refused(f"The backup is damaged: {problem}")
             if not self._roles_called(name):
                 self._roles[name] = RoleChange(name, former_names=tuple(role.former_names))
-            elif name == PUBLIC:  # a new cluster's default grants may have been revoked
+            elif name == PUBLIC:
+                # A new cluster gives PUBLIC default grants. Revoke those that the backup lacks.
                 first, held = FIRST_ROLES[name].privileges, self._present.roles[name].privileges
                 if revoked := tuple(p for p in first if p in held and p not in role.privileges):
                     self._roles[name] = RoleChange(name, removed=revoked)
@@ -306,7 +321,7 @@ class _AccessMerge:
 def _moved(
     denials: Iterable[RolePrivilege], held: Iterable[RolePrivilege], target: DatabaseRecord
 ) -> Iterator[RolePrivilege]:
-    """Denials for another database, without those that their holder has on all databases."""
+    """Yield the denials rewritten for ``target``, except those already held on all databases."""
     for denial in denials:
         if structs.replace(denial, database=EVERY_DATABASE) not in held:
             yield structs.replace(denial, database=target.number)
@@ -315,7 +330,10 @@ def _moved(
 def _renumbered(
     privileges: Iterable[RolePrivilege], numbers: Mapping[int, int]
 ) -> Iterator[RolePrivilege]:
-    """Privileges with this cluster's numbers, without those on databases that it lacks."""
+    """Yield privileges with the backup's database numbers translated to this cluster's.
+
+    Privileges on databases that this cluster lacks are left out.
+    """
     for one in privileges:
         if one.database < 0 or one.database in numbers:
             yield structs.replace(one, database=numbers.get(one.database, one.database))
@@ -336,7 +354,7 @@ def _check(before: Users, after: Users) -> None:
 
 
 def readers_of(users: Users, database: DatabaseRecord) -> list[str]:
-    """The users who can read a database, and then the cluster's own roles that allow it."""
+    """The users who can read a database, followed by the custom roles that allow reading it."""
     holders = [
         (user.name, users.permissions(user), user.home or DEFAULT_DATABASE) for user in users.all()
     ]

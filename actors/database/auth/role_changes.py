@@ -51,8 +51,8 @@ __all__ = [
     "without_dropped_databases",
 ]
 
-ROLES_MAX: Final = 20_000  # two for each tenant, where each has a database
-# The privileges that one statement may give or take, for all its roles together.
+ROLES_MAX: Final = 20_000  # allows two roles per tenant, with one database per tenant
+# The maximum number of privileges that one statement may grant or revoke, summed over all grantees.
 AT_ONCE_MAX: Final = 10_000
 
 
@@ -177,7 +177,7 @@ def _built_in(name: str) -> GraphError:
 
 
 def _members(users: Users, role: str, *instead: str) -> tuple[User, ...]:
-    """The users who have a role, each without it, or with another one instead."""
+    """Copies of the users who have ``role``, with that role removed or replaced by ``instead``."""
     return tuple(
         replace(user, roles=tuple(sorted({*user.roles, *instead} - {role})))
         for user in users
@@ -224,7 +224,8 @@ def _access_as_in_memgraph(
 ) -> tuple[_Privileges, _Privileges]:
     """The privileges that GRANT, DENY or REVOKE DATABASE adds, and those that it removes.
 
-    In Memgraph a grantee has either all databases or a list, and the later one replaces the other.
+    In Memgraph a grantee has access either to all databases or to a list of them, and granting one
+    form replaces the other.
     """
     if change.verb == "DENY" or not named:
         return named, ()
@@ -264,9 +265,11 @@ def _rules_as_in_memgraph(
 def _subject(change: ChangePrivileges, one: RolePrivilege) -> tuple[object, ...]:
     """The key by which a statement matches the privileges that it replaces or revokes.
 
-    The database is no part of it, because a restore may have moved a denial to one.
+    The database is not part of the key, because a restore may have tied a denial to a specific
+    database.
     """
-    if change.verb == "REVOKE" and not change.names:  # * clears the rules for labels, too
+    # Revoking on * also clears the rules for single labels.
+    if change.verb == "REVOKE" and not change.names:
         return one.element, one.key
     if change.verb == "GRANT ONLY":
         return one.element, one.name, one.label_set
@@ -275,7 +278,10 @@ def _subject(change: ChangePrivileges, one: RolePrivilege) -> tuple[object, ...]
 
 
 def _granted_singly(named: _Privileges, held: Collection[RolePrivilege]) -> _Privileges:
-    """The permissions that each name of a list has by its own rule, as format 6 stored a list."""
+    """Find the permissions that every label of a list holds through a separate rule.
+
+    Format 6 stored a rule for a list of labels as one rule for each label.
+    """
     singles = [structs.replace(one, label_set="") for one in named if not one.denied]
     incomplete = {one.key for one in singles if one not in held}
     return tuple(one for one in singles if one.key not in incomplete)
@@ -295,7 +301,11 @@ def _check_no_other_rule_grants(named: _Privileges, held: Iterable[RolePrivilege
 def _check_opens_nothing_else(
     name: str, user: User | None, users: Users, directory: DatabaseDirectory
 ) -> None:
-    """Refuse the default database with a first grant, if other grants would begin to hold there."""
+    """Refuse a first Memgraph-style grant that would activate other grants as a side effect.
+
+    Such a grant implicitly gives access to the default database, where existing Neo4j-style grants
+    would then take effect.
+    """
     default = directory.default
 
     def waits_for_access(allowed: Allowed) -> bool:

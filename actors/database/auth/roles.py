@@ -57,8 +57,9 @@ class RolePrivilege(Struct, frozen=True, array_like=True, gc=False):
     element: str = ""  # NODE or RELATIONSHIP, for privileges on graphs
     name: str = ""  # a label, a type, a user, or a pattern for procedures or functions
     key: str = ""
-    # For Memgraph's rule on several labels or types, a digest of all its names. It decides only
-    # which later statements replace the privilege, so a release that skips it allows the same.
+    # For a Memgraph rule on several labels or types, a digest of all their names. It only decides
+    # which later statements replace the privilege, so an older release that ignores this field
+    # enforces the same rights.
     label_set: str = ""
     condition: str = ""  # an encoded ``PropertyCondition``, for a privilege FOR a pattern
 
@@ -69,7 +70,7 @@ class RoleChange(Struct, frozen=True, array_like=True, gc=False):
     name: str
     added: tuple[RolePrivilege, ...] = ()
     removed: tuple[RolePrivilege, ...] = ()
-    former_names: tuple[str, ...] = ()  # to add
+    former_names: tuple[str, ...] = ()  # added to the role's former names
 
 
 def encode_privileges(privileges: Iterable[RolePrivilege]) -> str:
@@ -103,7 +104,7 @@ class UserRole:
 
     @cached_property
     def by_database(self) -> Mapping[int, list[RolePrivilege]]:
-        """The privileges by the number of their database, ``EVERY_DATABASE`` or the home's."""
+        """The privileges, keyed by database number, ``EVERY_DATABASE`` or ``HOME_DATABASE``."""
         found: dict[int, list[RolePrivilege]] = {}
         for privilege in self.privileges:
             found.setdefault(privilege.database, []).append(privilege)
@@ -175,12 +176,12 @@ BUILT_IN: Final[Mapping[str, UserRole]] = {
 }
 # The privileges that BRANCH adds in a branch that the user has created.
 OWNER: Final = _granted(_P.WRITE, _P.NAME_MANAGEMENT, _P.INDEX_MANAGEMENT, _P.CONSTRAINT_MANAGEMENT)
-# The same for a user from whom data is hidden. Changing labels or constraints could reveal that
-# data.
+# The privileges that BRANCH adds for an owner from whom some data is hidden. They exclude changing
+# labels or constraints, which could reveal that data.
 RESTRICTED_OWNER: Final = _granted(
     _P.CREATE, _P.DELETE, _P.SET_PROPERTY, _P.NAME_MANAGEMENT, _P.INDEX_MANAGEMENT
 )
-# The roles of a new cluster. Unlike Neo4j's, PUBLIC opens no database and no file.
+# The roles of a new cluster. Unlike in Neo4j, PUBLIC has no access to any database or file.
 FIRST_ROLES: Final[Mapping[str, UserRole]] = {
     PUBLIC: _granted(_P.EXECUTE_PROCEDURE, _P.EXECUTE_FUNCTION),
     **BUILT_IN,

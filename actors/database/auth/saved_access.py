@@ -26,7 +26,8 @@ _CONDITIONAL = "roles_with_conditions"
 def encode_access(users: Users) -> str:
     """Encode users and roles as JSON."""
     held = (one for role in users.roles.values() for one in role.privileges)
-    # Release 0.6.0 would skip a grant's condition, and so allow more. It refuses this other key.
+    # Release 0.6.0 would ignore a grant's condition, and so allow too much. Roles with such grants
+    # are stored under a different key, which makes that release refuse them.
     key = _CONDITIONAL if any(one.condition and not one.denied for one in held) else "roles"
     return json.dumps({"users": users.records(), key: users.role_records()})
 
@@ -43,7 +44,7 @@ def decode_access(text: str) -> Users:
 def denials_of(role: UserRole, places: Iterable[int]) -> list[RolePrivilege]:
     """A role's denials on the databases with these numbers, without those on the DBMS."""
     held = (one for place in places for one in role.by_database.get(place, ()) if one.denied)
-    held = (one for one in held if one != NO_DEFAULT_DATABASE)  # which denies nothing
+    held = (one for one in held if one != NO_DEFAULT_DATABASE)  # only a marker; it denies nothing
     return [
         one
         for one in held

@@ -24,8 +24,8 @@ CERT_FLAG, KEY_FLAG = "--bolt_cert_file", "--bolt_key_file"
 class BoltSettings:
     """The settings of a gateway's Bolt port, which should be the same on all hosts."""
 
-    # The advertised address of this command's first server; the others have the next ports. If
-    # empty and 0, it is the address that the server listens on.
+    # The advertised address of the first server that this command starts. Further servers advertise
+    # the following ports. The defaults stand for the address that the server listens on.
     advertised_host: str = ""
     advertised_port: int = 0
     # Absolute paths of the PEM files; empty if TLS is off.
@@ -33,8 +33,8 @@ class BoltSettings:
     key_file: str = ""
     # Whether connections without TLS are served.
     plain: bool = True
-    # Processes that share a server's Bolt port; the kernel deals out connections among them,
-    # unless they are ``dealt``.
+    # The number of gateway processes that share a server's Bolt port. The kernel distributes
+    # connections among them, unless ``dealt`` is set.
     processes: int = 1
     # The limit on the clients of one process, in all and from one address.
     connections_max: int = limits.CONNECTIONS_MAX
@@ -49,8 +49,8 @@ class BoltSettings:
     routing_table_seconds: int = limits.ROUTING_TABLE_SECONDS
     # Whether /metrics needs no login even when authentication is on.
     open_metrics: bool = False
-    # The number of processes follows the host's cores, and the first one deals out the connections
-    # (``connections/dealing.py``).
+    # If set, the number of processes depends on the host's cores, and the first process distributes
+    # the connections (``connections/dealing.py``).
     dealt: bool = True
     # The secret for Python handles, if processes must share one. Otherwise each generates its own.
     secret: str = field(default="", repr=False)

@@ -48,7 +48,8 @@ class Frontend:
         self.times = RequestTimes()
         self.sessions: set[BoltProtocol] = set()
         self.numbers = itertools.count(1)  # numbers the connections
-        self.audit: AuditLog | None = None  # is set before the first client, if it must log in
+        # Set before the first client connects, if authentication is on.
+        self.audit: AuditLog | None = None
 
     def sweep(self, listener: Listener) -> None:
         """End overdue connections, and keep waiting ones alive. Call this about once a second."""
@@ -70,7 +71,7 @@ class Frontend:
 
         if not is_http(first):
             return new_session()
-        # Many gateways never see a browser, or anybody else who speaks HTTP.
+        # The HTTP modules are imported lazily, because many gateways never get an HTTP request.
         if has_body(first):
             from rayft.actors.database.gateway.http.exchange import HttpExchange
 
@@ -82,7 +83,8 @@ class Frontend:
             trusted=lambda: visitor.authenticated,
             lost=visitor.leave,
             pages=self._pages,
-            # Where there are passwords, a page can do nothing without one.
+            # With authentication on, any origin is allowed, since a web page can do nothing without
+            # credentials.
             origins=("*",) if self._bolt.authentication.enabled else self._bolt.origins,
             encrypted=encrypted,
         )

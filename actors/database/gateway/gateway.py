@@ -68,7 +68,8 @@ __all__ = ["Gateway"]
 
 
 DRAIN_POLL_SECONDS = 0.02
-# With fewer processors, a client, its gateway and the leader leave none to a follower.
+# The number of cores from which reads are spread to followers on the same machine. With fewer
+# cores, a client, its gateway and the leader leave none for a follower.
 SPREAD_READS_PROCESSORS_MIN = 4
 
 
@@ -117,8 +118,9 @@ class Gateway:
         # The newest incarnation of each server and the channel to it, by group and server id.
         self._channels: dict[tuple[int, int], tuple[Introduction, ServerChannel]] = {}
         self._streams = itertools.count(1)
-        # Gateways that seem to be earlier incarnations of others, by server id and process. One may
-        # in fact be later, if the host's clock, which orders incarnations, was set back.
+        # Gateways that were ignored because a newer incarnation seemed to exist, by server id and
+        # process. They are kept because incarnations are ordered by the host's clock, which may
+        # have been set back.
         self._passed_over: dict[tuple[int, int], Introduction] = {}
         self.notice: str | None = None  # see ``GatewayActor.notice``
 
@@ -327,7 +329,9 @@ class Gateway:
             stream, deliver = next(self._streams), partial(self.deliver, group=newcomer.group)
             channel = ServerChannel(self.key, newcomer, stream, deliver, local, self._dials)
             self._channels[newcomer.group, newcomer.server_id] = newcomer, channel
-            if not self._dials and _is_on_loopback(newcomer):  # which a channel would find out
+            # Only a socket channel detects a local server by itself; without one, the address
+            # decides.
+            if not self._dials and _is_on_loopback(newcomer):
                 local()
             if newcomer.server_id == self._home and newcomer.pulse:
                 self._vouch_for(newcomer)
@@ -419,7 +423,10 @@ class Gateway:
         task.add_done_callback(self._tasks.discard)
 
     async def _ask_for_connections(self, sibling: Sibling) -> None:
-        """Connect to the first process once this one can answer clients, and end with it."""
+        """Connect to the gateway's first process, in order to receive connections from it.
+
+        Waits until a leader is known, and exits this process when the first process ends.
+        """
         while not any(router.view.leader for router in self._router.routers.values()):
             await asyncio.sleep(DRAIN_POLL_SECONDS)
         while self._sibling is sibling:

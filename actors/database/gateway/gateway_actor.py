@@ -175,7 +175,8 @@ class GatewayActor:
 
         try:
             publish(name, self._wait(entry()))
-        except Exception as error:  # Ray's head is away: clients find this gateway by other ways
+        except Exception as error:
+            # Ray's head node is unreachable. Clients can still find this gateway in other ways.
             log.warning("not published in the Ray cluster", error=repr(error))
 
     def _wait(self, work: Coroutine[Any, Any, Any]) -> Any:

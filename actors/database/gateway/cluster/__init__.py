@@ -1,1 +1,1 @@
-"""The gateway's side of the servers: who lives and leads, and how a request gets there."""
+"""The gateway's code for tracking live servers and leaders, and for routing requests to them."""

@@ -72,7 +72,7 @@ class Caller:
         return self.view.nearest if self.router.locator.has_groups else self.view.home
 
     async def in_group_of(self, database: str) -> Caller:
-        """A caller for the group that has a database, or had it a moment ago."""
+        """Return a caller for the group that holds ``database``, or held it a moment ago."""
         steps = self.router.locator.locate(self.client, database.lower(), anew=True)
         return self.in_group((await self.router.run(steps)).group)
 
@@ -81,7 +81,8 @@ class Caller:
         self._delivery.check_open()
         request.database = request.database or self.database
         answer = await self.router.run(self._delivery.write(self.client, request))
-        if self.client.system_group and is_redirect(answer.reply):  # such as a change of users
+        # The request belongs to another group, as a change of users does.
+        if self.client.system_group and is_redirect(answer.reply):
             other = self.router.in_group(answer.reply.index).delivery
             answer = await self.router.run(other.write(self.client, request))
         return await self._written(request, answer.reply)
@@ -142,7 +143,8 @@ class Caller:
     async def settle(self, request: Settle) -> Reply:
         """Ask the leader of the caller's database for the outcome of a transaction.
 
-        ``request.since`` is the number of a bookmark. Another group's bookmark proves nothing.
+        ``request.since`` is the number of a bookmark. It is ignored if the bookmark comes from
+        another group, because it says nothing about this group's log.
         """
         group, since = place_of(request.since)
 

@@ -34,10 +34,11 @@ class Login:
     """The identity of a logged-on client. Servers look up its rights by ``number``."""
 
     number: int
-    name: str = ""  # the user's; empty if the login is no user's
+    name: str = ""  # the user's name; empty if the login belongs to no user
     trusted: bool = False  # the client may run code on the servers: see ``handle_access.py``
-    token_user: TokenUser | None = None  # set, with the number of NOBODY, after a login by token
-    expires: float = 0.0  # when that token ends, by the gateway's clock
+    # Set after a login by token; ``number`` is then ``users.NOBODY``.
+    token_user: TokenUser | None = None
+    expires: float = 0.0  # when the login's token expires, by the gateway's clock
 
 
 NOBODY = Login(users.NOBODY)
@@ -60,7 +61,8 @@ class Client:
     connector: str = "bolt"  # or "http", for the Query API
     agent: str = ""  # the driver's user agent
     connected: float = 0.0  # seconds since 1970
-    reader: int = 0  # the id of the reader that was last asked for it (``readers.py``)
+    # The id of the reader process that most recently got a request of this client (``readers.py``).
+    reader: int = 0
     system_group: int = 0  # N, while its newest transaction or ROUTE names ``system@N``
     transport: WriteTransport | None = None
 

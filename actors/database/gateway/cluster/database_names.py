@@ -2,9 +2,9 @@
 
 Gateways have no directory of databases: a request names its database, and the server resolves the
 name. But ROUTE and BEGIN are answered at the gateway, and must tell a driver its home database.
-Drivers then name that database for the rest of their session. So an answer is used for a moment
-only, and a command that may change a home database waits for that moment before it returns
-(``commands/context.py``). Afterwards no gateway tells a driver the old one.
+Drivers then name that database for the rest of their session. So an answer is cached only for
+``FRESH_SECONDS``, and a command that may change a home database waits for that time before it
+returns (``commands/context.py``). Afterwards no gateway tells a driver the old home database.
 """
 
 from __future__ import annotations

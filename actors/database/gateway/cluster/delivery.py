@@ -55,19 +55,23 @@ __all__ = ["READER_GRACE_SECONDS", "Delivery", "ServerReply"]
 
 # The pause in seconds after a refusal, before the same server is asked again.
 RETRY_SECONDS = 0.02
-# The pause after a read's server has died, in which other deaths are noticed.
+# The pause before a read is retried after its server has died. It gives the gateway time to notice
+# whether other servers have died, too.
 DEATH_SECONDS = 0.05
 # How long a server gets no reads after it has refused one.
 AVOID_SECONDS = 1.0
-# A gateway offers the leader a read only while it waits for fewer of its answers than this.
+# A gateway offers a read to the leader only while fewer than this number of the gateway's requests
+# are pending there.
 LEADER_READS_MAX = 2
 # The interval at which a request checks its deadline while it waits for a leader.
 POLL_SECONDS = 0.25
-# The time within which a reader must answer a first statement, or report that it is long.
+# The time within which a reader process must answer a transaction's first statement, or report that
+# the statement is still running.
 READER_SECONDS = 0.25
-# How long a gateway waits beyond a transaction's timeout. It is short: a reader commits nothing.
+# How long a gateway waits for a reader process beyond the transaction's timeout. The wait can be
+# short because a reader never commits anything.
 READER_GRACE_SECONDS = 1.0
-# How long a statement that only a reader may run waits for one.
+# How long a statement that must not run on a server waits for a reader process to become available.
 NEW_READER_SECONDS = 5.0
 
 
@@ -76,7 +80,7 @@ class ServerReply(Struct, gc=False):
 
     reply: Reply
     server: int
-    term: int  # in which the server had to lead; 0 if it did not have to
+    term: int  # the term in which the server had to be the leader; 0 if any server could answer
 
 
 class Delivery:
@@ -106,7 +110,8 @@ class Delivery:
         self._clock = view.clock
         self._timeout = replication_timeout_s
         self._ids = locator.request_ids
-        self._open: dict[int, tuple[Request, int]] = {}  # with their sizes, by ascending id
+        # The outstanding requests and their sizes in bytes, in ascending order of request id.
+        self._open: dict[int, tuple[Request, int]] = {}
         self._terminated: set[int] = set()  # ids of requests that must not be sent again
         self.in_doubt: set[int] = set()  # ids of writes whose outcome is being found out
         self._suspects = Suspects()
@@ -282,7 +287,10 @@ class Delivery:
             self._release(request)
 
     def _ask_reader(self, reader: ReaderPlace, ask: Ask) -> Steps[Reply]:
-        """Send a request to a reader, and track the statements that it reports as long."""
+        """Send a request to a reader process.
+
+        Record whether its statement ran for long, and whether the reader died while running it.
+        """
         request, suspects = ask.request, self.reader_suspects
         try:
             reply: Reply = yield ask
@@ -306,10 +314,12 @@ class Delivery:
         term: int = 0,
         seconds: float | None = None,
     ) -> Steps[Reply]:
-        """Send a request that only ``server`` can answer, while it leads in ``term`` if not 0.
+        """Send a request that only ``server`` can answer.
+
+        Unless ``term`` is 0, the server must be the leader in that term.
 
         Raises ``ServerLost``, or ``TimeoutError`` after ``seconds`` or the request's own limit.
-        Raises ``GraphError`` if it is the second server that has died under its statement.
+        Raises ``GraphError`` if two servers have now died while running the request's statement.
         """
         if 0 < term < self.view.term:
             raise ServerLost
@@ -357,14 +367,15 @@ class Delivery:
     def administer(self, client: Client, request: Administer, *, changes: bool) -> Steps[Reply]:
         """Have the leader execute a statement about servers exactly once, or not at all.
 
-        A later leader is told that an earlier one may have done it, and can tell whether it did.
-        A statement that ``changes`` nothing is given less time, and its outcome is never unknown.
-        Raises ``NotLeader`` or ``Overloaded`` if it was not done, or ``OutcomeUnknown``.
+        A retry is marked as ``repeated``, so that the new leader checks whether an earlier leader
+        has executed the statement. If ``changes`` is false, the statement gets a shorter timeout,
+        and its outcome is never unknown. Raises ``NotLeader`` or ``Overloaded`` if it was not done,
+        or ``OutcomeUnknown``.
         """
         self._admit(request)
         patience = limits.ADMINISTRATION_SECONDS_MAX if changes else self._timeout
         deadline = self._clock() + patience
-        asked = 0  # the term of a leader that may have done it
+        asked = 0  # the term of a lost leader that may have executed the statement
         try:
             while True:
                 try:
@@ -481,7 +492,8 @@ class Delivery:
     ) -> Steps[tuple[int, int]]:
         """Wait until a living server leads in a term later than ``after``; return it and its term.
 
-        ``deadline`` is the deadline of the answer, so the wait ends earlier. Raises ``NotLeader``.
+        ``deadline`` is the time by which the request must be answered, so the wait for a leader
+        ends one replication timeout earlier. Raises ``NotLeader``.
         """
         view, now = self.view, self._clock()
         deadline -= self._timeout
@@ -517,9 +529,11 @@ class Delivery:
     ) -> Steps[Reply]:
         """Find out whether a write whose server was lost is committed. If not, return ABSENT.
 
-        Only a leader of a later term can tell for good. One of the same term may still have the
-        write in its queue, unless it has answered it. The question is not subject to the limits of
-        ``_admit``: to refuse it would be to say "not done" of what may have been done.
+        Only the leader of a later term can give a final answer. The leader of the write's own term
+        may still have the write in its queue, unless it has already replied (``AnswerLost``).
+
+        The ``Outcome`` request bypasses the limits of ``_admit``. An ``Overloaded`` error would
+        tell the client that nothing was done, although the write may have been committed.
         """
         after = write.term - 1 if isinstance(lost, AnswerLost) else write.term
         question = Outcome(write=write.id, database=write.database)
@@ -549,12 +563,12 @@ class Delivery:
     # ----------------------------------------------------------------- read servers
 
     def _choose_read_server(self, request: StateRequest, away: bool, may_offer: bool) -> int:
-        """The server that is to answer a request in read mode; 0 if one must be awaited.
+        """Choose the server for a read-only request; return 0 if the caller must wait for one.
 
-        A follower must ask the leader how far the log is before it answers a linearizable read.
-        The leader answers a small statement sooner than that, so it is offered the read while it
-        is not busy, or if a follower would only compete with it for a processor. It declines what
-        may take long, which then does not hold up writes.
+        Before a follower answers a linearizable read, it must ask the leader for the read index.
+        The leader answers a small statement faster than that. So the read is offered to the leader
+        if the leader is not busy, or if a follower would only compete with it for a processor. The
+        leader declines statements that may take long, so that they do not delay writes.
         """
         view = self.view
         request.linearizable = False

@@ -19,7 +19,7 @@ from rayft.actors.database.rpc.requests import ReadCatalog
 __all__ = ["await_leader", "database_sizes", "serving_groups", "status_of"]
 
 _POLL_SECONDS: Final = 0.1
-# The timeout for measuring databases, and how many one request measures.
+# The timeout of a request for database sizes, and the number of databases in one request.
 _SIZES_SECONDS: Final = 10.0
 _SIZES_BATCH: Final = 256
 
@@ -56,7 +56,10 @@ async def serving_groups(caller: Caller) -> dict[int, GroupStatus]:
 
 
 async def database_sizes(group: Caller, databases: Iterable[int]) -> dict[int, int]:
-    """The estimated bytes of some of a group's databases, as far as its leader answers."""
+    """Fetch the estimated size in bytes of each of the given databases from the group's leader.
+
+    Databases for which the leader does not answer are left out.
+    """
     numbers, sizes = list(databases), dict[int, int]()
     for start in range(0, len(numbers), _SIZES_BATCH):
         request = ReadCatalog(read_only=True, sizes_of=numbers[start : start + _SIZES_BATCH])
@@ -66,7 +69,10 @@ async def database_sizes(group: Caller, databases: Iterable[int]) -> dict[int, i
 
 
 async def await_leader(group: Caller, seconds: float = 0.0) -> bool:
-    """Wait for a leader as ``patience_with`` says, and return whether a group serves then."""
+    """Wait for a group to have a leader, and return whether the group can serve its databases.
+
+    ``patience_with`` derives the timeout from ``seconds``.
+    """
     view = group.view
     deadline = view.clock() + patience_with(group, seconds)
     while not view.serving_leader and view.clock() < deadline:

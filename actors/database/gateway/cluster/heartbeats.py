@@ -71,8 +71,9 @@ class Heartbeats:
                 heartbeat = self._sent[server] = earlier.get(server) or _LastHeartbeat()
                 if heartbeat.missed >= MISSED_MAX:
                     view.unresponsive.setdefault(server_id, view.clock())
-                # Peers would have replaced this server by now. A server without peers may be
-                # stalled by a long statement, which keeps its own timeout.
+                # If the server has peers, they would have replaced it by now, so its requests are
+                # timed out. A server without peers may just be stalled by a long statement, so its
+                # requests keep their own timeouts.
                 is_overdue = heartbeat.missed * INTERVAL_SECONDS > limits.STALL_SECONDS_MAX
                 if is_overdue and len(view.readers or view.servers) > 1:
                     router.time_out(server)

@@ -1,13 +1,14 @@
 """Finds the group that has a database. It does no I/O.
 
-A gateway only keeps hints. A group that is asked for a database of another one does nothing, and
-names that one (``rpc/redirects.py``). So a wrong hint costs one more request, and no server takes
-part in the requests of other groups.
+A gateway only caches a hint of each database's group. A group that gets a request for another
+group's database executes nothing, and replies with a redirect to the right group
+(``rpc/redirects.py``). So a wrong hint costs one more request, and no server takes part in the
+requests of other groups.
 
 A hint expires when the gateway learns of a newer catalog (``heartbeats.py``), because the group
 that a database has left may hang instead of redirecting. Without a valid hint, or if the hinted
-group has no leader, a server is asked what it knows. That needs no majority, so a group without one
-holds up no database of another group.
+group has no leader, the gateway asks a single server where the database is. That lookup needs no
+majority, so a group that has lost its majority does not block the databases of other groups.
 """
 
 from __future__ import annotations
@@ -38,24 +39,28 @@ HINTS_MAX: Final = 65_536
 # The retry limit and the delay between retries while a database moves between two groups.
 REDIRECTS_MAX: Final = 400
 REDIRECT_SECONDS: Final = 0.05
-# A gateway that has just started waits up to this time for the first group before it asks another
-# one, which may have been given up while the host was away.
+# A gateway that has just started waits up to this time for the first group before it asks other
+# groups. Another group may have been dropped by force while this host was down.
 START_SECONDS: Final = 5.0
 _NOT_FOUND: Final = codes.DATABASE_NOT_FOUND.encode()
 
 
 class Locator:
-    """State shared by a gateway's deliveries. ``delivery_of`` gets or creates one by group."""
+    """Finds databases' groups, and holds the state that a gateway's ``Delivery`` objects share.
+
+    ``delivery_of`` returns the ``Delivery`` for a group number, and creates it if necessary.
+    """
 
     def __init__(self, delivery_of: Callable[[int], Delivery]) -> None:
         self.delivery_of = delivery_of
         self.deliveries: dict[int, Delivery] = {}  # by group
         self.catalog = NO_GROUPS  # the newest one that this gateway has seen
         self.first_new_group = 1  # groups from this number on were created while the gateway ran
-        self.has_groups = False  # a further group is known
-        self.request_ids = itertools.count(1)  # the names of transactions are made of them
+        self.has_groups = False  # whether more than one group is known
+        self.request_ids = itertools.count(1)  # transaction names are derived from these ids
         self.database_names = DatabaseNames()
-        self._hints: OrderedDict[Hashable, tuple[int, int]] = OrderedDict()  # group and version
+        # For each database: its group, and the catalog version at which the hint was recorded.
+        self._hints: OrderedDict[Hashable, tuple[int, int]] = OrderedDict()
 
     def add(self, delivery: Delivery) -> None:
         self.deliveries[delivery.group] = delivery
@@ -68,7 +73,8 @@ class Locator:
         groups.update(
             n for n, one in self.deliveries.items() if n and first.home in one.view.servers
         )
-        # A host that is only in further groups also runs a server of the first, which is idle.
+        # Every host runs a server for the first group. That server is idle if the host is a member
+        # of other groups only, and the first group is then not listed.
         is_member = first.readers is None or first.home in first.readers | first.unheard
         own = first.servers.get(first.home)
         if (
@@ -80,7 +86,7 @@ class Locator:
         return sorted(groups)
 
     def by_health(self) -> list[Delivery]:
-        """The deliveries in the order of their groups, but those that do not serve last."""
+        """The ``Delivery`` of each group: serving groups first, and otherwise by group number."""
         present = (one for one in self.deliveries.values() if not one.view.is_dropped)
         return sorted(present, key=lambda one: (not one.view.is_serving, one.group))
 
@@ -109,9 +115,10 @@ class Locator:
         return hinted
 
     def _find_forgotten(self, client: Client, name: str) -> Steps[Delivery]:
-        """The group of a database that the first group has lost in a recovery, or else the first.
+        """Search the other groups for a database that the first group forgot in a recovery.
 
-        An operator must be able to reach such a database, in order to save it.
+        An operator must be able to reach such a database, in order to save it. Returns the first
+        group if no other group has the database.
         """
         first, catalog = self.deliveries[FIRST_GROUP], self.catalog
         cluster_id = first.view.servers[first.view.leader].introduction.cluster_id
@@ -125,7 +132,10 @@ class Locator:
     def redirect(
         self, client: Client, name: str, asked: Delivery, reply: Reply, count: int
     ) -> Steps[Delivery | None]:
-        """Where to send a request after ``count`` redirects and this reply; None if it is final."""
+        """Return the ``Delivery`` with which to retry a request, or None if ``reply`` is final.
+
+        ``count`` is the number of redirects that the request has already followed.
+        """
         if is_redirect(reply) and count < REDIRECTS_MAX:
             if count:
                 yield Sleep(REDIRECT_SECONDS)
@@ -140,7 +150,7 @@ class Locator:
     def follow(
         self, client: Client, name: str, send: Callable[[Delivery], Steps[Reply]]
     ) -> Steps[Reply]:
-        """Have ``send`` ask the group of a database, and return that group's reply."""
+        """Run ``send`` in the named database's group, follow redirects, and return the reply."""
         delivery, count = (yield from self.locate(client, name)), 0
         while True:
             reply = yield from send(delivery)
@@ -157,7 +167,11 @@ class Locator:
 
 
 def _key(client: Client, name: str) -> Hashable:
-    """Branches and past states are where their database is. Each user has a home of its own."""
+    """The key of a database's hint.
+
+    Branches and past states use the key of their database, since they are in the same group. The
+    home database (an empty name) has a separate key for each user.
+    """
     return name.partition(SEPARATOR)[0] or (client.impersonated or client.login.name,)
 
 

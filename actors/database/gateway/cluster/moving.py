@@ -1,7 +1,8 @@
-"""Takes the catalog's moves through their steps, and carries their blocks (``moves/DESIGN.md``).
+"""Drives the moves of databases between groups, and copies their blocks (``moves/DESIGN.md``).
 
-Nothing is kept here that another gateway would need. It asks both groups how far they are, and goes
-on from there. So the gateway may die at any step, and several may work on one move.
+A driver keeps no state that another gateway would need. It asks the source and the target for their
+stages, and continues from there. So a gateway may die at any step, and several gateways may work on
+one move.
 """
 
 from __future__ import annotations
@@ -45,12 +46,13 @@ __all__ = ["MoveDriver", "keep_moving"]
 
 # The timeout of a step, which is enough for several elections.
 STEP_SECONDS = 15.0
-# The timeout for repeating a step that a group puts off, such as for lack of memory.
+# How long a step is retried while a group postpones it, for example for lack of memory.
 OBSTACLE_SECONDS = 60.0
 _PAUSE_SECONDS: Final = 0.02
 # The number of attempts before a move is given up. Each continues where the last one was.
 _ATTEMPTS: Final = 4
-# If the source has put the freeze off for this time, the driver copies the new writes first.
+# How long the driver retries freezing the source database (blocking its writes). After that, it
+# copies the new writes before it tries again.
 _FREEZE_SECONDS: Final = 1.0
 _DECIDED: Final = (
     MoveStage.LEFT,
@@ -75,7 +77,7 @@ class MoveDriver:
         self._problem = "Its writes had to wait for too long"
 
     async def run(self) -> None:
-        """Move the database if that can be done, and take the move out of the catalog."""
+        """Move the database if possible, and then remove the move from the catalog."""
         move = self._move
         for _ in range(0 if move.failure else _ATTEMPTS):
             try:
@@ -90,7 +92,10 @@ class MoveDriver:
         await self.end(self._problem)
 
     async def end(self, reason: str) -> None:
-        """Give the move up, unless the database has left. Then finish it either way."""
+        """Abort the move unless the database has already left its source, and then end the move.
+
+        The target serves the database if it has left the source, and otherwise discards its copy.
+        """
         move, stage = self._move, MoveStage.KEPT
         if not move.failure:
             stage = (await self._ask(move.source, Advance(move, MoveStage.KEPT))).stage
@@ -105,13 +110,19 @@ class MoveDriver:
         log.info("a move has ended", database=move.database, target=move.target, stage=stage.value)
 
     async def serve_if_left(self) -> None:
-        """Have the target serve a database that has left its source. No third group is needed."""
+        """Have the target serve the database if it has already left its source.
+
+        Only the source and the target need to be available for this.
+        """
         move = self._move
         if (await self._ask(move.source, Look(move))).stage is MoveStage.LEFT:
             await self._ask(move.target, Advance(move, MoveStage.SERVING))
 
     async def has_moved_without(self, lost: int) -> bool:
-        """Whether the database counts as moved, by the group that survives the ``lost`` one."""
+        """Decide whether the database counts as moved, when its source or its target is ``lost``.
+
+        Only the surviving group is asked.
+        """
         move = self._move
         if lost == move.source:
             return (await self._ask(move.target, Look(move))).stage is MoveStage.SERVING
@@ -132,7 +143,8 @@ class MoveDriver:
         if (found := await self._step(move.target, Look(move))).stage is not MoveStage.READY:
             if not found.data:
                 await self._check_room()
-            # The target must have the database's record, and all that was revoked before.
+            # The target must first have the database's record, and all earlier revocations of
+            # rights.
             await publish(self._caller, (move.source, move.target), STEP_SECONDS)
             await self._step(move.target, Advance(move, MoveStage.READY, await self._copy(found)))
         await self._step(move.source, Advance(move, MoveStage.LEFT))
@@ -164,14 +176,14 @@ class MoveDriver:
                 rounds.begin_next(self._clock())
 
     async def _step(self, group: int, step: Step) -> MoveAnswer:
-        """Send a step until no obstacle is left. Raises ``_Decided``."""
+        """Retry a step until the group no longer postpones it. Raises ``_Decided``."""
         answer = await self._repeat(group, step, OBSTACLE_SECONDS)
         if answer.obstacle:
             raise GraphError(answer.obstacle)
         return answer
 
     async def _repeat(self, group: int, step: Step, seconds: float) -> MoveAnswer:
-        """Repeat a step for up to ``seconds`` while it meets an obstacle. Raises ``_Decided``."""
+        """Retry a step for up to ``seconds`` while the group postpones it. Raises ``_Decided``."""
         deadline = self._clock() + seconds
         while (answer := await self._ask(group, step)).obstacle and self._clock() <= deadline:
             await asyncio.sleep(_PAUSE_SECONDS * (10 if isinstance(step, Store) else 1))
@@ -193,7 +205,8 @@ class MoveDriver:
 async def keep_moving(caller: Caller) -> None:
     """Drive the moves whenever this gateway's server leads the first group.
 
-    While that group has no leader, the gateway beside a target's leader lets no database wait.
+    While the first group has no leader, the gateway on the host of a target's leader steps in. It
+    has the target serve each database that has already left its source.
     """
     view, running = caller.view, dict[int, asyncio.Task[None]]()
 

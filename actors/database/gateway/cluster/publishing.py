@@ -1,6 +1,7 @@
 """Carries the shared state from the first group to the others, and the catalog to the hosts.
 
-Each step may be repeated, and any number of gateways may take it at once (``groups/DESIGN.md``).
+Each step may be repeated, and any number of gateways may perform the same step concurrently
+(``groups/DESIGN.md``).
 """
 
 from __future__ import annotations
@@ -39,10 +40,11 @@ __all__ = [
 ]
 
 FAILURES: Final = (RayftError, GraphError, ServerLost, TimeoutError)
-# The timeout of a change in a group that needs it, which is enough for several elections. The time
-# for which that group has already been without a leader is subtracted.
+# How long to wait for a group that must apply a change. It is enough for several elections. The
+# time for which the group has already been without a leader is subtracted.
 AWAITED_SECONDS = 15.0
-# The timeout in any other group that has a leader, and the least one in a group that needs it.
+# How long to wait for a group that has a leader, but need not apply the change at once. This is
+# also the minimum wait for a group that must apply it.
 OTHER_SECONDS: Final = 2.0
 ROUND_SECONDS: Final = 1.0
 _RETRY_SECONDS: Final = 0.1
@@ -77,9 +79,9 @@ def patience_with(group: Caller, seconds: float = 0.0) -> float:
 
 
 async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float = 0.0) -> None:
-    """Bring the further groups up to the first group's present state, as far as they answer.
+    """Copy the first group's current shared state to all other groups that answer.
 
-    Raises ``GraphError`` unless the ``awaited`` ones have committed it in time.
+    Raises ``GraphError`` unless the ``awaited`` groups have committed that state in time.
     """
     awaited, seconds = set(awaited) - {FIRST_GROUP}, seconds or AWAITED_SECONDS
 
@@ -126,7 +128,8 @@ async def _bring_up(caller: Caller, group: int, wanted: Catalog) -> GroupStatus:
     """Return once a group has committed the shared state of this catalog, or a later one."""
     first, target = caller.as_cluster(FIRST_GROUP), caller.as_cluster(group)
     while (has := (status := await read_status(target)).catalog).version < wanted.version:
-        # After a recovery, which changes the id, versions are given out for a second time.
+        # A recovery changes the cluster id and reuses version numbers, so versions are comparable
+        # only if the ids are equal.
         since = has.version if has.cluster_id == wanted.cluster_id else 0
         request = requests.ReadCopy(target=group, since=since, target_format=status.format)
         copy = await first.read(request)
@@ -150,7 +153,8 @@ async def tell_host(caller: Caller, host: int, catalog: Catalog) -> bool:
 async def keep_publishing(caller: Caller, has_groups: Callable[[], bool] = lambda: True) -> None:
     """Complete unfinished publishing whenever this gateway's server leads the first group."""
     view = caller.view
-    told: dict[int, object] = {}  # by host: its server's incarnation, and what that has stored
+    # For each host: its server's incarnation, and the catalog layout that the server has stored.
+    told: dict[int, object] = {}
     problems: dict[int, str] = {}
 
     async def keep_host(host: int, incarnation: int, catalog: Catalog) -> None:

@@ -1,8 +1,9 @@
-"""The readers that a gateway reaches on its machine, and which of them gets a request. No I/O.
+"""Tracks the reader processes on a gateway's machine, and chooses one for a request. No I/O.
 
-A reader is asked as a server is, under an id below zero. Requests that travel together cost less,
-so small statements fill one reader before the next one gets any. Long ones are spread, beginning
-with the other end. Each process of a gateway begins with another reader.
+A reader is addressed like a server, but with a negative id. Batched requests cost less, so small
+statements fill one reader before the next one gets any. Long statements are spread over the
+readers, starting from the other end of the list. Each gateway process starts with a different
+reader.
 """
 
 from __future__ import annotations
@@ -21,11 +22,11 @@ __all__ = ["ReaderChannel", "ReaderPlace", "Readers", "opening_of"]
 FILLED = 64
 # Replaces ``FILLED`` for a reader that is short of processor time.
 FILLED_IF_BUSY = 4
-# The time in a query thread after which a statement counts as long. Many statements are there
-# briefly, such as all on their first run. Distributing those would make every reader plan every
-# text.
+# A statement counts as long after it has run for this time in a query thread. Many statements run
+# in a query thread briefly, as every statement does on its first run. Spreading these short
+# statements over the readers would make every reader plan every query text.
 LONG_SECONDS = 0.05
-# With fewer readers, their server runs long reads too.
+# With fewer usable readers than this, the server also runs a share of the long reads.
 READERS_ALONE_MIN = 4
 # The number of runs for which a query text goes to servers after a reader has declined it.
 DECLINED_RUNS = 15
@@ -66,20 +67,21 @@ class ReaderPlace(Server):
 class Readers(dict[int, ReaderPlace]):
     """The readers by their ids."""
 
-    # After an explicit transaction has needed the leader, this number of later transactions that
-    # begin alike start on the leader.
+    # After an explicit transaction had to move from a reader to the leader, this number of later
+    # transactions with the same first query and access mode start on the leader.
     moved_runs = 15
 
     def __init__(self, view: ClusterView) -> None:
         self._view = view
         self._for_small: list[ReaderPlace] = []
         self._for_long: list[ReaderPlace] = []
-        # By the hashes of texts, or by ``opening_of``.
-        self._declined: dict[int, int] = {}  # for how many more runs
+        # The keys of both tables are hashes of query texts; ``_declined`` also has keys from
+        # ``opening_of``.
+        self._declined: dict[int, int] = {}  # the number of further runs that bypass the readers
         self._long: dict[int, int] = {}
 
     def arrange(self) -> None:
-        """Put the readers in order, after they or the leader have changed."""
+        """Recompute the order of preference of the readers, after they or the leader changed."""
         view = self._view
         processes = (one.process for one in view.gateway_processes.values() if one.key == view.key)
         shift = next(processes, 0) + view.home
@@ -111,11 +113,17 @@ class Readers(dict[int, ReaderPlace]):
         return runs > 0
 
     def note_move(self, opening: int) -> None:
-        """Record that a transaction with this ``opening_of`` has needed the leader later."""
+        """Record that a transaction had to move from a reader to the leader.
+
+        ``opening`` is the result of ``opening_of`` for that transaction.
+        """
         _remember(self._declined, opening, self.moved_runs)
 
     def choose(self, statement: Statement, *, must_leave: bool = False) -> ReaderPlace | None:
-        """The reader for a statement. None if a server is better, unless it ``must_leave``."""
+        """Choose a reader for a statement, or return None if a server should run it.
+
+        With ``must_leave``, any usable reader is preferred to a server.
+        """
         now, is_long = self._view.clock(), must_leave or hash(statement.query) in self._long
         usable = []
         for reader in self._for_long if is_long else self._for_small:
@@ -142,7 +150,11 @@ class Readers(dict[int, ReaderPlace]):
             self._long.pop(hash(statement.query), None)
 
     def note_refusal(self, reader: ReaderPlace, statement: Statement, reply: Reply) -> None:
-        """Record that no reader can run a statement, or else that this one is behind."""
+        """Record a reader's refusal.
+
+        If the reader declined the statement, its next runs bypass all readers. Any other refusal
+        means that this reader lags, so it is avoided for a while.
+        """
         if reply.status is Status.DECLINED:
             _remember(self._declined, hash(statement.query), DECLINED_RUNS)
         else:

@@ -1,7 +1,8 @@
 """Collects the requests for one server, so that they travel in one message.
 
-The requests of one turn of the event loop leave at its end, so messages grow with the load. No
-request waits for others to arrive: the server would rest while the gateway and its clients work.
+The requests of one turn of the event loop leave at its end, so messages grow with the load.
+Requests are not held back to fill a batch, because the server would then be idle while the gateway
+and its clients work.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ class RequestBatcher:
         self._bytes = 0
         # The queued requests are sent at the end of this iteration of the event loop.
         self._flushing = False
-        self._lingering = False  # a timer is set that sends whatever waits then
+        self._lingering = False  # whether a timer is set to send the non-urgent requests
 
     def put(self, request: Request, *, urgent: bool = True) -> None:
         """Queue a request for the server. If not ``urgent``, it waits for the next message."""

@@ -1,7 +1,8 @@
 """Performs the steps of ``steps.py``: sends requests, matches replies, and keeps deadlines.
 
-The router decides nothing about retries; ``delivery.py`` does. It passes news of the cluster to the
-view, and ends the steps that the news makes hopeless. It belongs to one event loop.
+The router decides nothing about retries; ``delivery.py`` does. The router reports cluster events to
+the ``ClusterView``, and fails the steps that can no longer succeed, for example because their
+server is lost. It belongs to one event loop.
 
 A gateway has one router for each group. Each passes on the steps, notices and introductions that
 are for another group, so most code needs only the first one.
@@ -45,7 +46,8 @@ __all__ = ["Router"]
 T = TypeVar("T")
 # Takes the result of a step, or its error.
 Resume = Callable[[Any], None]
-# Connects to a server's reader at its endpoints. The last argument is called when that has ended.
+# Connects to a server's reader process at the given endpoints. The last argument is a callback for
+# the end of the connection.
 Connect = Callable[[Introduction, tuple[str, ...], Callable[[], None]], ReaderChannel]
 
 # The grace period in which a deposed leader may still answer before the new leader is asked.
@@ -192,7 +194,7 @@ class Router:
             self._outboxes[one].put(request, urgent=type(request) is not Release)
 
     def watch_readers(self, server_id: int) -> None:
-        """Have a server of this machine name its readers."""
+        """Ask a server on this machine to report its reader processes to this gateway."""
         if self._connect and self.view.has_format(server_id, formats.READER_TRANSACTIONS):
             self.notify(WatchReaders(), server_id)
 
@@ -223,7 +225,10 @@ class Router:
         return True
 
     def _on_readers(self, listed: ReaderList) -> None:
-        """Connect to a server's new readers. One is lost only when its connection ends."""
+        """Connect to a server's new readers.
+
+        A reader that is no longer listed gets no new reads, but is kept until its connection ends.
+        """
         server, readers = self.view.servers.get(listed.server_id), self._readers
         if server is None or self._connect is None:
             return
@@ -346,7 +351,9 @@ class Router:
     def _expire(self) -> None:
         now = max(self.loop.time(), self._timer_at)
         for waiting in [w for w in self._waiting.values() if w.ask.deadline <= now]:
-            if waiting.ask.server < 0:  # the reader may yet begin what a server is to run now
+            # A server will run the request instead, so the reader must drop it in case it starts it
+            # late.
+            if waiting.ask.server < 0:
                 self.notify(Release(transaction=waiting.ask.request.id), waiting.ask.server)
             self._end(waiting, TimeoutError())
         self._set_timer(min((w.ask.deadline for w in self._waiting.values()), default=inf))

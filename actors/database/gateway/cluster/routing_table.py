@@ -24,8 +24,8 @@ from rayft.actors.database.gateway.cluster.view import ClusterView
 
 __all__ = ["home_routing_table", "routing_table"]
 
-# Seconds a driver may keep the table while nobody leads, or the leader has no gateway, so that it
-# asks again soon. Otherwise the operator's setting holds.
+# The lifetime of a routing table while there is no leader, or the leader has no gateway. It is
+# short so that drivers ask again soon. At other times the operator's setting applies.
 TTL_AT_A_LOSS_SECONDS = 1
 # The lifetime of a table for a driver that can refresh it only from the server in its URL.
 TTL_LASTING_SECONDS = 7 * 24 * 3600
@@ -36,15 +36,17 @@ def routing_table(
 ) -> dict[str, Any]:
     """Build the routing table (Bolt's ``rt``) that drivers keep under the name ``database``.
 
-    The table has the gateways of the servers that may answer reads and that the leader hears. The
-    leader's gateway writes. While that is gone, the others do, by sending writes to the leader. The
-    followers' gateways read, and the leader's as well if there are fewer than two of them, so that
-    one death does not leave a driver without a read server. While nobody leads, none writes.
+    The table lists the gateways of the servers that may answer reads and that respond to the
+    leader. The WRITE role goes to the leader's gateway. While that gateway is down, it goes to the
+    other gateways, which forward writes to the leader. Without a leader, no gateway has it. The
+    READ role goes to the followers' gateways. If there are fewer than two, the leader's gateway has
+    it too, so that one failure does not leave a driver without a read server.
 
-    An isolated gateway names the others, although it cannot reach them. Its client may.
+    An isolated gateway lists the other gateways, because its client may still reach them.
 
-    ``view`` is that of the database's group. The gateways of the other ``groups`` route, too, and
-    stand in if it has none. So a driver finds a database that has left hosts which are gone by now.
+    ``view`` belongs to the database's group. The gateways of the other ``groups`` also get the
+    ROUTE role, and stand in if the database's group has no gateway. A driver can thus find a
+    database that has moved, even if its former hosts are gone.
     """
     if view.isolated:
         others = [
@@ -69,7 +71,7 @@ def routing_table(
 
 
 def _serves(view: ClusterView, server: int) -> bool:
-    """Whether a server may answer reads, and its leader hears it if there is one."""
+    """Whether a server may answer reads, and responds to the leader (if there is a leader)."""
     is_unheard = server in view.unheard and view.serving_leader not in (0, server)
     return view.may_read(server) and not is_unheard
 

@@ -42,7 +42,8 @@ RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)
 # Replies are acknowledged with the next request, or separately when either threshold is reached.
 ACKNOWLEDGE_BYTES = 2**20
 ACKNOWLEDGE_SECONDS = 1.0
-# Requests that a server leaves unread; more are refused as if it were gone.
+# The limit on request bytes that a server has not read yet. Beyond it, new requests fail as if the
+# server were lost.
 UNREAD_BYTES_MAX = 256 * 2**20
 
 
@@ -238,9 +239,10 @@ class ServerChannel:
 
 
 class ReaderSocket(ServerChannel):
-    """A channel to one of a server's readers, which has the server's secret.
+    """A channel to one of a server's reader processes, authenticated with the server's secret.
 
-    No Ray call stands in for it, and it is not opened again: ``ended`` is called instead.
+    It neither falls back to Ray calls nor reconnects. When the connection ends, ``ended`` is
+    called.
     """
 
     def __init__(

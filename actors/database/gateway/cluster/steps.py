@@ -1,4 +1,4 @@
-"""The steps for which the gateway's pure code waits, and how it says so.
+"""The steps that the gateway's I/O-free code yields in order to send a request or to sleep.
 
 Code without I/O is written as generators. A generator yields a step, and whoever runs it resumes it
 with the step's result, or throws the step's error into it. ``Router`` performs the two steps here.
@@ -41,7 +41,7 @@ class Sleep(GatewayStep):
 
     seconds: float
     for_leader: bool = False
-    group: int = 0  # whose leader
+    group: int = 0  # the group whose new leader ends the sleep
 
 
 Steps: TypeAlias = Generator[GatewayStep, Any, T]

@@ -1,8 +1,9 @@
 """Tracks the statements that were running when a server died.
 
-A statement that kills its server would kill one after the other if it were sent again each time,
-by the gateway or by a driver. But most statements that are under way at a death are innocent. So a
-statement is sent again once. At its second death it fails with a code that drivers do not retry.
+A statement that kills its server would kill one server after another if it were sent again each
+time, by the gateway or by a driver. But most statements that are running when a server dies are not
+the cause. So a statement is sent again once. If a second server dies while running it, it fails
+with a code that drivers do not retry.
 
 A statement is known by its text and parameters, so a driver's own retry counts, too. It is cleared
 when a server has answered it.
@@ -21,7 +22,8 @@ __all__ = ["ReaderSuspects", "Suspects"]
 
 # Matches a gateway's limit on outstanding requests. The oldest entry is evicted first.
 SUSPECTS_MAX = 10_000
-# Longer than drivers continue with their retries (30 s), and than a statement runs by default.
+# How long a statement stays suspect. This exceeds both the retry period of drivers (30 s) and the
+# default statement timeout.
 REMEMBERED_SECONDS = 900.0
 # How long a statement is kept away from servers after a reader has died while running it.
 KEPT_AWAY_SECONDS = 120.0
@@ -40,9 +42,9 @@ class Suspects(dict[int, tuple[Hashable, float]]):
     def note_death(self, request: Request, death: Hashable, now: float, began: float = inf) -> None:
         """Note that a request's server has died, and that nothing of the request was done.
 
-        ``death`` identifies the process. Raises ``GraphError`` if another one had died while
-        running this statement before the request ``began`` to run. Readers end together with their
-        server.
+        ``death`` identifies the dead process. Raises ``GraphError`` if another process had died
+        while running this statement before the request ``began`` to run. The order matters because
+        all readers of a server end together with it.
         """
         statement = _statement_of(request)
         if statement is None:
@@ -76,7 +78,7 @@ class ReaderSuspects(Suspects):
     )
 
     def keeps_from_servers(self, statement: Statement, now: float) -> bool:
-        """Whether a reader has lately died under a statement."""
+        """Whether a reader recently died while running this statement, so no server may run it."""
         found = self.get(hash((statement.query, statement.parameters)))
         return found is not None and now - found[1] < KEPT_AWAY_SECONDS
 

@@ -1,8 +1,9 @@
 """The gateway's part in TERMINATE TRANSACTIONS.
 
-A gateway sends a statement again when its server is lost or deposed. So to end it on a server is
-not enough: its gateway is told first, and says where the statement is. A reader commits nothing, so
-the gateway itself fails a request that waits for one, however busy that reader is.
+A gateway sends a statement again when its server is lost or deposed. So terminating the statement
+on a server is not enough. Its gateway is first told to stop retrying, and reports which server has
+the statement. A reader commits nothing, so the gateway itself fails a request that waits for one,
+however busy that reader is.
 """
 
 from __future__ import annotations
@@ -52,7 +53,11 @@ def _stop_in_group(router: Router, wanted: set[str], user: str | None) -> dict[s
 
 
 def _transaction_of(request: Request, server: int) -> int:
-    """The id in the name of a request's transaction. Later requests count only in a reader."""
+    """The id from which the name of a request's transaction is derived.
+
+    A later request of a transaction (``Run``, ``Pull``) maps to that transaction only if it was
+    sent to a reader.
+    """
     if server < 0 and isinstance(request, Run | Pull):
         return request.transaction if isinstance(request, Run) else request.cursor
     return getattr(request, "first_id", 0) or request.id

@@ -16,7 +16,7 @@ from rayft.actors.raft.ready import Role
 
 __all__ = ["EVENTS_MAX", "ClusterView", "Server"]
 
-# A server that keeps failing must not fill the memory with its history.
+# The number of recent events that are kept, so that a server that keeps failing cannot fill memory.
 EVENTS_MAX = 100
 
 
@@ -27,7 +27,8 @@ class Server:
     introduction: Introduction
     waiting: int = 0  # requests of this gateway that it has not answered
     avoided_until: float = 0.0  # the server has refused a read, and gets no others until this time
-    # It runs on the gateway's machine, which has no processor to spare for a second busy server.
+    # Whether the server runs on the gateway's machine, and that machine has no spare processor for
+    # a second busy server.
     shares_processors: bool = False
 
 
@@ -39,10 +40,10 @@ class ClusterView:
 
     def __init__(self, home: int, clock: Callable[[], float], key: int = 0) -> None:
         self.home = home
-        self.key = key  # by which servers and other gateways know this gateway
+        self.key = key  # identifies this gateway to servers and other gateways
         self.clock = clock
         self.leaving = False  # this gateway is about to end, and begins nothing new
-        self.table_seconds = limits.ROUTING_TABLE_SECONDS  # for which drivers keep a routing table
+        self.table_seconds = limits.ROUTING_TABLE_SECONDS  # the TTL of drivers' routing tables
         self.created_at = clock()
         self.is_dropped = False  # the group is gone, and its servers are ignored if they come back
         # The leader has no users and no databases: the group is starting, or has lost its log.
@@ -54,7 +55,8 @@ class ClusterView:
         self.term = 0
         self.vacant_term = 0  # the newest term whose leader has stepped down
         self.servers: dict[int, Server] = {}  # the live servers, by id
-        # By server id, and the number of the process among those that share the server's port.
+        # The live gateway processes, keyed by server id and process number. Several processes may
+        # share one server's port.
         self.gateway_processes: dict[tuple[int, int], Introduction] = {}
         self.addresses: dict[int, str] = {}  # the addresses of all gateways ever seen, by server id
         # The members that may answer reads on their own; None until a leader has named them.
@@ -62,7 +64,7 @@ class ClusterView:
         self.unheard: frozenset[int] = frozenset()  # members that do not answer the leader
         self._readers_term = self._unheard_term = 0
         self._term_leader = 0  # the server that leads in ``term``, or led
-        self._lost_leader: Introduction | None = None  # out of reach when it was last heard of
+        self._lost_leader: Introduction | None = None  # the last leader that became unreachable
         self.lost_at: dict[int, float] = {}  # when each lost server was last heard of
         # The time, the kind, the server and the term of each recent event.
         self._events: deque[tuple[float, str, int, int]] = deque(maxlen=EVENTS_MAX)
@@ -148,14 +150,17 @@ class ClusterView:
     def on_announcement(self, server_id: int, term: int, leader: int, role: int) -> None:
         """Record the leader that a server in ``role`` has announced. A later term wins.
 
-        A term without a leader counts for nothing. A candidate that loses power before it has
-        synced its term leaves no trace of it, and the next leader's term may be an earlier one.
-        Only a leader ends its own leadership. Others may be heard first: a candidate's news can
-        arrive after its voters have said that it has won.
+        A term without a leader is not recorded. A candidate that loses power before it has synced
+        its term leaves no trace of it, and the next leader's term may be an earlier one. Only the
+        leader's own announcement can mark its term as vacant. Announcements may arrive out of
+        order: a server's message that it is a candidate can arrive after its voters have reported
+        that it has won.
         """
         if leader:
             if term >= self.term and term > self.vacant_term:
-                if term > self.term:  # the first leader may have been elected long ago
+                # The first leader that this gateway sees may have been elected long ago, so the
+                # event is "leading".
+                if term > self.term:
                     self._record("elected" if self.term else "leading", leader, term)
                 self.term, self.leader, self._term_leader = term, leader, leader
         elif server_id == self._term_leader and (
@@ -209,7 +214,10 @@ class ClusterView:
 
     @property
     def nearest(self) -> int:
-        """A responsive server with a graph, or 0. Members come first, and of those ``home``."""
+        """The id of a responsive server that has a graph, or 0 if there is none.
+
+        Members that may answer reads are preferred, and among them the gateway's own server.
+        """
         servers = (server for server in self.responsive if not self.is_witness(server))
         return min(
             servers, key=lambda server: (not self.may_read(server), server != self.home), default=0

@@ -48,7 +48,9 @@ async def vouch_for(
     """
     view, vouched_ms = router.view, 0
     while (known := view.servers.get(server.server_id)) and known.introduction is server:
-        now_ms = int(clock() * 1000)  # first, or a pause of this process would look like a stall
+        # Read the clock before the pulse. Otherwise a pause of this process would look like a stall
+        # of the server.
+        now_ms = int(clock() * 1000)
         beat = pulse.read()
         late_ms = now_ms - beat.due_ms
         if _is_vouched_for(late_ms, beat) and pulse.is_running():

@@ -47,12 +47,12 @@ def _parent(context: CommandContext, parent: c.Text | None) -> str:
 
 
 def _names(context: CommandContext, action: c.BranchAction) -> tuple[str, str, str]:
-    """The first fields of a ``BranchChange``."""
+    """The first three fields of a ``BranchChange``: branch, parent and the session's database."""
     return name_of(context, action.name), _parent(context, action.parent), context.step.database
 
 
 def _about(change: changes.BranchChange) -> str:
-    """A name by which the group of a statement's branch is found; "" for the home database."""
+    """The database name with which to look up a branch's group; "" for the home database."""
     session = "" if change.session == SYSTEM_DATABASE else change.session
     return change.parent or change.name.rpartition(SEPARATOR)[0] or session
 
@@ -60,7 +60,10 @@ def _about(change: changes.BranchChange) -> str:
 async def _ask_holders(
     context: CommandContext, name: str, request: requests.StateRequest
 ) -> list[Any]:
-    """The answer of a database's group, or for "" those of all groups that are in reach."""
+    """Send a read request to the group of database ``name``, and return a list of answers.
+
+    If ``name`` is empty, all reachable groups are asked.
+    """
     caller = context.caller
     if name or not caller.router.locator.has_groups:
         return [await caller.read_about(name, request)]
@@ -91,7 +94,7 @@ async def _ask_holders(
 
 
 def _lifetime_ms(context: CommandContext, action: c.CreateBranch) -> int:
-    """How long a new branch lives; 0 for no limit, which a null parameter asks for, too."""
+    """A new branch's lifetime in milliseconds; 0 (unlimited) if it is omitted or null."""
     given = action.lifetime
     count = context.value(given) if isinstance(given, Parameter) else given
     if count is None:
@@ -133,7 +136,7 @@ def _time(time_ms: int) -> DateTime | None:
 
 async def _show(context: CommandContext, action: c.ShowBranches) -> Table:
     name, rows = _parent(context, action.parent), []
-    branches = {  # two groups may list one that is moving
+    branches = {  # keyed by name, because two groups may list a branch that is moving
         record.name: (record, size)
         for found in await _ask_holders(context, name, requests.ShowBranches(parent=name))
         for record, size in zip(decode_records(found["records"]), found["bytes"], strict=True)

@@ -96,7 +96,8 @@ async def kill_connections(context: CommandContext, names: list[Any]) -> Rows:
 
     calls = (call_actor(each, "close_connections", numbers_at(each)) for each in others.values())
     answered = dict(zip(others, await asyncio.gather(*calls), strict=True))
-    close_clients(context.caller.router.clients, numbers_at(None))  # last: this one may be closed
+    # Local connections are closed last, because the caller's own may be among them.
+    close_clients(context.caller.router.clients, numbers_at(None))
     rows = []
     for name in names:
         if name not in chosen:

@@ -52,7 +52,7 @@ class CommandContext:
 
     @property
     def has_yield(self) -> bool:
-        """Whether the command has YIELD, which alone shows the further columns of a listing."""
+        """Whether the command has YIELD, without which a listing shows only its default columns."""
         selection = self.step.command.selection
         return selection is not None and (selection.all_columns or bool(selection.yields))
 

@@ -13,7 +13,8 @@ from rayft.graph.cypher.syntax import commands as c
 
 __all__ = ["FUNCTIONS", "resolved", "with_current"]
 
-# The handle, and Java's driver, take any connection of their pool for each query of a session.
+# The user agents of clients that may use a different pooled connection for each query of a session:
+# the Python handle and the Java driver.
 _ROTATING_AGENTS: Final = ("rayft", "neo4j-java/")
 
 
@@ -24,7 +25,10 @@ async def resolved(context: CommandContext, name: str) -> str:
 
 
 async def _use(context: CommandContext, action: c.UseDatabase) -> Table:
-    """Choose the database of the connection's later transactions, if that can be relied on."""
+    """Execute USE DATABASE: set the database for the connection's later transactions.
+
+    A change is refused if the client's next statement might not run in that database.
+    """
     name = requested_name(context.string(action.name))
     wanted, obstacle = await resolved(context, name), _obstacle(context)
     if not obstacle:
@@ -39,7 +43,7 @@ async def _use(context: CommandContext, action: c.UseDatabase) -> Table:
 
 
 def _obstacle(context: CommandContext) -> str:
-    """Why the client's next statement might not run in the database that it chooses now."""
+    """The reason why USE DATABASE might not affect the client's next statement, or ""."""
     client = context.caller.client
     if context.step.explicit:
         return "a transaction is open"
@@ -57,7 +61,8 @@ async def _show(context: CommandContext, action: c.ShowCurrentDatabase) -> Table
 def with_current(table: Table, current: str) -> Table:
     """Make the rows of a bare SHOW DATABASE serve the clients of both Neo4j and Memgraph.
 
-    The former expect all databases. The latter read the first value, or the column ``Current``.
+    Neo4j's clients expect all databases. Memgraph's clients read the first value, or the column
+    ``Current``.
     """
     fields, rows = table
     ordered = sorted(rows, key=lambda row: row[0] != current)

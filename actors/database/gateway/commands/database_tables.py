@@ -74,8 +74,8 @@ async def shown_databases(
 ) -> DatabaseListing:
     """Fetch the databases, or those with one of ``names``; "" stands for the home database.
 
-    The leader is asked first. Clients want the answer most when there is none, so then any server
-    will do. If none can tell, only the default database is known to exist.
+    The leader is asked first. Clients need this listing most when there is no leader, so any server
+    may answer in that case. If no server answers, only the default database is known to exist.
     """
     caller = caller.in_any_group()
     listing = await _listing(caller, names, for_aliases)
@@ -131,8 +131,8 @@ def database_rows(
 ) -> Table:
     """The rows of SHOW DATABASES: one for each database and each server of its group.
 
-    Without details, they lack the columns that only YIELD shows. If the cluster has several groups,
-    the last of those is ``group``.
+    Unless ``with_details`` is set, the rows lack the columns that only YIELD shows. If the cluster
+    has several groups, the last of these extra columns is ``group``.
     """
     places_in = cache(lambda group: _places(caller.in_group(group)))
     with_group = with_details and caller.router.locator.has_groups
@@ -167,7 +167,7 @@ def _details(record: DatabaseRecord, listing: DatabaseListing) -> list[Any]:
 
 
 def _places(caller: Caller) -> dict[int, list[Any]]:
-    """The ``_place`` of each server that has, or is about to get, the graphs of a group."""
+    """The address, role and writer columns of each server that has, or will get, a group's data."""
     view = caller.view
     known = {*view.servers, *view.silent()}
     if not caller.router.locator.has_groups:

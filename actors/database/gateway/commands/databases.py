@@ -76,7 +76,11 @@ def request_for(change: Change) -> requests.Request:
 
 
 def _closing_request(database: str, closed: bool) -> requests.Request:
-    """Set the option closedSchema. It is a part of the graph, whose data must be checked."""
+    """Build the request that sets the option closedSchema.
+
+    The option is stored in the graph and existing data must be validated, so the request is a
+    Cypher statement.
+    """
     statement = requests.Statement(f"ALTER CURRENT GRAPH TYPE {'CLOSE' if closed else 'OPEN'}")
     return requests.Begin(statement=statement, autocommit=True, database=database)
 
@@ -88,11 +92,12 @@ async def apply_change(
     about: str | None = None,
     if_changed: requests.Request | None = None,
 ) -> Table | None:
-    """Send the leader a command's requests, now or at COMMIT; no rows if nothing has changed.
+    """Send a command's requests to the leader, now or at COMMIT.
 
-    ``on_error`` may let a refusal pass, or raise another error in its place. The requests go to the
-    first group, or to the group of the database that they are ``about``. The request
-    ``if_changed`` follows them unless they have changed nothing.
+    Returns an empty table if nothing has changed, and otherwise None. ``on_error`` may suppress an
+    error, or raise another in its place. The requests go to the group of the database ``about``, or
+    by default to the first group. If they have changed something, the request ``if_changed`` is
+    sent after them.
     """
     replies: list[Reply] = []
 
@@ -147,7 +152,7 @@ async def _create(context: CommandContext, action: c.CreateDatabase) -> Table | 
     )
 
     def as_before_the_upgrade(error: GraphError) -> None:
-        # Programs that fall back to the default database do so only after this error.
+        # Programs that fall back to the default database do so only after UNSUPPORTED_COMMAND.
         if change.guarded and error.code == codes.DATABASE_UNAVAILABLE:
             raise GraphError(error.message, code=codes.UNSUPPORTED_COMMAND)
         raise error
@@ -159,7 +164,11 @@ async def _create(context: CommandContext, action: c.CreateDatabase) -> Table | 
 
 
 async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | None:
-    """Alter a database. Its language and change log have requests that format 3 knows, too."""
+    """Execute ALTER DATABASE.
+
+    The language and the change log are set by separate requests, which servers of format 3 also
+    understand.
+    """
     name, options = name_of(context, action.name).lower(), _options(context, action.options)
     if not name:  # a request would take an empty name for the home database
         raise not_found(name)
@@ -183,7 +192,9 @@ async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | No
     if change != changes.AlterDatabase(name) or not (sent or options.closed_schema is not None):
         sent.insert(0, request_for(change))
     if options.closed_schema is not None:
-        # The data may refuse it, so it comes first, unless the database is still read-only then.
+        # Existing data may violate a closed schema, so this request is sent first. It is sent last
+        # if the command also makes the database writable, since the database may be read-only until
+        # then.
         place = len(sent) if action.read_only is False else 0
         sent.insert(place, _closing_request(name, options.closed_schema))
 
@@ -215,7 +226,10 @@ async def _change(context: CommandContext, action: c.Action) -> Table | None:
 
 
 def _if_branch(name: str) -> str | None:
-    """The record of a branch is in its parent's group alone."""
+    """Return ``name`` if it names a branch, and otherwise None.
+
+    Only the parent's group has a branch's record, so requests about a branch must go there.
+    """
     return name if SEPARATOR in name else None
 
 

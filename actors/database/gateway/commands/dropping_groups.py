@@ -26,14 +26,16 @@ from rayft.graph.cypher.syntax import commands as c
 
 __all__ = ["FUNCTIONS"]
 
-# The timeout for the archive, which fetches the log every ten seconds, and confirms it later.
+# How long to wait for the log to be archived. The archiver fetches the log every ten seconds, and
+# confirms it later.
 ARCHIVE_SECONDS = 45.0
 _POLL_SECONDS: Final = 0.2
 
 
 async def _drop(context: CommandContext, action: c.DropGroup) -> Table | None:
     caller, number = context.caller, action.number
-    await change_groups(caller, AddMoves({}))  # has the leader check the client's right
+    # This empty change only makes the leader check the client's rights.
+    await change_groups(caller, AddMoves({}))
     first = caller.as_cluster(FIRST_GROUP)
     if number != FIRST_GROUP and (await read_status(first)).catalog.group(number):
         group = caller.as_cluster(number)
@@ -83,7 +85,7 @@ async def _give_up(caller: Caller, lost: int) -> None:
             other = move.target if lost == move.source else move.source
             if await await_leader(caller.as_cluster(other)):
                 moved[move.id] = await MoveDriver(caller, move).has_moved_without(lost)
-            else:  # the database goes with the other group, which is lost, too
+            else:  # the other group has no leader either; the database is assigned to it
                 moved[move.id] = other == move.target
     serving = await serving_groups(caller)
     if lost in serving:

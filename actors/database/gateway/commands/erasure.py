@@ -4,8 +4,9 @@ The servers take turns, so that only one is busy. The leader is first: it knows 
 deletion, and the checkpoints that it may send to the others are clean afterwards.
 
 Groups take turns, too. All of them erase even if one database is named, because a move leaves that
-database's blocks and writes in the files of its source, and one that fails in those of its target.
-A database that moves meanwhile may carry old blocks into a group that is done, and is reported.
+database's blocks and writes in the files of its source, and a failed move leaves them in the files
+of its target. A database that moves meanwhile may carry old blocks into a group that is done, and
+is reported.
 """
 
 from __future__ import annotations
@@ -79,7 +80,8 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
             found = [["group", str(group), _NO_LEADER]]
         for kind, name, remedy in found:
             holders.append([kind, f"{name} of group {group}" if kind == "server" else name, remedy])
-    if len(catalog.groups) < catalog.next_group:  # a host that hears of it deletes a dropped group
+    # Some groups have been dropped. A host deletes their files when it receives the catalog.
+    if len(catalog.groups) < catalog.next_group:
         for rows in await asyncio.gather(
             *(_dropped_files(first, h, catalog) for h in first.view.addresses)
         ):
@@ -128,7 +130,8 @@ async def _erase_in_group(caller: Caller, only: str) -> list[Any]:
         try:
             awaits = all(remedy != requests.KEPT_FOR_ARCHIVE for _, _, remedy in holders)
             request = requests.EraseDeletedData(only=only, after=after, awaits_archive=awaits)
-            # A witness knows no users. Another server has checked this one's rights by now.
+            # A witness has no user records, so it is asked with the gateway's rights. Another
+            # server has already checked the client's rights.
             asking = Caller(caller.router) if after and roles[server] == "witness" else caller
             index, found = await asking.ask(server, request, SECONDS_MAX)
         except (ServerLost, TimeoutError):

@@ -133,7 +133,7 @@ async def _execute(context: CommandContext) -> Reply | requests.Statement:
 
 
 def _summary(context: CommandContext) -> dict[str, Any]:
-    """The type and the bookmark of a command that has been executed, if it is one that writes."""
+    """The summary fields ``type`` and ``bookmark`` for an executed command that writes."""
     summary = {}
     if any(rule.transaction is InTransaction.DEFERRED for rule in rules_of(context.step.command)):
         summary["type"] = "s"
@@ -183,7 +183,8 @@ async def _check_need(caller: Caller, rule: StatementRule) -> None:
         )
     if rule.executor is ExecutedBy.GATEWAY and not isinstance(rule.need, OpenTo):
         assert rule.need is Right.READ, "a gateway has no request with which to check other rights"
-        # Operators ask for the state of the cluster most of all when a server is down.
+        # The check is skipped if the server does not answer, because operators need the state of
+        # the cluster most when a server is down.
         with suppress(ServerLost, TimeoutError):
             asked = caller.in_any_group()
             await asked.ask(asked.own_or_member(), requests.RaftInfo())

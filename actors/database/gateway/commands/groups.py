@@ -63,14 +63,17 @@ async def _create(context: CommandContext, action: c.CreateGroup) -> Table:
     try:
         catalog = await read_catalog(caller)
         (group,) = (one for one in catalog.further if one.uuid == change.uuid)
-    except (*FAILURES, ValueError):  # no error may say that nothing was done
+    except (*FAILURES, ValueError):
+        # The group is already recorded, so the error must not say that nothing was done.
         raise OutcomeUnknown("The group was recorded. SHOW GROUPS shows whether it runs.") from None
     await asyncio.gather(*(tell_host(caller, host, catalog) for host in group.servers))
     await publish(caller, [group.number], _START_SECONDS)
-    with suppress(*FAILURES):  # then the leader does it later by itself
+    with suppress(*FAILURES):  # if this transfer fails, the leader makes it later by itself
         transfer = requests.Administer(query=str(c.TransferTo(group.servers[0])))
         await caller.as_cluster(group.number).administer(transfer, changes=True)
-    with suppress(*FAILURES):  # a new database avoids a group whose leader the gateway lacks
+    # Wait until this gateway knows the group's leader. Until then, new databases are not placed in
+    # the group.
+    with suppress(*FAILURES):
         await read_status(caller.as_cluster(group.number))
     return ["group", "servers"], [[group.number, sorted(group.servers)]]
 
@@ -132,7 +135,8 @@ async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
         request = requests.ShowBranches(parent=change.name)
         cluster = caller.as_cluster(FIRST_GROUP)
         seconds = publishing.patience_with(await cluster.in_group_of(change.name))
-        with suppress(*FAILURES):  # or the databases of a lost group could never be dropped
+        # Failures are ignored, or else the databases of a lost group could never be dropped.
+        with suppress(*FAILURES):
             found = await asyncio.wait_for(cluster.read_about(change.name, request), seconds)
             names = tuple(branch.name for branch in decode_records(found["records"])[:10])
             change = structs.replace(change, branches=names)
@@ -141,10 +145,11 @@ async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
 
 @asynccontextmanager
 async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncIterator[bool]:
-    """Have a host start a group's new server, and refuse to remove a host that is in use.
+    """Prepare a membership change: have a host start the group's new server, if one is added.
 
-    Yields whether the server's id is below one that the group has had. The catalog hears of a
-    server that has left from ``keep_publishing``.
+    Refuses to remove a host that other groups still use. Yields whether the new server's id is at
+    most the highest id that the group has used. Removed servers are taken out of the catalog later,
+    by ``keep_publishing``.
     """
     number = caller.group
     if number == FIRST_GROUP and isinstance(action, c.RemoveServer | c.ReplaceServer):
@@ -154,7 +159,8 @@ async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncItera
         return
     host, status = action.server_id, await read_status(caller.as_cluster(number))
     is_low = host <= status.members.last_used_id
-    # Every running host has a server for the first group, whose witnesses the catalog leaves out.
+    # The first group usually needs no catalog change, because every running host already has a
+    # server for it. The catalog does not list the first group's witnesses.
     needs_catalog = number != FIRST_GROUP or (
         is_low and host in caller.view.servers and not action.witness
     )
@@ -179,7 +185,11 @@ async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncItera
 
 
 async def _check_unused(caller: Caller, host: int) -> None:
-    """A host's command ends with its server of the first group, and takes all others along."""
+    """Refuse to remove a host from the first group while it runs a server of another group.
+
+    When a host's server of the first group ends, the host's command exits and stops all its other
+    servers.
+    """
     for number in caller.groups()[1:]:
         view = caller.in_group(number).view
         if host in view.servers and host not in view.unheard:

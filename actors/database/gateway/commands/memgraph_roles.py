@@ -41,7 +41,7 @@ async def _members(context: CommandContext, action: c.ShowMembers) -> Table:
 
 
 async def _held_by(context: CommandContext, name: str, kind: str) -> list[HeldPrivilege]:
-    """The privileges of the user or the role with a name; ``kind`` may say which it is."""
+    """The privileges of the user or role ``name``. ``kind`` is "USER", "ROLE", or "" for either."""
     found: list[list[HeldPrivilege]] = []
     for asked in (kind,) if kind else ("USER", "ROLE"):
         users, roles = ([name], []) if asked == "USER" else ([], [name])

@@ -58,7 +58,10 @@ async def _records(caller: Caller, names: list[str] | None = None) -> _Records:
 
 
 async def _authorized(context: CommandContext) -> Caller:
-    """Have the leader check the client's right to move databases; return the cluster's caller."""
+    """Have the leader check the client's right to move databases.
+
+    Returns a caller for the first group that has the gateway's own rights.
+    """
     await change_groups(context.caller, AddMoves({}))
     return context.caller.as_cluster(FIRST_GROUP)
 
@@ -72,7 +75,8 @@ async def _move(context: CommandContext, action: c.MoveDatabase) -> Table:
         raise not_found(name)
     for earlier in map((await read_catalog(cluster)).move_of, records):
         if earlier is not None and earlier.id and earlier.source == action.group:
-            with suppress(*FAILURES):  # the source's answer is enough
+            # This command cancels the earlier move, for which only the source has to answer.
+            with suppress(*FAILURES):
                 await moving.MoveDriver(cluster, earlier).end("The move was cancelled")
             records = await _records(cluster, [name])
     return await _execute(context.caller, records, dict.fromkeys(records, action.group))
@@ -138,7 +142,10 @@ async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -
 
 
 async def _await_moves(cluster: Caller, numbers: set[int]) -> tuple[Catalog, _Records]:
-    """Wait until these databases have no move, for as long as the groups have leaders."""
+    """Wait until the moves of these databases have ended; return the catalog and the records.
+
+    Raises ``GraphError`` if a group on which the moves depend stays without a leader.
+    """
     clock = cluster.view.clock
     led_at, leaderless = clock(), [FIRST_GROUP]
     while clock() - led_at < 4 * moving.STEP_SECONDS:
@@ -182,7 +189,7 @@ async def _show(context: CommandContext, action: c.ShowMoves) -> Table:
 
 
 async def _progress(caller: Caller, move: Move) -> list[int | None]:
-    """The bytes that the target has, and the database's size; None if a group does not say."""
+    """The bytes copied to the target so far, and the database's size; None for an unknown value."""
     target, sizes = await asyncio.gather(
         status_of(caller.as_cluster(move.target)),
         database_sizes(caller.as_cluster(move.source), [move.database]),

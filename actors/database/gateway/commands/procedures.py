@@ -99,7 +99,7 @@ async def call_procedures(context: CommandContext, action: ProcedureCalls) -> Ta
 def _prepare(
     context: CommandContext, action: ProcedureCalls, loop: asyncio.AbstractEventLoop
 ) -> tuple[Engine, Prepared]:
-    """Prepare a statement for another thread, whose gateway procedures run in ``loop``."""
+    """Prepare a statement that runs in another thread, but calls gateway procedures in ``loop``."""
     from rayft.graph.cypher.runtime.procedure import Procedure
     from rayft.graph.engine import Engine
 
@@ -147,7 +147,8 @@ async def _set_metadata(context: CommandContext, data: dict[str, Any]) -> Rows:
 
 
 async def _follow_begin(context: CommandContext, source: str, replace: bool) -> Rows:
-    # The standby captures no changes until it has the copy, and with it the source's mode.
+    # Change capture is off on the standby until it has the initial copy, which includes the
+    # source's capture mode.
     await change_log(context.caller, {"source": source, "replace": replace, "mode": "OFF"})
     return []
 
@@ -162,7 +163,7 @@ async def _follow_end(context: CommandContext) -> Rows:
     return []
 
 
-# Procedures for the needs of the Python handle and the command line beyond Cypher.
+# Procedures through which the Python handle and the command line do things that Cypher cannot.
 
 
 async def _access(context: CommandContext) -> Rows:

@@ -17,7 +17,8 @@ from rayft.graph.property_conditions import ROLES, USERNAME, PropertyCondition, 
 
 __all__ = ["pattern_text", "stored_condition"]
 
-# Every server holds all privileges in memory, and in the head of each snapshot.
+# The size limit of the value in a condition. It is needed because every server holds all privileges
+# in memory, and in the head of each snapshot.
 _OPERAND_BYTES_MAX: Final = 16_384
 _TEXTS: Final = {
     "IS NULL": "{property} IS NULL",
@@ -35,7 +36,8 @@ async def stored_condition(context: CommandContext, action: ChangePrivileges) ->
     if view.serving_leader and not view.has_format(view.serving_leader, formats.PROPERTY_RULES):
         formats.require(formats.PROPERTY_RULES, 0, what)
     if caller.router.locator.has_groups and not action.verb.startswith("REVOKE"):
-        for status in (await serving_groups(caller)).values():  # each has a format of its own
+        # Each group has its own format version.
+        for status in (await serving_groups(caller)).values():
             formats.require(formats.PROPERTY_RULES, status.format, what)
     operand = written.operand
     if operand in (USERNAME, ROLES):

@@ -47,8 +47,8 @@ class _RoleListing:
     """A server's answer about roles (``user_registry.shown_users``)."""
 
     users: Users
-    roles: Mapping[str, str]  # the privileges of each, encoded
-    databases: Mapping[str, str]  # names by numbers
+    roles: Mapping[str, str]  # the encoded privileges, by role name
+    databases: Mapping[str, str]  # database names, by database number
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ class HeldPrivilege:
     graph: str
     role: str | None  # None for a user's own privilege
     user: str | None = None
-    label_set: Collection[str] = ()  # all names of its rule, if that has several
+    label_set: Collection[str] = ()  # all labels of the privilege's rule, if it names several
 
 
 async def fetch(context: CommandContext, request: requests.StateRequest) -> _RoleListing:
@@ -120,7 +120,10 @@ async def _own_privileges(context: CommandContext, action: c.ShowOwnPrivileges) 
 
 
 def of_roles(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]:
-    """The privileges of the named roles; without names, those of all roles, and users' own."""
+    """Yield the privileges of the named roles.
+
+    If ``names`` is empty, yield the privileges of all roles, and those granted directly to users.
+    """
     for role in sorted(set(names) & listing.roles.keys() if names else listing.roles):
         yield from _decoded(listing, listing.roles[role], role, None)
     for user in () if names else listing.users:
@@ -128,7 +131,10 @@ def of_roles(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]
 
 
 def of_users(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]:
-    """The privileges of the named users and of their roles; without names, of all in a listing."""
+    """Yield the privileges of the named users, including those of their roles.
+
+    Empty ``names`` stands for all users in the listing.
+    """
     for user in listing.users:
         if not names or user["name"] in names:
             for role in (PUBLIC, *user["roles"]):
@@ -157,7 +163,9 @@ async def _table(
     context: CommandContext, held: Iterator[HeldPrivilege], form: str, *, for_users: bool
 ) -> Table:
     """Make the rows in a thread, since there may be a hundred thousand."""
-    if form in ("", "REVOKE"):  # this is not a privilege, but a copy of the role needs the command
+    # NO_DEFAULT_DATABASE is a marker and not a privilege. It is listed only among the commands that
+    # recreate a role.
+    if form in ("", "REVOKE"):
         held = (one for one in held if one.privilege != NO_DEFAULT_DATABASE)
     if not form:
         fields = [*_COLUMNS, "user"] if for_users else _COLUMNS

@@ -60,7 +60,8 @@ async def ask_all_groups(
         (one.group, server): answer
         for one, answers in zip(callers, found, strict=True)
         for server, answer in answers.items()
-        # A host outside the first group has a server there that knows no users, and runs nothing.
+        # Leave out the idle server that a host runs for the first group without being a member of
+        # it. That server knows no users, and runs nothing.
         if answer is not None or len(callers) == 1 or one.view.may_read(server)
     }
 
@@ -73,7 +74,8 @@ async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool
             request.any_id = any_id
             fields, rows = await caller.administer(request, changes=action != c.ShowServers())
     except GraphError as error:
-        if error.code == codes.STATEMENT_SYNTAX_ERROR:  # the leader is older than the command
+        # The leader's release does not know this command.
+        if error.code == codes.STATEMENT_SYNTAX_ERROR:
             raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE) from None
         raise
     return fields, rows
@@ -85,7 +87,8 @@ async def _show_servers(context: CommandContext, action: c.ShowServers) -> Table
 
 async def _restart(context: CommandContext, action: c.RestartServer) -> Table:
     checked(action)
-    # Any server restarts its whole host, but only a member of a group knows the client's rights.
+    # Any server of a host can restart the whole host. Prefer a server that is a member of its
+    # group, because only members know the client's rights.
     host, callers = action.server_id, map(context.caller.in_group, context.caller.groups())
     knowing = (one for one in callers if host in one.view.servers and one.view.may_read(host))
     try:
@@ -108,7 +111,7 @@ async def _raft_info(context: CommandContext, action: c.ShowRaftInfo) -> Table:
     caller = await context.caller.in_group_of(context.step.database)
     home = caller.view.home
     if caller.group not in caller.router.locator.groups_of_host():
-        # This host is only in further groups.
+        # This host has no server in the database's group.
         return ["is_leader", "term_id"], [[False, caller.view.term]]
     try:
         row = await caller.ask(home, requests.RaftInfo())

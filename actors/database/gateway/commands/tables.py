@@ -29,7 +29,8 @@ __all__ = ["ENGINE_SECONDS_MAX", "Table", "check_execute", "plan_summary", "run_
 # The names of the columns, and the rows.
 Table: TypeAlias = tuple[list[str], list[list[Any]]]
 
-# The engine has only the rows of a command to work on here, and shares a process with all clients.
+# The time and memory limits for the Cypher engine in a gateway. It only processes the rows of a
+# command, and it shares its process with all clients.
 ENGINE_SECONDS_MAX = 30.0
 ENGINE_BYTES_MAX = 2**30
 
@@ -37,9 +38,10 @@ _OF_DRIVERS = ("dbms.routing.", "dbms.cluster.routing.", "rayft.handle.")
 
 
 async def check_execute(context: CommandContext, names: Iterable[str]) -> None:
-    """Have a server check the privilege EXECUTE for calls, except for those of drivers.
+    """Have a server check the EXECUTE privilege for the named procedures and functions.
 
-    The name of a function ends with ``FUNCTION_SUFFIX``. One with a blank stands for a clause.
+    Procedures that drivers call on their own are exempt. A function's name ends with
+    ``FUNCTION_SUFFIX``. A name that contains a space stands for a clause, and is skipped.
     """
     client = context.caller.client
     request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
@@ -58,8 +60,9 @@ async def run_engine(
 ) -> Table:
     """Prepare and run a statement without a graph in a thread, and return its result as a table.
 
-    ``prepare`` gets the usual engine, and returns the one that it has used with the statement.
-    A gateway imports the engine only when a command needs it, and never in its event loop.
+    ``prepare`` is called with the default engine. It returns the engine to use, and the prepared
+    statement. A gateway imports the engine only when a command needs it, and never in its event
+    loop.
     """
     cancelled, loop = threading.Event(), asyncio.get_running_loop()
 

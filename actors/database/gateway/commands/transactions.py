@@ -69,7 +69,8 @@ _JOINED_ROWS_MAX: Final = 100_000
 
 async def _outcome(context: CommandContext, action: c.ShowOutcome) -> Table:
     """Execute SHOW TRANSACTION OUTCOME for an idempotency key (``rayft.transaction_id``)."""
-    if context.step.command.mode is Mode.EXPLAIN:  # asking would decide the outcome
+    # EXPLAIN must not ask the leader, because asking prevents a transaction from committing later.
+    if context.step.command.mode is Mode.EXPLAIN:
         return _OUTCOME_COLUMNS, []
     name = context.value(action.transaction_id)
     bookmark = None if action.since is None else context.value(action.since)
@@ -85,7 +86,8 @@ async def _steps(
 ) -> Table:
     explains = context.step.command.mode is Mode.EXPLAIN
     if isinstance(action, c.TerminateTransactions) and not explains:
-        await _join(context, action.steps, dry_run=True)  # finds mistakes before anything ends
+        # A dry run finds errors before any transaction is terminated.
+        await _join(context, action.steps, dry_run=True)
     return await _join(context, action.steps, dry_run=explains)
 
 
@@ -233,7 +235,10 @@ async def _terminate(context: CommandContext, ids: Sequence[str | None]) -> list
 
 
 async def _restricted_to(context: CommandContext) -> str | None:
-    """The user whose transactions the client may surely end; None for those of all users."""
+    """The user whose transactions the client may terminate without a further check.
+
+    Returns None if the client may terminate the transactions of all users.
+    """
     client = context.caller.client
     try:
         async with asyncio.timeout(limits.INFORMATION_SECONDS_MAX):
@@ -247,7 +252,8 @@ async def _stop_retries(
 ) -> dict[str, int | None]:
     """Have gateways stop retrying a user's transactions, and return the server that runs each.
 
-    None stands for a gateway that is silent. A transaction that waits for nothing is left out.
+    The value is None if the transaction's gateway does not answer. A transaction without a pending
+    request is left out.
     """
     view = context.caller.view
     places: dict[str, int | None] = {**stop_retries(context.caller.router, names, user)}
@@ -271,7 +277,7 @@ def _outcome_of(
         return ENDED
     if place == IN_DOUBT:
         return _IN_DOUBT
-    if place is not None:  # other servers may still have what was sent to them before
+    if place is not None:  # ignore other servers, which may still have earlier attempts
         answers = {key: answers[key] for key in answers if key[1] == place} or {(0, place): None}
     known = {(answer or {}).get(name, NOT_FOUND) for answer in answers.values()} - {NOT_FOUND}
     if too_late := known - {ENDED, READER_SILENT}:

@@ -186,7 +186,8 @@ async def _send(caller: Caller, change: Change) -> Reply:
     reply = await caller.write(kind(change=_PACKER.pack(change_record(change))))
     login = caller.client.login
     if login.token_user is None and (own or _sets_password_of(change, login.name)):
-        # The connection continues with the new password, whose login is the index of its entry.
+        # Keep this connection logged on after its user's password has changed. The new login number
+        # is the index of the log entry that set the password.
         caller.client.login = replace(login, number=reply.index)
     await catch_up(caller, reply.index)
     return reply
@@ -195,8 +196,8 @@ async def _send(caller: Caller, change: Change) -> Reply:
 def _sets_password_of(change: Change, name: str) -> bool:
     """Whether a change that succeeds has surely given the existing user ``name`` a new password.
 
-    The reply to a change without effect has the index of some other entry, which may be the login
-    of another user.
+    Only then may the caller use the reply's index as the new login number. After a change without
+    effect, that index belongs to another log entry, and may be another user's login number.
     """
     if isinstance(change, changes.CreateUser):
         return change.name == name and change.replaces
@@ -208,13 +209,16 @@ def _sets_password_of(change: Change, name: str) -> bool:
 async def catch_up(caller: Caller, index: int) -> None:
     """Wait a moment for all servers to have the change at ``index`` of the first group's log.
 
-    A server that is late applies it before it serves a read that is as new.
+    A lagging server still applies the change before it serves any read at that index or a later
+    one.
     """
 
     async def wait_for(group: int) -> None:
-        # A further group has committed its copy by now, at an index that a linearizable read finds.
+        # ``index`` only applies to the first group. The other groups have committed their copies of
+        # the change by now, so a linearizable read waits for the copy.
         state: dict[str, Any] = {"staleness_ms_max": 0} if group else {"bookmark": index}
-        with suppress(GraphError):  # the gateway asks, since its client's login may have ended
+        # Ask with the gateway's rights, because the change may have ended the client's login.
+        with suppress(GraphError):
             await ask_all(caller.as_cluster(group), requests.ShowMyself, read_only=True, **state)
 
     await asyncio.gather(*map(wait_for, caller.groups()))

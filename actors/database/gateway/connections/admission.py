@@ -1,9 +1,9 @@
 """Admission control: limits the connections of a gateway, before and after their login.
 
 A *stranger* has not logged in yet. Anybody can open thousands of such connections, so their number
-is limited. At the limit a new one is accepted, and the oldest one of the address that has most is
-closed. A real client logs in within milliseconds and is not affected; a flood only displaces its
-own connections.
+is limited. At the limit a new connection is still accepted, and the oldest stranger of the address
+with the most strangers is closed. A real client logs in within milliseconds and is not affected; a
+flood only displaces its own connections.
 
 A *client* has logged in, and is never closed to make room. When the limit on clients is reached, in
 all or for one address, the login is refused with a reason. The limit is checked before the
@@ -56,7 +56,7 @@ class Visitor:
         self.since = since
         self._abort = abort  # ends the connection while it has no transport
         self.transport: WriteTransport | None = None
-        self.left = left  # is called once, when its slot is released
+        self.left = left  # called once, when the connection's slot is released
         self.authenticated = False
 
     def abort(self) -> None:
@@ -86,7 +86,7 @@ class Admission:
         self._strangers_max = strangers_max
         self._clients_max = clients_max
         self._clients_per_address_max = clients_per_address_max
-        # By address, in order of arrival.
+        # The connections that have not logged in, by address and in order of arrival.
         self._strangers: dict[str, dict[Visitor, None]] = {}
         self._strangers_count = 0
         self._clients: set[Visitor] = set()
@@ -100,7 +100,10 @@ class Admission:
         abort: Callable[[], None],
         left: Callable[[], None] | None = None,
     ) -> Visitor:
-        """Register a connection from ``host``. At the limit, an older stranger is closed for it."""
+        """Register a new connection from ``host``.
+
+        If too many connections have not logged in yet, an older one of them is closed to make room.
+        """
         if self._strangers_count >= self._strangers_max:
             from_address = max(self._strangers.values(), key=len)
             oldest = next(iter(from_address))
@@ -202,7 +205,10 @@ def hard_limit() -> int:
 
 
 def descriptors_for(clients_max: int) -> tuple[int, int]:
-    """Raise the limit on open files, and return how many (strangers, clients) it allows."""
+    """Raise the limit on open files, and return the two connection limits that it allows.
+
+    The first is for connections that have not logged in, and the second for logged-in clients.
+    """
     needed = descriptors_needed(clients_max)
     allowed = min(needed, hard_limit())
     if sys.platform != "win32":

@@ -1,8 +1,8 @@
 """Runs a ``Session`` on an asyncio transport: feeds it events, and does what it asks for.
 
 The transport is a socket, a WebSocket, or the Query API's client in the same process. A request to
-a server leaves in the turn after the client's bytes (``cohort.py``), and the result is written
-while the server's reply is read. Only logins and commands run in a task.
+a server is sent in the event loop iteration after the client's bytes arrive (``cohort.py``), and
+the result is written while the server's reply is read. Only logins and commands run in a task.
 """
 
 from __future__ import annotations
@@ -110,7 +110,7 @@ class BoltProtocol(asyncio.Protocol):
             return
         self._services.cohort.join(self._advance, self._router.loop)
         if self.session.connection.queue_full:
-            self._perform(SessionEffects())  # which stops reading
+            self._perform(SessionEffects())  # pauses reading, since the queue is full
 
     def eof_received(self) -> bool:
         self._perform(self.session.close())
@@ -134,7 +134,7 @@ class BoltProtocol(asyncio.Protocol):
     # ----------------------------------------------------------------- what the session asks for
 
     def _advance(self) -> bool:
-        """Take the session's next phase, and return whether another one follows."""
+        """Run the session's next phase (``cohort.py``), and return whether another follows."""
         try:
             if (ready := self.session.advance()) is None:
                 return True
@@ -168,7 +168,8 @@ class BoltProtocol(asyncio.Protocol):
         if isinstance(step, _ROUTED):
             self._router.start(step, self._resume)
         elif isinstance(step, Drain):
-            # uvloop writes, and finds out whether the client reads, at the end of a turn.
+            # uvloop only writes at the end of an event loop iteration, so only then is it known
+            # whether the client keeps up.
             self._router.loop.call_soon(self._check_drained, step)
         else:
             self._task = asyncio.ensure_future(self._work_for(step))

@@ -1,8 +1,9 @@
-"""Serves together the connections that have received bytes in one turn of the event loop.
+"""Batches the work of all connections that received bytes in one iteration of the event loop.
 
-All of them take their first phase, then all take their second, as the statements in a server's
-short lane do (``execution/scheduler.py``). No system call comes in between, so the code of a phase
-stays in the processor's caches. Nobody waits for others to arrive.
+A session handles a request in several phases. All connections run their first phase, then all run
+their second, as short statements do on a server (``execution/scheduler.py``). No system call comes
+in between, so the code of a phase stays in the processor's caches. No connection is held back to
+fill a batch.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ class Cohort:
         self._members: list[Callable[[], bool]] = []
 
     def join(self, advance: Callable[[], bool], loop: asyncio.AbstractEventLoop) -> None:
-        """Have ``advance`` called at the end of this turn, for as long as it returns True.
+        """Call ``advance`` at the end of this event loop iteration, until it returns False.
 
         ``advance`` must not raise, or the other members would never be served.
         """

@@ -1,15 +1,18 @@
 """Spreads the plain Bolt connections of one port over the processes of a gateway.
 
-The first process owns the port. It looks at a connection's first byte, and passes the socket on to
-the *sibling* that has fewest connections. It keeps HTTP, whose transactions outlive their
-connections, and TLS, which may hide HTTP. It counts what it has passed on as its own clients until
-the sibling says that they have ended. So the limits hold for the gateway as a whole. These
-counts, and those of the metrics, end with the first process, so its siblings end with it.
+The first process owns the port; the other processes are its *siblings*. It peeks at a connection's
+first byte, and passes the socket to the sibling with the fewest connections. It keeps HTTP
+connections, because HTTP transactions outlive their connections, and TLS connections, because they
+may carry HTTP. It counts a passed connection as its own client until the sibling reports that the
+connection has ended, so the limits hold for the gateway as a whole. These counts and the metrics
+are lost when the first process ends, so its siblings end with it.
 
-Both ends belong to an event loop, and talk on a Unix socket in Linux's abstract namespace. A
-message is the number of a connection: with its socket when it is dealt, and alone when it ends.
-Before that, the number goes there and back alone, which shows that the sibling is not stalled.
-A sibling's question for the first process, and its answer, have a connection of their own.
+The processes talk over a Unix socket in Linux's abstract namespace, each from its event loop. Every
+message is the number of a connection. The first process sends the number as an *offer*, and the
+sibling echoes it to show that it is not stalled. The first process then sends the number with the
+socket attached. When the connection ends, the sibling sends the number back.
+
+A sibling opens a separate connection for each question that it asks the first process.
 """
 
 from __future__ import annotations
@@ -29,9 +32,11 @@ from rayft.actors.database.rpc.connection import is_same_user
 
 __all__ = ["Dealer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
 
-# The number of clients that the first process keeps, so that a small application needs no other.
+# The first process serves this number of clients itself before it passes any on, so that a small
+# application needs no other process.
 KEPT_MIN = 4
-# A sibling that takes longer to answer is passed over until it does.
+# How long a sibling process may take to answer the offer of a connection. A slower sibling gets no
+# connections until it has answered.
 OFFER_SECONDS = 0.25
 # How long a login waits for the first process, which may have a queue of passwords to check.
 QUESTION_SECONDS_MAX = 20.0
@@ -40,13 +45,13 @@ _QUESTIONS = "-questions"  # the suffix of the socket for questions between proc
 
 
 def meeting_place(secret: str) -> str:
-    """The name of the socket of the gateway whose processes have this secret."""
+    """The name of the Unix socket that links a gateway's processes, derived from their secret."""
     return "\0rayft-gateway-" + hashlib.sha256(secret.encode()).hexdigest()[:32]
 
 
 async def ask_first(place: str, question: bytes) -> bytes:
     """Return the first process's answer; it is empty if that process is gone, or silent."""
-    with suppress(OSError):  # also the TimeoutError
+    with suppress(OSError):  # includes TimeoutError
         async with asyncio.timeout(QUESTION_SECONDS_MAX):
             reader, writer = await asyncio.open_unix_connection(place + _QUESTIONS)
             with closing(writer):
@@ -78,7 +83,10 @@ def _new_socket() -> socket.socket:
 
 
 class Dealer:
-    """The first process's end. The constructor raises ``OSError`` if it cannot listen."""
+    """Passes connections from a gateway's first process to its sibling processes.
+
+    The constructor raises ``OSError`` if it cannot listen.
+    """
 
     def __init__(self, place: str, admission: Admission) -> None:
         self._admission = admission
@@ -108,7 +116,8 @@ class Dealer:
             link.send(number.to_bytes(_NUMBER_BYTES))
             async with asyncio.timeout(OFFER_SECONDS):
                 await self._offers[number].wait()
-            # Connections that never log on must not keep out the others.
+            # A passed connection counts as a logged-in client. Stop passing at half the client
+            # limit, so that connections that never log on cannot keep real clients out.
             if self._admission.is_half_full(visitor.address):
                 return False
             socket.send_fds(link, [number.to_bytes(_NUMBER_BYTES)], [accepted.fileno()])
@@ -163,7 +172,9 @@ class Dealer:
 
 
 class Sibling:
-    """A sibling process's end. ``take`` gets each connection, and a callback for its close.
+    """Receives connections from a gateway's first process.
+
+    ``take`` is called with each socket, and with a callback to call when that connection closes.
 
     ``orphaned`` is set when the first process has ended.
     """
@@ -211,7 +222,9 @@ class Sibling:
         if not data:
             self.close()
             self.orphaned.set()
-        elif not descriptors:  # an offer, or this process has none left
+        elif not descriptors:
+            # No socket is attached: the message is only an offer, or this process has run out of
+            # file descriptors.
             ended()
         else:
             accepted = socket.socket(fileno=descriptors[0])
@@ -223,7 +236,8 @@ class Sibling:
         self._tell()
 
     def _tell(self) -> None:
-        with suppress(OSError):  # the rest is sent later, or ``_receive`` finds the end
+        # After an error, the rest is sent later, or ``_receive`` notices that the link is closed.
+        with suppress(OSError):
             while self._ended and self._link is not None:
                 self._link.send(self._ended[0].to_bytes(_NUMBER_BYTES))
                 self._ended.popleft()

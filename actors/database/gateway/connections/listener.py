@@ -1,9 +1,9 @@
-"""The Bolt port: accepts connections, and finds out what each of them speaks.
+"""The Bolt port: accepts connections, and detects the protocol of each.
 
-The first byte tells. 0x16 begins TLS, 0x60 Bolt, a capital letter a request of HTTP, which may
-become a WebSocket. It is looked at while it is still in the socket, so that the event loop can do
-TLS as if that had been known before; inside TLS the first byte tells again. A connection that has
-sent nothing yet is a socket and a small object here, no more.
+The first byte identifies the protocol: 0x16 for TLS, 0x60 for Bolt, and a capital letter for HTTP,
+which may be upgraded to a WebSocket. The listener only peeks at this byte, so the event loop can
+still perform a normal TLS handshake. Inside TLS, the first decrypted byte is examined in the same
+way. A connection that has sent nothing yet costs only a socket and a small object.
 """
 
 from __future__ import annotations
@@ -217,7 +217,9 @@ class _Arrival:
         self._listener.ended(reason, self._visitor)
         if answer:
             try:
-                self._socket.recv(limits.REFUSED_BYTES_READ)  # else closing would drop the answer
+                # Read the request first, because closing a socket with unread data would drop the
+                # answer.
+                self._socket.recv(limits.REFUSED_BYTES_READ)
                 self._socket.send(answer)
             except OSError:
                 pass

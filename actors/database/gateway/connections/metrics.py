@@ -1,15 +1,15 @@
 """A gateway's metrics for Prometheus: its clients, their latencies, and its server's state.
 
-Requests are counted as they are answered. A server is asked for its numbers when somebody wants to
-see them; one that does not answer within a second is down, and has none. The clients and requests
-of a gateway's further processes are added.
+Requests are counted as they are answered. A server's metrics are fetched on each scrape. A server
+that does not answer within a second is reported as down, without other metrics. The clients and
+requests of a gateway's further processes are added.
 
 A cluster may have many thousand databases, so only the largest have series of their own. Their
 names are shown only to a client that may use them.
 
 If there are several groups, each server of the host has its own series, with the labels ``group``
-and ``rayft_group``. Alerts use the second one, because a target label of Prometheus that is called
-``group`` displaces the first.
+and ``rayft_group``. Alerts use ``rayft_group``, because a target label of Prometheus that is called
+``group`` displaces our ``group``.
 """
 
 from __future__ import annotations
@@ -103,7 +103,8 @@ class _RequestHistogram(Collector):
 
     def __init__(self, times: RequestTimes) -> None:
         self._times = times
-        self.of_others: dict[int, dict[tuple[str, str], list[float]]] = {}  # by their keys
+        # The histograms of the gateway's other processes, by process key.
+        self.of_others: dict[int, dict[tuple[str, str], list[float]]] = {}
 
     def collect(self) -> Iterable[HistogramMetricFamily]:
         name, labels = "rayft_bolt_request_seconds", ("request", "outcome")
@@ -131,7 +132,7 @@ class _Facts(NamedTuple):
 
 
 class _ServerGauges:
-    """The gauges of a host's servers, for one answer. ``labels`` tell those servers apart."""
+    """The gauges of a host's servers, for one scrape. ``labels`` tell those servers apart."""
 
     def __init__(self, home: int, labels: list[str]) -> None:
         self.registry = CollectorRegistry()
@@ -224,7 +225,8 @@ class Metrics:
     async def _ask_siblings(self) -> int:
         """Fetch the latencies of the gateway's other processes; return how many clients they have.
 
-        The last ones of a process that is silent or gone stay, because counters never fall.
+        If a process does not answer or has ended, its last values are kept, because counters must
+        never decrease.
         """
         view, clients = self._router.view, 0
         processes = view.gateway_processes.values()
@@ -237,7 +239,10 @@ class Metrics:
         return clients
 
     async def _largest_databases(self, router: Router, login: Login) -> list[Any]:
-        """The name and the counts of each of the largest databases that a user may count in."""
+        """The name, node count and relationship count of each of the largest databases.
+
+        Only databases whose counts the user may see are included.
+        """
         caller = Caller(router, Client(login=login), SYSTEM_DATABASE)
         try:
             rows = await caller.ask(self._router.view.home, requests.StorageInfo())
@@ -246,7 +251,10 @@ class Metrics:
         return next((value for _, item, value in rows if item == "largest_databases"), [])
 
     async def _has_built_in_roles_only(self, login: Login) -> bool:
-        """Whether a user is not a tenant. A user that only collects metrics has no role."""
+        """Whether a user has only built-in roles, and so is not a tenant.
+
+        This includes a user without roles, such as one that only collects metrics.
+        """
         caller = Caller(self._router, Client(login=login), SYSTEM_DATABASE)
         request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
         try:

@@ -100,7 +100,8 @@ class Pages:
 
     async def answer(self, request: Request, client: str, encrypted: bool) -> HttpPage:
         """Answer a request from the address ``client``, which came over TLS if ``encrypted``."""
-        if getattr(request, "method", "GET") != "GET":  # older versions of websockets read no other
+        # Older versions of websockets only parse GET, and have no ``method``.
+        if getattr(request, "method", "GET") != "GET":
             return HttpPage(405, "This is the port of a database (Bolt): GET only.\n")
         path, _, query = request.path.partition("?")
         if path.startswith("/health"):
@@ -128,7 +129,10 @@ class Pages:
         return pages[0] if pages else HttpPage(NOT_FOUND, "There is no such group.\n")
 
     async def _host_page(self, path: str) -> HttpPage:
-        """Fail if a server fails for a reason of this host, or if all of them fail."""
+        """Check all servers of this host.
+
+        The check fails if all of them fail, or if one fails while its group as a whole works.
+        """
         groups = self._router.locator.groups_of_host()
         pages = await asyncio.gather(*(self._group_page(group, path) for group in groups))
         for group, page in zip(groups, pages, strict=True):
@@ -145,7 +149,7 @@ class Pages:
             return True
         if not view.term and age < _HOST_START_SECONDS:
             return False
-        if path == "/health/server":  # a restart of the host helps only a server that is frozen
+        if path == "/health/server":  # restarting the host only helps if its server is frozen
             return view.home not in view.servers and not view.is_serving
         return not (view.is_serving and probe.leader_is_well)
 
@@ -218,7 +222,7 @@ def _discovery(host: str, encrypted: bool, edition: str) -> HttpPage:
     }
     headers = {
         "Content-Type": "application/json",
-        "Access-Control-Allow-Origin": "*",  # Neo4j Browser comes from elsewhere
+        "Access-Control-Allow-Origin": "*",  # Neo4j Browser is served from another origin
     }
     return HttpPage(200, json.dumps(document) + "\n", headers)
 

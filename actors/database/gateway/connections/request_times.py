@@ -11,7 +11,7 @@ SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
 
 
 class RequestTimes:
-    """A histogram for a single thread. Prometheus's own takes two locks for each request."""
+    """A lock-free latency histogram for one thread. Prometheus's takes two locks per request."""
 
     def __init__(self) -> None:
         # By request and outcome: each bucket's count, the overflow count, and the total seconds.

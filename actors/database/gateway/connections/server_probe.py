@@ -25,7 +25,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["ServerProbe"]
 
-# How long the server may take to receive what the leader had when it was first asked.
+# How long the server may take to reach the log index that the leader had when the check began.
 CATCH_UP_SECONDS_MAX = 2.0
 POLL_SECONDS = 0.05
 
@@ -44,7 +44,7 @@ class ServerProbe:
         self._running: asyncio.Task[str] | None = None
         self._asking: asyncio.Task[str] | None = None
         self.has_passed = False  # the server has been caught up at some time
-        # At the last check, the group's leader has answered and has had no problem itself.
+        # Whether the group's leader answered the last check, and reported no problem of its own.
         self.leader_is_well = False
 
     async def why_not_answering(self) -> str:

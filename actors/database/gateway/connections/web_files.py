@@ -1,8 +1,8 @@
 """The files of the page for browsers, which lie in ``actors/database/gateway/page/``.
 
-The page may load nothing but them and ask nobody but this server; nothing written into it can run
-(Content-Security-Policy). Browsers ask each time whether a file has changed, because old modules
-would not fit those of a newer version.
+A Content-Security-Policy lets the page load only these files and connect only to this server, and
+forbids inline scripts. Browsers ask each time whether a file has changed, because old modules would
+not fit those of a newer version.
 """
 
 from __future__ import annotations

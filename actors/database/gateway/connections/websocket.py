@@ -1,9 +1,9 @@
 """Bolt for browsers: the same bytes in the binary frames of a WebSocket, on the same port.
 
 ``WebSocket`` stands between the socket and a session: to the socket it is the protocol, to the
-session the transport. Frames are the ``websockets`` library's business; what they carry goes on as
-it comes, because Bolt has messages of its own. A request of HTTP that asks for no WebSocket gets
-one of ``pages.py``.
+session the transport. The ``websockets`` library parses the frames. Their payload is passed on as
+it arrives, because Bolt has its own message framing. ``pages.py`` answers HTTP requests that ask
+for no WebSocket.
 
 Browsers let every page connect to any address, this machine's own too. A page may only do so here
 if it comes from this machine, or from a site that the operator named: else any site that somebody
@@ -38,8 +38,8 @@ _NOT_HTTP = (
     b"This is the port of a database (Bolt). It takes WebSockets, and GET without a body.\n"
 )
 
-# The library reads no header of more than 8 KiB, which a token for /metrics may have. It has no
-# such setting for one connection.
+# By default the library rejects headers above 8 KiB, but a token for /metrics may be longer. The
+# limit can only be raised globally, not for one connection.
 http11.MAX_LINE_LENGTH = max(http11.MAX_LINE_LENGTH, UNAUTHENTICATED.message_bytes_max)
 
 _log = logging.getLogger("websockets.server")
@@ -47,7 +47,7 @@ _log.setLevel(logging.ERROR)  # the library would log every connection
 
 
 def may_connect(origin: str | None, allowed: Sequence[str]) -> bool:
-    """Whether a web page of ``origin`` may connect. None stands for a program, which may."""
+    """Whether a web page of ``origin`` may connect. Programs send no origin, and always may."""
     return (
         origin is None
         or "*" in allowed
@@ -67,7 +67,8 @@ class _Frames(ServerProtocol):
         )
         self.max_fragment_size = limits.STRANGERS_FRAME_BYTES_MAX
 
-    # Before version 16 the library has only a limit for a message, of which it has ``cur_size``.
+    # Before version 16, websockets only limits whole messages. Adding ``cur_size``, the bytes of
+    # the message received so far, turns that into a limit for each frame.
     max_size = property(lambda self: self.max_fragment_size + (self.cur_size or 0), lambda *_: None)
 
 
@@ -128,7 +129,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
             if isinstance(event, Request):
                 self._open(event)
             elif not isinstance(event, Frame):
-                continue  # responses are for clients
+                continue  # only a client would receive a response
             elif event.opcode is Opcode.TEXT:
                 self._frames.fail(UNSUPPORTED_DATA, "Bolt must be sent in binary frames")
                 break

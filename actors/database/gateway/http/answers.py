@@ -39,7 +39,7 @@ class Document:
         self._any_row = False
 
     def head(self, fields: Sequence[str]) -> bytes:
-        """Encode the start of the document, with the column names. Only results have one."""
+        """Encode the start of the document, with the column names. Only for query results."""
         self._in_data = True
         return f'{{"data":{{"fields":{_text(fields)},"values":['.encode()
 

@@ -30,7 +30,7 @@ DIALECT: Final = PROTOCOLS[_NEWEST].dialect
 _HANDSHAKE = MAGIC + bytes((0, 0, _NEWEST[1], _NEWEST[0])) + bytes(12)
 _VERSION_BYTES = 4
 
-# Rows that are decoded before other clients have their turn.
+# The number of rows that are decoded before the event loop serves other clients.
 ROWS_AT_ONCE = 200
 
 _pack = Packer().pack
@@ -92,7 +92,7 @@ class BoltClient(asyncio.Transport):
 
     async def reset(self) -> None:
         """Send RESET after a failed query, which also ends the transaction that it was in."""
-        await self._next()  # its PULL was ignored
+        await self._next()  # skip the IGNORED response to the failed query's PULL
         await self._ask(RequestTag.RESET)
 
     async def run(self, query: str, parameters: bytes, extra: Mapping[str, Any]) -> list[str]:
@@ -146,7 +146,7 @@ class BoltClient(asyncio.Transport):
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
         if not self._greeted:
-            data = data[_VERSION_BYTES:]  # there is no other version that it could have chosen
+            data = data[_VERSION_BYTES:]  # skip the negotiated version; only one was offered
             self._greeted = True
         bodies = self._deframer.receive(bytes(data))
         self._answers.extend(bodies)

@@ -214,7 +214,8 @@ class HttpExchange(asyncio.Protocol):
         except (TimeoutError, h11.RemoteProtocolError):
             pass
         self._transport.close()
-        await asyncio.sleep(limits.CURSOR_IDLE_SECONDS_MAX)  # the socket's end cancels this
+        # Cancelled when the socket has closed; otherwise the connection is aborted.
+        await asyncio.sleep(limits.CURSOR_IDLE_SECONDS_MAX)
         self._transport.abort()
 
     def _write(self, event: Any) -> None:

@@ -28,7 +28,8 @@ class HttpTransaction:
     id: str
     client: BoltClient
     database: str  # as written in the path that began the transaction
-    timer: asyncio.TimerHandle | None = None  # none while a request uses it
+    # The idle timer; None while a request uses the transaction.
+    timer: asyncio.TimerHandle | None = None
 
     def described(self) -> dict[str, str]:
         """The transaction's id and time of expiry, as each response shows them."""

@@ -34,7 +34,7 @@ class OriginPolicy:
     def refusal(self, origin: str, host: str) -> str:
         """Why a web page of ``origin`` may not send requests to ``host``; empty if it may."""
         if not origin:
-            return ""  # a program
+            return ""  # not a browser, since browsers send an origin
         if origin.partition("://")[2].lower() != host.lower():
             return (
                 f"Web pages of {origin:.100} may not use this port. Pages of other sites can use "

@@ -4,8 +4,9 @@ Each request is a Bolt client of its own (``bolt_client.py``) for as long as it 
 transaction keeps its client until it ends, and each request to it must come from the user who began
 it. A client that fails to log on gets only that error, and its request body is not read.
 
-Browsers let any page send requests to any address. So a page may only ask if it comes from here
-(``origins.py``), the body must say that it is JSON, and no answer allows other sites to read it.
+Browsers let any page send requests to any address. So a page may only send requests if this server
+has served it (``origins.py``), the body must say that it is JSON, and no answer allows other sites
+to read it.
 
 Source: https://neo4j.com/docs/query-api/current/.
 """
@@ -256,7 +257,7 @@ def _token(authorization: str) -> dict[str, str]:
     except ValueError:
         text = ""
     name, colon, password = text.partition(":")
-    if scheme.lower() == "bearer" and encoded.strip():  # Neo4j's clients send it in base64
+    if scheme.lower() == "bearer" and encoded.strip():  # Neo4j's clients encode the token in base64
         return {"scheme": "bearer", "credentials": text or encoded.strip()}
     if scheme.lower() != "basic" or not colon:
         raise HttpRefusal(

@@ -1,8 +1,9 @@
 """``POST /db/{name}/import``: the files that somebody has dropped on the web page.
 
 The gateway does not read them. It passes the body to a process of its own (``transfer/upload.py``),
-and that one's lines back. The process logs on at this port with the request's credentials, so it
-has the user's rights and no others. It ends with the request, and nothing is kept between two.
+and streams that process's output lines back. The process logs on at this port with the request's
+credentials, so it has the user's rights and no others. It ends with the request, and nothing is
+kept between requests.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class Uploads:
             raise HttpRefusal(503, codes.DATABASE_UNAVAILABLE, busy) from None
         try:
             async with _process() as (reader, writer), asyncio.timeout(limits.UPLOAD_SECONDS_MAX):
-                with suppress(ConnectionError):  # the process has ended, and its lines say why
+                with suppress(ConnectionError):  # if the process has ended, its output explains why
                     writer.write(json.dumps(login).encode() + b"\n")
                     async for piece in exchange.pieces(limits.UPLOAD_BYTES_MAX, _REMEDY):
                         writer.write(piece)
@@ -64,7 +65,10 @@ class Uploads:
 
 @asynccontextmanager
 async def _process() -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
-    """The streams of a new process in a new folder. Both are gone when the block ends."""
+    """Start the upload process in a temporary folder, and yield the streams that connect to it.
+
+    The process is killed and the folder deleted when the block ends.
+    """
     ours, theirs = socket.socketpair()
     with ours, theirs, tempfile.TemporaryDirectory(prefix="rayft-upload-") as folder:
         variables = {**os.environ, "TMPDIR": folder, "OPENBLAS_NUM_THREADS": "1"}

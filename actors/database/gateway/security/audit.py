@@ -4,9 +4,9 @@ One JSON object a line, in ``log/audit.log`` of the server's data directory. An 
 each request of one connection after it was answered, and knows which ones belong into the log.
 Events in an explicit transaction are written when it ends, together with its outcome.
 
-No password gets in. The text of a statement is written only if it has no mistake, since
-a password without its quotes makes a statement wrong. Strings are masked in queries and in commands
-about users, and parameters appear by name. Of a wrong statement, the first keywords are written.
+Passwords are never logged. A statement's text is written only if the statement is valid, because an
+invalid one may contain an unquoted password. Strings are masked in queries and in commands about
+users, and parameters appear by name. For an invalid statement, only the first keywords are written.
 
 Programs log on many times a second, and repeat forbidden requests. The first such event is written
 at once, and the number of repetitions after a minute.
@@ -55,12 +55,12 @@ REPEATS_MAX = 1_000
 HELD_MAX = 1_000
 
 _SCHEMA_WORDS = ("INDEX", "INDEXES", "CONSTRAINT", "CONSTRAINTS")
-# The parser reads calls of these as CREATE VECTOR INDEX.
+# Procedures whose calls the parser treats as CREATE VECTOR INDEX.
 _INDEX_PROCEDURES = {
     f"db.index.vector.create{entity}index".lower(): f"CALL db.index.vector.create{entity}Index"
     for entity in ("Node", "Relationship")
 }
-# These may stand anywhere in a query.
+# Procedures that change the schema, and may be called anywhere in a query.
 _SCHEMA_PROCEDURES = (
     "apoc.schema.assert",
     "schema.assert",
@@ -84,7 +84,7 @@ class AuditLog:
     ) -> None:
         self._write = write
         self._clock = clock
-        # The first time, and the number of repeats.
+        # For each event: the time of its first occurrence, and the number of repetitions since.
         self._repeats: dict[tuple[str, ...], tuple[float, int]] = {}
 
     def note(self, event: Mapping[str, str], *, repeats: bool = False) -> None:
@@ -126,7 +126,7 @@ class AuditLog:
 
 
 def open_audit_log(path: Path, server_id: int, *, rotates: bool = True) -> AuditLog:
-    """Open an audit log that writes to a file, which this process or another one ``rotates``."""
+    """Open an audit log that writes to a file. Without ``rotates``, another process rotates it."""
     return AuditLog(event_file(path, server_id, FILES_KEPT if rotates else None))
 
 
@@ -142,9 +142,9 @@ class AuditTrail:
         self._log = log
         self._address = address or "local"
         self._host = address.rpartition(":")[0] or "local"
-        self._inside = False  # an explicit transaction
+        self._inside = False  # whether an explicit transaction is open
         self._held: list[dict[str, str]] = []
-        self._archives = False  # an archive of the log is kept over this connection
+        self._archives = False  # whether this connection has already run BACKUP LOG
 
     def answered(self, request: Any, code: str = "", user: str = "", database: str = "") -> None:
         """Record a request that was answered; ``code`` is that of its failure, or empty.
@@ -192,7 +192,7 @@ class AuditTrail:
         if not statement and not refused:
             return
         if statement == _LOG and not code:
-            if self._archives:  # each few seconds
+            if self._archives:  # BACKUP LOG runs every few seconds, so only its first run is logged
                 return
             self._archives = True
         event = {
@@ -204,7 +204,9 @@ class AuditTrail:
             "database": database if not command or isinstance(command.action, _OF_A_GRAPH) else "",
         }
         if not code or (refused and statement):
-            harmless = bool(command and command.name and not command.secret)  # no call, no query
+            # Strings are shown only for commands without secrets, and never for procedure calls or
+            # queries.
+            harmless = bool(command and command.name and not command.secret)
             event["statement"] = statement_text(text, show_strings=harmless)
         if self._inside and not code and len(self._held) < HELD_MAX:
             self._held.append(event)
@@ -222,7 +224,10 @@ class AuditTrail:
 
 
 def _shows_impersonation(request: Any, code: str) -> bool:
-    """Whether a statement has run as another user, or that was refused before any statement."""
+    """Whether a request is audited as an impersonation.
+
+    That is a successful RUN, or a BEGIN or ROUTE that was forbidden.
+    """
     if isinstance(request, Run):
         return not code
     return isinstance(request, Begin | Route) and code == codes.FORBIDDEN
@@ -261,7 +266,9 @@ def _schema_event(text: str) -> str:
                 return " ".join(start.words[:count])
     if not any(name.rpartition(".")[2] in text for name in _SCHEMA_PROCEDURES):
         return ""
-    try:  # the name counts in a string, too, since a procedure may run that
+    # A procedure name inside a string counts too, because another procedure may run that string as
+    # a query.
+    try:
         joined = "".join(tokenize(text).values)
     except CypherError:
         return ""

@@ -2,24 +2,25 @@
 
 ``tokens.py`` checks tokens; this module checks passwords.
 
-The password never leaves the gateway. Its own server says at once what it knows of the user (the
-hash among it), whether anybody leads or not, and the gateway compares. Only if that fails the
-leader is asked, because a follower may not have heard of a new user or password yet; a server that
-has just started, and knows that it lacks something, is not believed when it says no.
+The password never leaves the gateway. The gateway fetches the user's password hash from its own
+server, which answers even without a leader, and compares it locally. The leader is asked only if
+the comparison fails, because a follower may not know a new user or password yet. If the server has
+just started and knows that it is behind, a failed comparison is not final.
 
-Hashing is slow on purpose, and a driver opens many connections with the same credentials. So what
-has been proven once is remembered, as a fast keyed digest with a key that dies with this process.
-It belongs to the login (``users.py``), which a new password ends.
+Hashing is slow on purpose, and a driver opens many connections with the same credentials. So a
+verified password is cached as a fast keyed digest, whose key exists only in this process. The cache
+entry belongs to the login number (``users.py``), so a new password invalidates it.
 
-Wrong passwords are counted by user and address together, so that nobody can shut a user out from
-elsewhere, and by address alone, with more patience, for those who try one name after the other.
-Three mistakes are free; from then on each doubles the wait. The table is bounded: who has been
-quiet for longest is forgotten first. Processes to which connections are dealt have new passwords
-checked by the gateway's first process, so there is one such table.
+Wrong passwords are counted per user and address, so that nobody can lock a user out from another
+address. They are also counted per address alone, with a higher threshold, against attackers who try
+many user names. Three mistakes are free; from then on each doubles the wait. The table of counts is
+bounded, and evicts the entry with the oldest failure first. A gateway has only one such table,
+because its other processes forward uncached passwords to its first process.
 
 During a wait no password is compared, since accepting the right one would answer every guess. But
-an application may share its address with the guesser, behind a proxy for instance. So where a user
-has logged on before, logins take turns instead (``_KnownAddress``).
+an application may share its address with the attacker, behind a proxy for instance. So at an
+address from which the user has logged on before, logins are delayed instead of refused
+(``_KnownAddress``).
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ __all__ = ["NOT_NEEDED", "NO_ADMINISTRATOR", "Authenticator", "LoginFailures", "
 
 _PACKER = Packer()
 
-# Credentials that are remembered; each takes some 200 bytes.
+# The capacity of the cache of verified passwords. An entry takes about 200 bytes.
 PROVEN_MAX = 10_000
 # The limit on logins queued for password hashing. The last one waits half a minute.
 WAITING_MAX = 100
@@ -76,9 +77,11 @@ GUESS_SECONDS = 1.0
 # The maximum time that a throttled login waits. It is shorter than the timeout of a sibling process
 # that has forwarded the login.
 TURN_SECONDS_MAX = 15.0
-# How long a leader may take to confirm a "no" before the own server's is taken for final.
+# How long to wait for the leader to confirm a failed login. After that, the answer of the gateway's
+# own server is final.
 CONFIRM_SECONDS = 3.0
-# A new cluster gets its first administrator a moment after its first leader.
+# How long a login waits while the cluster has no users. A new cluster gets its first administrator
+# shortly after it has elected a leader.
 FIRST_USER_SECONDS = 10.0
 RETRY_SECONDS = 0.2
 
@@ -100,7 +103,11 @@ NOT_NEEDED = (
 
 
 class LoginRefused(RequestFailed):
-    """A login was refused. ``user`` is empty for an unknown name, which may be a password."""
+    """A login was refused.
+
+    ``user`` is empty if no such user exists, because the name may be a password typed in the wrong
+    field.
+    """
 
     def __init__(self, code: str, message: str, user: str = "") -> None:
         super().__init__(code, message)
@@ -142,14 +149,19 @@ class Authenticator:
         self._clock = clock
         self._failures = LoginFailures(clock)
         self._key = secrets.token_bytes(32)
-        self._proven: OrderedDict[int, bytes] = OrderedDict()  # by login
-        self._known: OrderedDict[tuple[int, str], _KnownAddress] = OrderedDict()  # by login, too
+        # The digests of verified passwords, by login number.
+        self._proven: OrderedDict[int, bytes] = OrderedDict()
+        # Keyed by login number and client address.
+        self._known: OrderedDict[tuple[int, str], _KnownAddress] = OrderedDict()
         self._hashing = asyncio.Lock()  # one password at a time
         self._waiting = 0
-        self._first = ""  # the meeting place of the process that checks passwords for this one
+        # The socket name of the gateway's first process, if that process checks passwords for this
+        # one.
+        self._first = ""
         self._tokens: TokenVerifier | None = None
         if settings.oidc is not None:
-            from rayft.actors.database.gateway.security import tokens  # only then is PyJWT loaded
+            # Imported lazily, because it loads PyJWT.
+            from rayft.actors.database.gateway.security import tokens
 
             self._tokens = tokens.TokenVerifier(
                 OidcSettings(**settings.oidc), self._view.clock, self._role_names
@@ -205,7 +217,8 @@ class Authenticator:
     async def _prove_in_turn(self, identity: _UserIdentity, password: str, address: str) -> bool:
         """Compare a password with the remembered one, if the user has logged on from ``address``.
 
-        A guess is counted before its wait, so more connections or hanging up gain nothing.
+        A wrong password delays later logins. It is counted before this login waits, so an attacker
+        gains nothing by opening more connections or by disconnecting early.
         """
         known, now = self._known.get((identity.login, address)), self._clock()
         if known is None:
@@ -216,7 +229,8 @@ class Authenticator:
             return False
         is_right = self._is_proven(identity, password)
         if not (is_right or identity.suspended):
-            # A sibling leaves the next logins to the first process, so that there is one queue.
+            # In a sibling process, the long delay sends the following logins to the first process,
+            # so that all of them wait in one queue.
             delay = FORGET_SECONDS if self._first else GUESS_SECONDS
             earliest = now - (FREE_BY_USER - 1) * GUESS_SECONDS
             known.next_turn, known.last_guess = max(known.next_turn, earliest) + delay, digest
@@ -234,7 +248,7 @@ class Authenticator:
                 f"Too many wrong passwords. Try again in {ceil(wait)} s or later.",
                 name if identity.password else "",
             )
-        if self._is_proven(identity, password):  # by another connection
+        if self._is_proven(identity, password):  # another connection has verified it meanwhile
             return identity
         if not await self._matches(identity, password):
             newer = await self._confirm(name, identity)
@@ -251,7 +265,7 @@ class Authenticator:
     # ----------------------------------------------------------------- further processes
 
     def defer_to(self, place: str) -> None:
-        """Have the gateway's first process check new passwords, whenever it runs."""
+        """Forward uncached passwords to the gateway's first process, while that is running."""
         self._first = place
 
     async def serve_siblings(self, place: str) -> None:
@@ -338,7 +352,8 @@ class Authenticator:
         callers = [self._caller.in_group(delivery.group) for delivery in deliveries]
         servers = [(caller, server) for caller in callers for server in sorted(caller.view.servers)]
         servers.sort(key=lambda pair: pair[1] != self._view.home)
-        if len(callers) > 1:  # this host's server of the first group may be no member
+        # Prefer members: this host runs a server for the first group even if it is not a member.
+        if len(callers) > 1:
             servers.sort(key=lambda pair: not pair[0].view.may_read(pair[1]))
         return servers
 
@@ -387,7 +402,7 @@ class Authenticator:
             return f"no administrator was created: {refusal}"
         users = await self._ask_until_answered(ShowUsers())
         if not any("admin" in user["roles"] and not user["suspended"] for user in users):
-            # The role admin is not the only way to be one.
+            # A user can be an administrator without having the role admin.
             anybody = await self._ask_until_answered(Identify(name=""))
             if not anybody.get("administered") and self._tokens is None:
                 return NO_ADMINISTRATOR

@@ -57,9 +57,11 @@ Greeter = Callable[[Visitor, bool], asyncio.Protocol]
 class SocketKind(Enum):
     """The kind of socket through which a client has connected."""
 
-    BOLT = auto()  # with a user and a password, where they are asked for; or with the secret
-    LOCAL = auto()  # the client is the user who runs the database, unless it names another
-    RAY = auto()  # with the secret, or not at all
+    BOLT = auto()  # the Bolt port: takes a password (if authentication is on) or the secret
+    # The Unix socket: the client is trusted as the user who runs the database, unless it sends
+    # credentials.
+    LOCAL = auto()
+    RAY = auto()  # the port on Ray's address: accepts only the secret
 
 
 class HandleAuthenticator(Authenticator):

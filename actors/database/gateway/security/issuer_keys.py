@@ -1,8 +1,8 @@
 """The public keys of an OpenID Connect issuer: fetched when they are needed, and kept for a while.
 
 Keys are fetched again when they are old, and when a token fits none of them, since issuers rotate
-their keys. All who wait share one fetch, and fetches keep a distance, so wrong tokens cannot flood
-the issuer. While the issuer is down, the keys that it gave last go on counting for a day.
+their keys. Concurrent logins share one fetch, and fetches are rate-limited, so wrong tokens cannot
+flood the issuer. While the issuer is down, its last keys stay valid for a day.
 """
 
 from __future__ import annotations
@@ -27,14 +27,16 @@ __all__ = ["IssuerKeys", "Key"]
 
 Key: TypeAlias = Mapping[str, Any]  # a JSON Web Key (RFC 7517)
 
-FRESH_SECONDS: Final = 300.0  # the cache's lifetime, in which a withdrawn key may still count
+# The lifetime of cached keys. A withdrawn key may still be accepted for this time.
+FRESH_SECONDS: Final = 300.0
 KEPT_SECONDS_MAX: Final = 24 * 3600.0
-RETRY_SECONDS: Final = 30.0  # after a failure, while the kept keys suffice
+RETRY_SECONDS: Final = 30.0  # the pause after a failed fetch, as long as the cached keys suffice
 DISTANCE_SECONDS: Final = 1.0
 FETCH_SECONDS_MAX: Final = 5.0  # for discovery and keys together
 DOCUMENT_BYTES_MAX: Final = 2**20
 KEYS_MAX: Final = 100
-# A host that drips its answer can keep a thread beyond the deadline.
+# The limit on fetching threads. A host that sends its answer very slowly can keep a thread busy
+# beyond the deadline.
 _THREADS_MAX: Final = 4
 
 
@@ -89,7 +91,7 @@ class IssuerKeys:
         return ""
 
     def _in_thread(self) -> Future[list[Key]]:
-        """Fetch the keys in a thread that keeps neither other work nor the process waiting."""
+        """Fetch the keys in a daemon thread, which delays neither other work nor process exit."""
         if not self._threads.acquire(blocking=False):
             raise OSError("earlier requests to the issuer have not ended")
         future: Future[list[Key]] = Future()
@@ -116,7 +118,8 @@ def _keys_of(settings: OidcSettings, deadline: float) -> list[Key]:
             found = str(described.get("issuer"))[:200]
             raise ValueError(f"discovery names the issuer {found!r}, not {settings.issuer!r}")
         url = str(described.get("jwks_uri"))
-        # Otherwise an issuer elsewhere could make this server send requests to its own host.
+        # An https issuer must give an https URL. Otherwise a remote issuer could make this server
+        # send requests to localhost.
         is_plain = urlsplit(url).scheme != "https"
         if url_problem(url) or (is_plain and settings.discovery_url.startswith("https:")):
             raise ValueError(

@@ -41,7 +41,9 @@ _SEEN_GROUPS_MAX: Final = 10_000
 
 
 class TokenVerifier:
-    """Verifies the tokens of one issuer. It belongs to the event loop; ``clock`` is the view's.
+    """Verifies the tokens of one issuer.
+
+    It belongs to the event loop, and ``clock`` is ``ClusterView.clock``.
 
     ``role_names`` gives the names of the cluster's roles, or None if no server answers.
     """
@@ -53,7 +55,7 @@ class TokenVerifier:
         role_names: Callable[[], Awaitable[Collection[str] | None]] | None = None,
     ) -> None:
         self._role_names = role_names
-        self._seen_groups: set[int] = set()  # their hashes, since a name may be long
+        self._seen_groups: set[int] = set()  # hashes of group names, since a name may be long
         self._settings = settings
         self._clock = clock
         self._keys = IssuerKeys(settings, clock)
@@ -88,7 +90,11 @@ class TokenVerifier:
         return Login(NOBODY, name, token_user=user, expires=expires)
 
     def _header(self, token: Any) -> Mapping[str, Any]:
-        """A token's header. This refuses what no key could make valid, before any is fetched."""
+        """Return a token's header.
+
+        A malformed token, or one with the wrong algorithm or issuer, is refused here, before any
+        key is fetched.
+        """
         try:
             header = jwt.get_unverified_header(token)
             issuer = jwt.decode(token, options={"verify_signature": False}).get("iss")
@@ -121,7 +127,8 @@ class TokenVerifier:
                     audience=self._settings.audience,
                     issuer=self._settings.issuer,
                     leeway=SKEW_SECONDS,
-                    # Only a token that is right in all else is called expired.
+                    # ``log_on`` checks the expiry later, so that only an otherwise valid token is
+                    # reported as expired.
                     options={"require": ["exp"], "verify_exp": False, "verify_iat": False},
                 )
             except (jwt.InvalidSignatureError, jwt.InvalidKeyError):
@@ -135,7 +142,7 @@ class TokenVerifier:
     def _groups(self, user: str, claims: Mapping[str, Any]) -> list[str]:
         """The groups in a token, whose claim is a list or one name."""
         claim = _claim(claims, self._settings.groups_claim)
-        if claim is None:  # Entra leaves it out for a user who is in more than 200 groups
+        if claim is None:  # Microsoft Entra omits the claim for a user in more than 200 groups
             log.warning("a token has no groups", user=user, claim=self._settings.groups_claim)
         return [g for g in (claim if isinstance(claim, list) else [claim]) if isinstance(g, str)]
 
@@ -161,7 +168,7 @@ class TokenVerifier:
 
 
 def _claim(claims: Mapping[str, Any], name: str) -> Any:
-    """The claim of a name, or else the nested one to which the name's dots lead."""
+    """Look up a claim by its exact name, or else treat the name as a dotted path such as "a.b"."""
     if name in claims:
         return claims[name]
     found: Any = claims

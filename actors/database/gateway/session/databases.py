@@ -61,7 +61,10 @@ def requested_name(name: Any) -> str:
 
 
 def session_name(delivery: Delivery, client: Client, name: Any) -> str:
-    """The ``requested_name`` of a session. ``system@N`` is ``system`` in group N for the client."""
+    """Normalize the database name of a session, as ``requested_name`` does.
+
+    For ``system@N``, return ``system`` and set ``client.system_group`` to N.
+    """
     text, client.system_group = requested_name(name), 0
     if not text.startswith(_SYSTEM_OF):
         return text
@@ -73,11 +76,12 @@ def session_name(delivery: Delivery, client: Client, name: Any) -> str:
 
 
 def known_name(delivery: Delivery, client: Client, name: str) -> str:
-    """The real name of a database if no server must be asked for it; otherwise empty."""
-    if not client.impersonated:  # else a server must check that right
+    """Resolve a database name without asking a server; return "" if that is not possible."""
+    if not client.impersonated:  # the right to impersonate must be checked by a server
         if name in _PERMANENT:
             return _PERMANENT[name]
-        if not name and client.login.number == CLUSTER.number:  # no user, and so no other home
+        # A client without a user always has the default database as its home.
+        if not name and client.login.number == CLUSTER.number:
             return DEFAULT_DATABASE
     key = client.login, client.impersonated, name
     return delivery.database_names.fresh(key, delivery.view.clock())
@@ -86,9 +90,9 @@ def known_name(delivery: Delivery, client: Client, name: str) -> str:
 def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
     """The name of the database that a name, an alias, or "" for the home database stands for.
 
-    While no server answers, a name stands for what it did before, or else for itself. Raises
+    While no server answers, the last cached result is used, or else the name itself. Raises
     ``RequestFailed`` if the client cannot use the database, or ``NotDone`` if no server can say
-    which is its home.
+    which database is the client's home.
     """
     if found := known_name(delivery, client, name):
         return found
@@ -110,10 +114,11 @@ def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
 
 
 def shown_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
-    """The ``real_name`` for an answer that needs no graph; ``name`` itself if there is none.
+    """Resolve a database name for a reply that needs no graph; on failure, return ``name``.
 
-    Commands must work in a session whose database is stopped or closed to the user, or else nobody
-    could mend that. Raises ``RequestFailed`` only if a database of that name does not exist.
+    Commands must work in a session whose database is stopped or forbidden to the user. Otherwise
+    nobody could start that database or grant access to it. Raises ``RequestFailed`` only if no
+    database has that name.
     """
     try:
         return (yield from real_name(delivery, client, name))
@@ -140,7 +145,7 @@ def one_database(delivery: Delivery, client: Client, names: Iterable[str], code:
 
 
 def _ask(delivery: Delivery, client: Client, name: str) -> Steps[Reply]:
-    """Ask the leader, which knows first, or without one any server that has the databases."""
+    """Ask the leader to resolve a database name, or any server with data if there is no leader."""
     view = delivery.view
     if not (server := view.best_informed):
         raise ServerLost
@@ -148,9 +153,11 @@ def _ask(delivery: Delivery, client: Client, name: str) -> Steps[Reply]:
     reply = yield from delivery.ask(client, request, server, 0, limits.INFORMATION_SECONDS_MAX)
     if is_redirect(reply):
         return reply
-    if reply.status is Status.FAILED and view.serving_leader:  # a new leader may be behind
+    # A new leader may not have applied its whole log yet, so confirm the failure.
+    if reply.status is Status.FAILED and view.serving_leader:
         reply = (yield from delivery.read(client, FindDatabase(database=name))).reply
-    elif reply.head == codes.DATABASE_NOT_FOUND.encode():  # this server may be behind, too
+    elif reply.head == codes.DATABASE_NOT_FOUND.encode():
+        # Without a leader, "not found" is not final, because this server may be behind.
         raise ServerLost
     return reply
 

@@ -49,10 +49,12 @@ class Execute(GatewayStep):
     statement: Statement
     explicit: bool  # the command is part of an explicit transaction
     read_only: bool
-    held: list[HeldChange] | None  # takes a change; None if the transaction has run a query
+    # Collects the change that is deferred until COMMIT; None if the transaction has run a query.
+    held: list[HeldChange] | None
     database: str = ""  # from the USE clause or the session; empty for the home database
     database_named: bool = False  # BEGIN, RUN or a USE clause has named that database
-    shown_database: str = DEFAULT_DATABASE  # the name for its summary; empty if it is not known
+    # The database name for the result summary; empty if it is unknown.
+    shown_database: str = DEFAULT_DATABASE
     timeout_ms: int = 0  # the client's own timeout
 
 

@@ -1,11 +1,12 @@
 """Translates errors to the status codes and messages of Bolt's FAILURE.
 
 Two codes say more to a driver that routes (``neo4j://``): on ``Cluster.NotALeader`` it forgets this
-server as a writer and asks for a new routing table, on ``General.DatabaseUnavailable`` it forgets
-it for reading as well, and both are tried again. So the first is said where a leader was needed and
-is gone, and the second where this gateway can do nothing at all. A driver that does not route
-(``bolt://``) does not retry ``NotALeader``; it is told the same in transient codes.
-``General.ForbiddenOnReadOnlyDatabase`` is never true here: a gateway sends writes to the leader.
+server as a writer and asks for a new routing table, and on ``General.DatabaseUnavailable`` it drops
+this server for reads as well. The driver retries after both. So ``NotALeader`` is sent if a leader
+was needed and is gone, and ``DatabaseUnavailable`` if this gateway can do nothing at all. A driver
+that does not route (``bolt://``) does not retry ``NotALeader``; it gets a transient error code
+instead. ``General.ForbiddenOnReadOnlyDatabase`` is never true here: a gateway sends writes to the
+leader.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ class LeaderGone(RequestFailed):
 
 
 def leader_switched(*, read: bool = False) -> RequestFailed:
-    """The error for a transaction whose server is lost. ``read`` is for one in read mode."""
+    """The error for a transaction whose server is lost. ``read`` means that it was read-only."""
     return (RequestFailed if read else LeaderGone)(
         codes.LEADER_SWITCH,
         "The server that had this transaction was lost or no longer leads. Nothing of the "

@@ -80,13 +80,15 @@ from rayft.graph.cypher.syntax.commands import (
 __all__ = ["NEO4J_VERSION", "Session"]
 
 
-# The version for which tools take us. Drivers refuse an agent that does not begin with "Neo4j/".
+# The Neo4j version that is reported to clients. Drivers refuse a server agent that does not begin
+# with "Neo4j/".
 NEO4J_VERSION = "5.26.0"
 AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
 
 # The number of pipelined requests answered without a server before other clients get a turn.
 ANSWERS_AT_ONCE_MAX = 64
-_ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"  # Neo4j's code for a second database
+# Neo4j's error code for using a second database in one transaction.
+_ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"
 _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
 # The maximum length of the user agent, which a gateway keeps for each connection.
 AGENT_CHARS_MAX = 256
@@ -118,18 +120,19 @@ class Session:
         # The newest transaction, as long as it is explicit and open, or has an open result.
         self._transaction: GatewayTransaction | None = None
         self._database = ""  # for queries without USE; empty for the home database
-        self._database_named = False  # BEGIN or RUN has named it
+        self._database_named = False  # whether BEGIN or RUN has named the database
         self._reached = ""  # the database of the newest statement, for the audit log
         self._notifications = 0
         self._own_timeout = False  # the client has set a shorter timeout than the server's
         self._held: list[HeldChange] = []
         self._results: dict[int, StatementResult] = {}  # by qid
-        self._begun = b""  # the answer to BEGIN, while it waits for that to the RUN behind it
+        # The encoded reply to BEGIN, held back to be sent with the reply to a pipelined RUN.
+        self._begun = b""
 
     # ----------------------------------------------------------------- events
 
     def receive(self, data: bytes) -> SessionEffects | None:
-        """Take bytes from the client. After None, ``advance`` must be called."""
+        """Take bytes from the client. If this returns None, the caller must call ``advance``."""
         connection = self.connection
         connection.receive_data(data)
         if self.busy and connection.interrupt_pending and connection.state in INTERRUPTIBLE:
@@ -145,7 +148,11 @@ class Session:
         return ready
 
     def advance(self, result: Any = None) -> SessionEffects | None:
-        """Resume the session for one phase. After None, no other event may come before the next."""
+        """Run the session for one phase (``connections/cohort.py``).
+
+        If this returns None, ``advance`` must be called again before the session gets any other
+        event.
+        """
         ready, serving = self._ready, self._serving
         if serving is not None:
             try:
@@ -258,8 +265,8 @@ class Session:
         self.client.routed = request.extra.get("routing") is not None
         self.client.agent = str(request.extra.get("user_agent", ""))[:AGENT_CHARS_MAX]
         self._default_notifications = chosen(request.extra)
-        # Any gateway takes writes to the leader, so drivers need not ask which database is theirs
-        # before each session (Bolt 5.8).
+        # Announce server-side routing (Bolt 5.8). Any gateway forwards writes to the leader, so
+        # drivers need not ask for their home database before each session.
         hints: dict[str, Any] = {"telemetry.enabled": False, "ssr.enabled": True}
         if connection.keeps_alive:
             hints["connection.recv_timeout_seconds"] = limits.SILENCE_SECONDS_MAX
@@ -329,7 +336,10 @@ class Session:
         return self._transaction
 
     def _drop_transaction(self, *, running: bool = False) -> None:
-        """End the transaction here and on its server. ``running``: a request of it is under way."""
+        """End the transaction in the gateway and on its server.
+
+        ``running`` means that one of the transaction's requests is still in progress.
+        """
         transaction, self._transaction = self._transaction, None
         if transaction is None:
             return
@@ -354,15 +364,18 @@ class Session:
                 snapshot = f"{server}/{view.key}/{transaction.begin.id}"
                 snapshot += f"@{transaction.group}" if transaction.group else ""
             elif not pipelined and any(not key.startswith("rayft.") for key in metadata):
-                yield from transaction.open()  # its client has labelled it for SHOW TRANSACTIONS
+                # Begin on a server now, so that SHOW TRANSACTIONS lists the transaction with its
+                # metadata.
+                yield from transaction.open()
         name = transaction.database or known_name(self._delivery, self.client, self._database)
-        if not name and pipelined and self._database:  # the statement will fail if it is wrong
+        # Skip the lookup: the pipelined statement fails anyway if the name is wrong.
+        if not name and pipelined and self._database:
             name = self._database
         elif not name:
             name = yield from shown_name(self._delivery, self.client, self._database)
         shown = name if connection.dialect.home_database else ""
         answer = connection.send_encoded(_begun(shown, snapshot))
-        if pipelined:  # one write then answers both
+        if pipelined:  # the replies to BEGIN and RUN go out in one socket write
             self._begun = answer
             yield _END_OF_PHASE
         else:
@@ -408,7 +421,8 @@ class Session:
                 request.query, request.parameters, self._dialect, rows, qid, self._notifications
             )
             result = yield from self._run_statement(transaction, statement, command, request.extra)
-            # A driver takes the database in this answer for its session's, and keeps it.
+            # A driver caches the database in this reply as its session's database, so the name is
+            # removed after USE.
             is_switch = command is not None and isinstance(command.action, UseDatabase)
             if qid < 0 and (is_switch or statement.query is not request.query):
                 result.reply.head = without_database(result.reply.head, connection.dialect)
@@ -473,7 +487,11 @@ class Session:
         return result
 
     def _used_database(self, use: UseClauses, is_part: bool) -> Steps[str]:
-        """The one database of a statement with USE. A part is read in its session's snapshot."""
+        """The database that a statement's USE clauses name; all of them must name the same one.
+
+        With ``is_part`` (``rayft.part``), it must be the session's database, whose snapshot is
+        read.
+        """
         names = [requested_name(name) for name in use.names]
         if use.partial or is_part:
             names.append(self._database)
@@ -527,7 +545,8 @@ class Session:
             if reply.body:
                 self.connection.records_written()
                 self._write(reply.body)
-                reply.body = b""  # the result keeps its reply for as long as the client reads
+                # Free the rows, because the result keeps this reply while the client reads.
+                reply.body = b""
             if reply.status is not _PARTIAL:
                 break
             rows = rows - reply.rows if rows >= 0 else rows
@@ -569,7 +588,7 @@ def _before_bookmark(database: str) -> bytes:
 
 
 class _ResetReceived(BaseException):
-    """A RESET has arrived. Like a cancellation, it is no error that a handler could catch."""
+    """A RESET has arrived. It is a ``BaseException`` so that request handlers do not catch it."""
 
 
 _Handler = Callable[[Session, Any], "Steps[None] | None"]

@@ -23,7 +23,8 @@ def table_reply(
 ) -> Reply:
     """The answer to a RUN with these columns and rows; ``more`` is added to its summary.
 
-    ``database`` is empty if it is not known. A driver would keep any name as its home database.
+    ``database`` is empty if it is not known. It must not be guessed, because a driver would cache
+    the name as its home database.
     """
     fields, rows = table
     named = {"db": database} if database else {}

@@ -1,7 +1,8 @@
 """A client's transaction as its gateway sees it, whatever the protocol. It does no I/O.
 
 Every statement of the graph runs in a ``GatewayTransaction``. The server hears of the transaction
-with its first statement. An autocommit transaction has no other, and that request commits it, too.
+with its first statement. An autocommit transaction has only that statement, and the same request
+commits it.
 
 A transaction begins in a reader if one takes it, and moves to a server with the first statement
 that the reader declines (``readers/DESIGN.md``).
@@ -65,7 +66,9 @@ class StatementResult(Struct):
 
     reply: Reply
     cursor: int = 0
-    server: int = 0  # the server with the cursor; a reader keeps it when the transaction moves
+    # The server or reader with the cursor. A cursor stays in its reader when the transaction moves
+    # to a server.
+    server: int = 0
     committed: bool = False  # the statement has written, and is committed
 
 
@@ -106,18 +109,22 @@ class GatewayTransaction:
         self.begin = begin
         self.database = ""  # the real name of its database, once a server has begun it
         self.server = 0  # the id of the server that has begun the transaction, or its reader; or 0
-        self.group = 0  # the group of that server, to which ``_delivery`` leads
-        self._bookmark = begin.bookmark  # with its group, which requests leave out
+        self.group = 0  # that server's group; ``_delivery`` sends to this group
+        # The full bookmark, including its group. Requests carry only the log index.
+        self._bookmark = begin.bookmark
         self.used = False  # a statement has run on that server
         self._delivery = delivery
         self._client = client
-        self._metadata = client.metadata  # until ``tx.setMetaData`` replaces it there
+        # The metadata at the start, kept to detect a change by ``tx.setMetaData``.
+        self._metadata = client.metadata
         self._notify = notify
         self._term = 0  # the term in which that server must lead; 0 in read mode
         self._deadline = delivery.view.clock() + delivery.queries.seconds(begin.timeout_ms)
         self._index = 0  # the log index of the state that the transaction reads
-        self._left = 0  # the reader that it has moved from, if results are open there
-        self._opening = 0  # its ``opening_of``, if there are readers, until it needs the leader
+        self._left = 0  # the reader that the transaction has left, if results are still open there
+        # The ``opening_of`` hash of the transaction's first statement. It is 0 if there are no
+        # readers, or once the transaction has needed the leader.
+        self._opening = 0
         self._unwritten = False  # the server has said that there is nothing to commit
 
     def run(self, statement: Statement) -> Steps[StatementResult]:
@@ -139,8 +146,9 @@ class GatewayTransaction:
         except RequestFailed as error:
             if error.detail != CHANGES_CATALOG or not self.begin.read_only:
                 raise
-        # Clients change projections in read mode, too. Only the leader can do that. The server
-        # that has refused has closed the transaction, which had written nothing.
+        # A statement in read mode wants to change a graph projection, which only the leader can do,
+        # so it is run again there. The server that refused it has closed the transaction, which had
+        # written nothing.
         self.forget()
         begin, self.server = self.begin, 0
         begin.read_only = begin.linearizable = begin.only_if_small = False
@@ -248,7 +256,7 @@ class GatewayTransaction:
     def read_part(self, server: int, request: ReadPart) -> Steps[StatementResult]:
         """Read a part of a query's rows in another transaction's snapshot, which ``server`` has.
 
-        A reader of this machine runs it if that has the same state of the database.
+        A reader of this machine runs the query if the reader has the same state of the database.
         """
         delivery, answer = self._delivery.locator.deliveries.get(request.group), None
         if delivery is None:
@@ -341,7 +349,8 @@ class GatewayTransaction:
         delivery, term, seconds = self._delivery, self._term, None
         if server < 0:
             left = max(self._deadline - delivery.view.clock(), 0.0)
-            if self.begin.autocommit:  # its rows may be fetched after its timeout
+            # An autocommit result may be fetched after the transaction's deadline.
+            if self.begin.autocommit:
                 left = delivery.queries.seconds(self.begin.timeout_ms)
             term, seconds = 0, left + READER_GRACE_SECONDS
         try:
