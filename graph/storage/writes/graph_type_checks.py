@@ -91,7 +91,7 @@ class Violation(NamedTuple):
         if self.key:
             subject += f" with {noun} `{'`, `'.join(names)}`"
             known = {key for name in names for key in schema.declaration(self.entity, name).keys}
-            noun, name, action = "property", self.key, "ALTER"
+            noun, name, action = "property", self.key, self._key_remedy(schema)
         else:
             known, name, action = schema.declared_names(self.entity), names[0], "ADD"
         hint = "".join(f" Did you mean `{n}`?" for n in similar_names(name, sorted(known))[:1])
@@ -99,6 +99,15 @@ class Violation(NamedTuple):
             f"{subject} has the {noun} `{name}`, which the closed schema does not declare.{hint} "
             f"To declare it, use ALTER CURRENT GRAPH TYPE {action}."
         )
+
+    def _key_remedy(self, schema: Schema) -> str:
+        """The action that declares the key. ALTER works only on an existing element type."""
+        if any(schema.element_type(self.entity, name) for name in self.names):
+            return "ALTER"
+        owner = min(self.names - TOOL_LABELS or self.names)
+        name, key = (text.replace("`", "``") for text in (owner, self.key))
+        pattern = f"(x:`{name}`)" if self.entity == NODE else f"()-[x:`{name}`]->()"
+        return f"ADD {{CONSTRAINT FOR {pattern} REQUIRE x.`{key}` IS :: <type>}}"
 
 
 def removes_labels(steps: Iterable[w.Step]) -> bool:
@@ -226,6 +235,7 @@ class _GraphTypeCheck:
 
     def suspect_written(self) -> None:
         schema = self._schema
+        labelled: list[int] = []
         for step in self._steps:
             if type(step) in _REMOVALS and (schema.is_closed or step.label in schema.enforcing):
                 self._removed[step.label] += _ids_of(step)
@@ -239,17 +249,34 @@ class _GraphTypeCheck:
             elif kind in _NEW_RELATIONSHIPS:
                 self._suspect_new(RELATIONSHIP, frozenset([step.type]), step)
                 self._suspect_new_ends(step)
-            elif kind in _ADDITIONS and self._name_violation(NODE, frozenset([step.label])):
-                self._names[NODE] += _ids_of(step)
+            elif kind in _ADDITIONS:
+                if self._name_violation(NODE, frozenset([step.label])):
+                    self._names[NODE] += _ids_of(step)
+                if schema.is_closed:
+                    labelled += _ids_of(step)
+        if labelled:
+            self._suspect_progress_nodes(labelled)
         for label, nodes in self._removed.items():
             for ids in _slices(nodes):
                 self._suspect_removal(label, ids)
+
+    def _suspect_progress_nodes(self, labelled: list[int]) -> None:
+        """Suspect the keys of progress nodes that gain a label, which ends their exemption."""
+        for ids in _slices(labelled):
+            names = self._final.names(NODE, ids)
+            if found := list(compress(ids, map(_PROGRESS_LABELS.intersection, names))):
+                nodes = np.array(found)
+                self._suspect_stored_keys(NODE, nodes[self._root.nodes_alive(nodes)])
 
     def _suspect_new(self, entity: str, names: _Names, step: Any) -> None:
         if self._name_violation(entity, names):
             self._names[entity] += _ids_of(step)
         for key in step.properties if self._schema.is_closed else ():
-            if self._removed or not self._allows_key(entity, names, key):
+            if (
+                self._removed
+                or names <= _PROGRESS_LABELS
+                or not self._allows_key(entity, names, key)
+            ):
                 self._keys[entity, key] += _ids_of(step)
 
     def _suspect_new_ends(self, step: e.NewRelationship | w.CreateRelationships) -> None:
@@ -347,7 +374,8 @@ class _GraphTypeCheck:
         schema = self._schema
         for name in sorted(names):
             declaration = schema.declaration(entity, name)
-            if schema.is_closed and not declaration.exists and name not in TOOL_LABELS:
+            is_exempt = entity == NODE and name in TOOL_LABELS
+            if schema.is_closed and not declaration.exists and not is_exempt:
                 return Violation(CLOSED_SCHEMA, entity, -1, frozenset([name]))
             for rule in declaration.label_rules if entity == NODE else ():
                 if rule.type not in names:
@@ -358,6 +386,8 @@ class _GraphTypeCheck:
         for name in names:
             if key in self._schema.declaration(entity, name).keys:
                 return True
+        if entity != NODE:
+            return False
         if _SCRIPT_LABEL in names:
             return key == _SCRIPT_KEY
         return bool(names) and names <= _PROGRESS_LABELS

@@ -164,6 +164,8 @@ def test_an_open_graph_type_refuses(graph, write, words):
         ("MATCH ()-[r]->() SET r.note = 1", "`MAINTAINS` has the property `note`"),
         ("CREATE ()", "must have a label"),
         ("CREATE (:Tag:RayftImport {x: 1})", "property `x`"),
+        ("CREATE (n:RayftImport {x: 1}) SET n:Tag", "property `x`"),
+        (f"{BOTH} CREATE (p)-[:RayftImport]->(p)", "type `RayftImport`"),
     ],
 )
 def test_only_a_closed_schema_refuses(closed, write, words):
@@ -184,6 +186,24 @@ def test_only_a_closed_schema_refuses(closed, write, words):
 )
 def test_only_the_final_state_counts(closed, write):
     closed.run(write)
+
+
+@pytest.mark.parametrize(("label", "count"), [("RayftImport", 1), ("RayftWrite", 40)])
+def test_a_stored_progress_node_is_checked_when_it_gains_a_label(closed, label, count):
+    closed.run(f"UNWIND range(1, {count}) AS i CREATE (:{label} {{x: i}})")
+    assert "property `x`" in closed.error(f"MATCH (n:{label}) SET n:Tag").message
+    closed.run(f"MATCH (n:{label}) SET n:Tag REMOVE n.x")
+
+
+@pytest.mark.parametrize(
+    "pattern", ["(:Person {`a``b`: 1})", "(:Owner {x: 1})", "(:Tag)-[:NEAR {x: 1}]->(:Tag)"]
+)
+def test_the_advice_declares_a_key_outside_element_types(closed, pattern):
+    closed.run("CREATE CONSTRAINT FOR ()-[r:NEAR]->() REQUIRE r.km IS :: FLOAT")
+    advice = closed.error(f"CREATE {pattern}").message.partition("To declare it, use ")[2]
+    closed.run(advice.removesuffix(".").replace("<type>", "INTEGER"))
+    closed.run(f"CREATE {pattern}")
+    assert closed.error("CREATE (:Tag {x: 1})").message.endswith(f"{ALTER} ALTER.")
 
 
 def test_a_statement_that_has_run_often_is_checked(closed):
