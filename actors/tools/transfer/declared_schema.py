@@ -19,8 +19,8 @@ from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.importer import SHOWN_MAX
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import TableMapping
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
-from rayft.actors.tools.transfer.typed_text import JSON
+from rayft.actors.tools.transfer.tables.csv_columns import ImportColumn
+from rayft.actors.tools.transfer.tables.declared_columns import with_declared_type
 from rayft.graph.storage.base.names import similar_names
 
 __all__ = ["COLUMN_TYPES", "fitted_to_graph_type"]
@@ -150,15 +150,9 @@ def _destinations(table: MappedTable) -> Iterator[tuple[str, Sequence[str], dict
 
 
 def _typed(column: ImportColumn, declared: str) -> ImportColumn:
-    """Give a column the declared type. Unions, vectors and the source's own lists stay as is."""
-    wanted = COLUMN_TYPES.get(declared)
-    if wanted is None and column.type not in (NATIVE, JSON):
-        wanted = _LIST_TYPES.get(declared)
-    if wanted is None or wanted == column.type:
-        return column
-    # Only the lenient conversion reads 12.0 as an integer, which pandas writes beside a gap.
-    is_lenient = wanted == "long" and column.type in (NATIVE, "double")
-    return replace(column, type=wanted, keeps_misfits=is_lenient)
+    """Give a column the declared type, unless that is a union or a vector."""
+    wanted = COLUMN_TYPES.get(declared) or _LIST_TYPES.get(declared)
+    return with_declared_type(column, wanted) if wanted else column
 
 
 def _undeclared(noun: str, names: Iterable[str], known: Collection[str]) -> Iterator[str]:

@@ -42,6 +42,59 @@ def test_columns_get_the_declared_types(db, form):
     assert db.query(TYPES).single()[0] == ["FLOAT", "INTEGER", "DATE"]
 
 
+def import_values(db, form, declared, cells):
+    db.query(f"ALTER CURRENT GRAPH TYPE ADD {{(:Tool => {{id :: INT, v :: {declared}}})}}")
+    frame = pd.DataFrame({"id": range(len(cells)), "v": cells})
+    if form == "frame":
+        db.import_nodes(frame, "Tool", key="id")
+    else:
+        options = {"orient": "records"} if form == "json" else {"index": False}
+        getattr(frame, f"to_{form}")(f"tools.{form}", **options)
+        db.import_files(f"tools.{form}")
+    return [row[0] for row in db.query("MATCH (t:Tool) RETURN t.v ORDER BY t.id")]
+
+
+@pytest.mark.parametrize("form", ["frame", "parquet", "json"])
+@pytest.mark.parametrize(
+    ("declared", "cells", "stored"),
+    [
+        ("STRING", [1, None, 123456789012], ["1", None, "123456789012"]),
+        ("FLOAT", [1, 2**60], [1.0, 2.0**60]),
+        ("LIST<FLOAT>", [[1, 2], [], None], [[1.0, 2.0], [], None]),
+        ("LIST<INT>", [[1.0] * 64], [[1] * 64]),
+        ("LIST<STRING>", [[1, 2.5]], [["1", "2.5"]]),
+    ],
+)
+def test_numbers_are_converted_without_loss(db, form, declared, cells, stored):
+    assert repr(import_values(db, form, declared, cells)) == repr(stored)
+
+
+@pytest.mark.parametrize(
+    ("form", "declared", "cells"),
+    [
+        *((form, "FLOAT", [2**53 + 1]) for form in ("frame", "parquet", "json", "csv")),
+        ("frame", "FLOAT", ["0.5", str(-(2**53) - 1)]),
+        ("frame", "LIST<FLOAT>", [[0.5, 2**53 + 1]]),
+        ("csv", "LIST<FLOAT>", [f"1;{2**53 + 1}"]),
+        ("frame", "STRING", [2**53 + 1, None]),
+        ("frame", "INT", [2**53 + 1, None]),
+    ],
+)
+def test_an_integer_is_not_rounded(db, form, declared, cells):
+    reports, kind = (pytest.raises, ValueError) if form == "frame" else (pytest.warns, UserWarning)
+    with reports(kind, match=r"would round|rounded integer"):
+        import_values(db, form, declared, cells)
+    assert not db.query("MATCH (t:Tool) WHERE t.v <> 0.5 RETURN t").all()
+
+
+def test_a_text_column_that_is_mapped_as_integers_finds_string_keys(db):
+    Path("teams.csv").write_text("id\n7\n8\n")
+    Path("packages.csv").write_text("id,team_id\n1.0,7.0\n2.0,\n3.0,8.0\n")
+    db.import_files("teams.csv", "packages.csv", column="team_id=team_id:long")
+    linked = db.query("MATCH (p)-->(t) RETURN p.id, t.id ORDER BY p.id")
+    assert list(map(list, linked)) == [["1.0", "7"], ["3.0", "8"]]
+
+
 def test_foreign_keys_follow_their_keys_and_a_refresh_keeps_other_nodes(db):
     with closing(sqlite3.connect("tracker.db")) as source:
         source.executescript("""
