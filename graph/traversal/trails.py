@@ -125,12 +125,14 @@ class _Enumeration:
         return in_time
 
 
-def shortest_cycle(network: Network, origin: int) -> int:
+def shortest_cycle(network: Network, origin: int, maximum: int | None) -> int:
     """The length of the shortest trail from a node to itself, or ``FAR``.
 
-    The network must allow each step in both directions, or in neither.
+    The network must allow each step in both directions, or in neither. If that trail is longer
+    than ``maximum``, the result is only known to exceed ``maximum``, too.
     """
-    for tree, _ in growing_trees(network, np.array([origin]), with_paths=True):
+    radius = None if maximum is None else max(maximum // 2, 0)
+    for tree, _ in growing_trees(network, np.array([origin]), radius, with_paths=True):
         if (length := _cycle_within(network, tree, tree.depths.item(-1))) < FAR:
             return length
     return _cycle_within(network, tree, FAR)

@@ -13,6 +13,7 @@ from rayft.graph.cypher.operators.paths.methods import cycles
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import CypherArgumentError, LimitError
+from rayft.graph.traversal import trails
 from tests.unit.graph.engine.engine_support import Graph, plain
 
 # A run may look at its deadline this often. A listing does so for every few thousand paths.
@@ -190,6 +191,29 @@ def test_a_search_for_short_cycles_stays_near_its_rows():
     with patch.object(cycles, "strong_components", wraps=cycles.strong_components) as components:
         assert plain(graph.run(text)) == [[74]]
     assert len(components.call_args.args[0].nodes) == 24
+
+
+def test_the_nearest_ends_of_many_starts_take_no_search_each():
+    text = "UNWIND range(1, 200) AS i MATCH p = (a:N {id: i % 2 + 38})-[:R*]->(x)"
+    text += " WITH i, p ORDER BY length(p) WITH i, head(collect(p)) AS q RETURN sum(length(q))"
+    assert answer(text, checks_max=100) == [200]
+
+
+@pytest.mark.parametrize("size", [1, 2, 3, 4, 5, 6, 60])
+@pytest.mark.parametrize("maximum", [1, 4, 5])
+def test_a_bounded_search_looks_for_a_cycle_only_nearby(size, maximum):
+    graph = Graph("UNWIND range(0, 59) AS i CREATE (:N {id: i})")
+    graph.run("MATCH (a), (b {id: (a.id + 1) % $n}) WHERE a.id < $n CREATE (a)-[:R]->(b)", n=size)
+    text = f"MATCH p = ANY SHORTEST (a {{id: 0}})--{{1,{maximum}}}(a) RETURN length(p)"
+    with patch.object(trails, "steps_within", wraps=trails.steps_within) as steps:
+        assert graph.column(text) == ([size] if size <= maximum else [])
+    assert len(steps.call_args.args[1].nodes) <= 5
+
+
+def test_a_total_below_a_limit_is_a_float_if_an_early_weight_is():
+    graph = Graph("CREATE (:A)-[:R {w: 1.0}]->(b)-[:R {w: 100}]->(), (b)-[:R {w: 102}]->()")
+    text = "MATCH (:A)-[*WSHORTEST (r, n | r.w) total]->() RETURN total / 2 LIMIT 9"
+    assert graph.column(text) == [0.5, 50.5, 51.5]
 
 
 def test_cycles_are_listed_within_their_components():

@@ -88,9 +88,11 @@ class LightestSearch:
         radii = [n * step for n in _RADII if n * step < self._cost_max]
         for done, radius in pairwise([-1.0, *radii, self._cost_max]):
             tree = CheapestPaths(self._network, radius).tree(origin)
-            places = ((tree.costs > done) & (tree.nodes != origin)).nonzero()[0]
-            if len(places):
-                yield self._of_tree(origin, tree, places[tree.costs[places].argsort(kind="stable")])
+            places = (tree.nodes != origin).nonzero()[0]
+            places = places[tree.costs[places].argsort(kind="stable")]
+            given = int(tree.costs[places].searchsorted(done, "right"))
+            if given < len(places):
+                yield self._of_tree(origin, tree, places, given)
 
     def _route(self, origin: int, target: int) -> Iterator[tuple[Walks, FloatArray]]:
         if (route := self._cheapest.route(origin, target)) is not None:
@@ -138,15 +140,18 @@ class LightestSearch:
 
     # ----------------------------------------------------------------- totals
 
-    def _of_tree(self, origin: int, tree: SearchTree, places: IntArray) -> FoundPaths:
-        paths, first = FoundPaths.of_tree(origin, tree, places), np.zeros(1, dtype=np.int64)
+    def _of_tree(
+        self, origin: int, tree: SearchTree, places: IntArray, skip: int = 0
+    ) -> FoundPaths:
+        """The paths to ``places[skip:]``. The steps to all places decide the type of the totals."""
+        paths, first = FoundPaths.of_tree(origin, tree, places[skip:]), np.zeros(1, dtype=np.int64)
         if len(places) == 1:
             nodes = paths.nodes(first)[0]
             steps = nodes[:-1], paths.relationships(first)[0], nodes[1:]
         else:
             parents, relationships_at = tree.links
-            steps = tree.nodes[parents[places]], relationships_at(places), paths.lasts
-        return self._with_totals(paths, tree.costs.take(places), steps)
+            steps = tree.nodes[parents[places]], relationships_at(places), tree.nodes[places]
+        return self._with_totals(paths, tree.costs.take(places[skip:]), steps)
 
     def _with_totals(self, paths: FoundPaths, costs: FloatArray, steps: Edges) -> FoundPaths:
         """Add the totals, which are integers if the weights of the paths' ``steps`` are."""

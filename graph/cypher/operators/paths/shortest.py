@@ -317,7 +317,7 @@ class _RowSearch:
             # A test of nodes may allow a step and forbid the step back.
             is_symmetric = steps.test is None or not steps.test.uses & {FROM, STEP}
             symmetric = network if is_symmetric else network.without_rules()
-            minimum = max(shortest_cycle(symmetric, origin), minimum)
+            minimum = max(shortest_cycle(symmetric, origin, steps.maximum), minimum)
         if self._trails_from_target:
             network, origin, target = network.reversed(), target, origin
         if self._distances is None or self._distances.target != target:

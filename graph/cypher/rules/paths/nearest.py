@@ -17,8 +17,8 @@ from rayft.graph.cypher.algebra.properties import is_single, keeps_order
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan.walk import own_parts, stacked
 from rayft.graph.cypher.rules.paths.ranking import filters_of_target, shortest
-from rayft.graph.cypher.rules.paths.readers import Exit, until_consumer
-from rayft.graph.cypher.rules.paths.shapes import partner_of
+from rayft.graph.cypher.rules.paths.readers import Exit, outer_rows, until_consumer
+from rayft.graph.cypher.rules.paths.shapes import follows_paths, partner_of
 from rayft.graph.cypher.rules.top import rows_wanted
 from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -26,6 +26,8 @@ from rayft.graph.cypher.syntax.variables import free_variables
 __all__ = ["nearest_meetings", "shortest_of_groups", "with_presorted_top"]
 
 _FILTERS = (p.Filter, p.SemiApply)
+# Each source searches alone, which costs as much as listing hundreds of paths for all at once.
+_SOURCES_MAX = 8
 
 
 class _PathColumns:
@@ -129,6 +131,9 @@ def nearest_meetings(
 def shortest_of_groups(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.ShortestPath | None:
     """One path to each target, for ``ORDER BY length(p) WITH x, head(collect(p))``."""
     if step.mode is not None or step.minimum > 1:
+        return None
+    is_many = step.input.rows * outer_rows(readers) > _SOURCES_MAX or follows_paths(step)
+    if is_many and not step.into:
         return None
     columns, is_sorted = _PathColumns(str(step.relationship)), False
     for each, following in pairwise(readers):
