@@ -128,7 +128,9 @@ class PeerRefused:
 
 @dataclass(frozen=True, slots=True)
 class GatewayMet:
-    """The event that a server's gateway has started at ``address``; ``open`` if it needs no login.
+    """The event that a server's gateway has started at ``address``.
+
+    ``open`` says that the gateway requires no login.
 
     ``key`` identifies the process. One server may have several at one address.
     """
@@ -162,7 +164,7 @@ class _Pending:
     term: int = 0
     proposed: bool = False  # handed to the core, which has not refused it
     retry_at: float = 0.0
-    reason: RefusalReason | None = None  # why it waits
+    reason: RefusalReason | None = None  # why the statement is waiting
 
 
 class Administrator:
@@ -211,7 +213,7 @@ class Administrator:
         self._now = 0.0
         self._caught_up: set[int] = set()  # the learners that have caught up under this leadership
 
-    # ----------------------------------------------------------------- news
+    # ----------------------------------------------------------------- events
 
     def take(self, event: AdministratorEvent, now: float) -> None:
         """Handle a request or an event about a peer.
@@ -322,7 +324,7 @@ class Administrator:
                 raise AssertionError(statement)
 
     def _addition(self, added: AddMember) -> AddMember | None:
-        """An addition with the name of the server's directory; None until that server runs."""
+        """Add the new server's data directory id to ``added``; None until that server is ready."""
         membership, server_id = self._core.membership, added.server_id
         if server_id <= membership.last_used_id and not added.any_id:
             return added  # the core will refuse it with the reason
@@ -469,7 +471,7 @@ class Administrator:
             log.info("transferring the leadership to the preferred server", server=server)
             self._core.step(TransferLeadership(NOBODYS_TOKEN, server))
 
-    # ----------------------------------------------------------------- the leader's own notes
+    # ----------------------------------------------------------------- recording members
 
     def _note_places(self) -> None:
         """Propose the members' addresses and directories that the membership lacks."""
@@ -482,7 +484,8 @@ class Administrator:
                 continue
             recorded = ServerLocation.of(member.address)
             place = ServerLocation(known.place.address or recorded.address, known.place.directory)
-            # A directory other than the recorded one is not the member's; the envelope refuses it.
+            # Never replace a recorded directory: a server with another one is not this member, and
+            # is refused when it connects.
             if recorded == place or recorded.directory not in ("", place.directory):
                 continue
             token = self._new_token()

@@ -1,10 +1,10 @@
-"""Requests that change the replicated state otherwise than by transactions.
+"""Executes *commands*: requests other than transactions that change the replicated state.
 
 They concern databases, users, functions, groups and restores.
 
 The leader decides on a command from the committed state. So commands are executed one at a time:
 the next one waits until the previous one's proposal is committed. A command that needs long work
-leaves the queue while a query thread does that, and is then executed again with the result.
+leaves the queue while a query thread does the work, and is then executed again with the result.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ class CommandQueue:
         self._mover = Mover(replica, executor, writer, host, self._resume)
         # Each command is paired with the result that a query thread prepared for it, or None.
         self.waiting: deque[tuple[RequestContext, object]] = deque()
-        self._proposed = 0  # the version that the last command has made
+        self._proposed = 0  # the replica's version after the last command
 
     def submit(self, context: RequestContext) -> None:
         if len(self.waiting) >= WAITING_MAX:
@@ -119,7 +119,7 @@ class CommandQueue:
                 self._proposed = replica.version
 
     def sweep(self) -> None:
-        """Drop the branches and past states whose time is over, unless a command is on its way."""
+        """Drop expired branches and past states, unless a command's proposal is pending."""
         replica, version = self._replica, self._replica.version
         may_propose = self._writer.has_room() and not replica.is_pending(self._proposed)
         self._mover.sweep(may_propose=may_propose)
@@ -131,7 +131,8 @@ class CommandQueue:
 
     def _execute(self, context: RequestContext, prepared: object) -> None:
         replica, executor, request = self._replica, self._executor, context.request
-        executor.guard.check(request)  # again, since it may have waited for its user's removal
+        # Check again, because the user may have been dropped while the command was queued.
+        executor.guard.check(request)
         if isinstance(request, Restore):
             self._restorer.execute(context)
             return
@@ -184,7 +185,11 @@ class CommandQueue:
             self._writer.propose(payload, [done(context)])
 
     def _answer(self, context: RequestContext, body: bytes, awaited: Iterable[int]) -> None:
-        """Answer without a log entry. The ``awaited`` groups may lack an earlier, equal change."""
+        """Answer without a log entry.
+
+        An earlier request may have made the same change. The reply names the ``awaited`` groups,
+        which may not have received that change yet.
+        """
         reply = context.reply(Status.DONE, self._replica.applied_index, body)
         if self._replica.databases.directory.catalog.further and not context.request.group:
             reply.head = awaiting(awaited)
@@ -219,7 +224,8 @@ class CommandQueue:
             formats.require(formats.DIALECT_OPTION, replica.format, "The option dialect")
         room, directory = self._writer.room, replica.databases.directory
         new = [record for record in decided.stored if directory.numbered(record.number) is None]
-        # The record of another group's database fits into the disks' reserve.
+        # A database created in another group adds only a directory record here. That record may use
+        # the reserved disk space.
         fits = all(record.group != FIRST_GROUP and room.has_disk_reserve() for record in new)
         if room.disk_refusal and not fits and not decided.dropped:
             raise no_room(room.disk_refusal)

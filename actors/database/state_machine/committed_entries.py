@@ -1,13 +1,13 @@
 """Reading the committed log from some index on: for archives, and for whoever follows changes.
 
-Put ``EntriesAsked`` into the server's mailbox. It is answered with the committed entries behind
-an index, as they lie in this server's memory: nothing is read from the disk or copied. Every server
-can answer, and all have the same entries at the same indexes. So a reader that goes on at another
+Put ``EntriesAsked`` into the server's mailbox. It is answered with the committed entries after an
+index, straight from this server's memory: nothing is read from the disk or copied. Every server can
+answer, and all have the same entries at the same indexes. So a reader that goes on at another
 server misses nothing and gets nothing twice. Entries that a snapshot has made superfluous are gone
 after a while (``storage/compaction.py``); the answer then says where the log begins.
 
-``CommandAssembler`` makes commands of entries again, each with its index and the time at which its
-leader proposed it. ``log_commands.decode`` says what is in one.
+``CommandAssembler`` reassembles commands from entries, each with its index and the time at which
+its leader proposed it. ``log_commands.decode`` says what is in one.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class EntriesFound:
 
     entries: tuple[Entry, ...] | None
     committed: int  # the newest index that is known to be committed
-    begin: int  # a reader may begin behind this index: it is the newest at which a command ends
+    begin: int  # the newest index at which a command ends; a reader may start after it
     # The start of a fragmented command that these entries continue, if any.
     first_fragment: Entry | None = None
 
@@ -82,7 +82,7 @@ def find_entries(
     committed = log.commit_index
     entries: tuple[Entry, ...] | None = None
     first_fragment = None
-    if asked.after >= committed:  # this server may not have heard yet what another one has said
+    if asked.after >= committed:  # this server may lag behind the one that was asked before
         entries = ()
     elif asked.after >= log.base_index:
         entries = log.slice(asked.after + 1, committed, asked.bytes_max, ENTRIES_MAX)

@@ -12,11 +12,11 @@ all servers periodically compare their graphs, through the log:
 4. Where that is applied, a server that found something else has diverged, *the leader too*. It
    stops serving at once and takes its state from another one (``without_graph/quarantine.py``).
 
-So it is the majority that decides and not the leader, and the verdict is in the log: a server that
-was away, or slow, compares when it gets there; nothing depends on a message that may be lost. A
-server that took its state from a snapshot newer than I has nothing to compare and waits for the
-next time. If no digest has a majority (two servers that differ, or three) nobody can say who is
-right: that is logged as critical and shown, nobody stops, and the operator decides.
+So the majority decides, not the leader. The agreed digest, or *verdict*, is in the log, so a slow
+or absent server compares when it reaches that entry, and a lost message does no harm. A server
+restored from a snapshot newer than I has nothing to compare, and waits for the next round. If no
+digest has a majority, the correct graph is unknown. This is logged as critical and shown in the
+status, no server stops, and the operator decides.
 
 An idle cluster compares nothing, and neither does one server alone.
 """
@@ -43,7 +43,7 @@ from rayft.graph.storage.store import Root
 __all__ = ["DigestWatch", "Divergence"]
 
 
-# The number of digests kept. A verdict comes long before this many more are requested.
+# The number of digests kept. A comparison ends long before its digest would be evicted.
 KEPT_MAX = 8
 # The interval at which a follower repeats its digest, and the leader its verdict.
 REPEAT_SECONDS = 2.0
@@ -56,8 +56,8 @@ STRETCH_MAX = 60.0
 # The first digest after a start reads all data. Above this stored size, it is delayed in
 # proportion.
 CHEAP_BYTES = 32 * 2**20
-# An entry of at least this size restarts the interval, up to ``STRETCH_MAX``. A digest would take
-# processor time from a bulk write, and keep the data that it replaces in memory.
+# A log entry of at least this size postpones the next digest, up to ``STRETCH_MAX`` intervals. A
+# digest would take processor time from a bulk write, and keep the overwritten data in memory.
 BULK_ENTRY_BYTES = 128 * 1024
 
 
@@ -73,7 +73,9 @@ class Divergence:
     """A finding that this server's graph differs from the majority's."""
 
     index: int  # the log index at which the graph differs
-    since: int  # log index of the verdict; a server that serves after applying it is sound
+    # The log index of the majority's digest. Any server that applied it and still serves is
+    # correct.
+    since: int
     found: str  # a description of the divergence
 
 
@@ -115,11 +117,12 @@ class DigestWatch:
         self._asked_when = clock()
         self._bulk_when = -inf
         self._closed = 0  # index of the newest verdict
-        self._agreed: dict[int, tuple[bytes, int]] = {}  # verdicts before the own digest was there
+        # The majority's digests that still await comparison with this server's, by log index.
+        self._agreed: dict[int, tuple[bytes, int]] = {}
         self._reports: dict[int, dict[int, bytes]] = {}  # the voters' digests, by log index
         self._spoke_when = 0.0
         self._undecided = 0  # index of a comparison without a majority
-        self.compared = 0  # verdicts that this server has agreed with
+        self.compared = 0  # the number of comparisons in which this server matched the majority
 
     @property
     def undecided(self) -> int:
@@ -132,7 +135,7 @@ class DigestWatch:
         return self._busy
 
     def started_with(self, stored_bytes: int) -> None:
-        """Put off the first digest of much data, which would compete with the first statements."""
+        """Delay the first digest of a large store, so that it does not slow the first queries."""
         self._stretch = min(max(1.0, stored_bytes / CHEAP_BYTES), STRETCH_MAX)
 
     # ----------------------------------------------------------------- what the log says
@@ -198,7 +201,7 @@ class DigestWatch:
         for index, (digest, at) in list(self._agreed.items()):
             own = self._own(index)
             if own is None:
-                continue  # the digest has not arrived, and may never
+                continue  # this server's digest is not computed yet, and may never be
             del self._agreed[index]
             if own != digest:
                 text = (

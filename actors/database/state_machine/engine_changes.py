@@ -1,9 +1,9 @@
 """Registering users' functions, and setting the default language: the leader's side.
 
-Each change is an entry of its own in the log (``FunctionChanged``, ``LanguageChanged``), so all
-servers take it at one index and make a new engine, it is in snapshots, and a new server gets it
-with them. A function is checked before it is proposed: for a name that is taken, for size, and that
-it can be loaded here.
+Each change has its own log entry (``FunctionChanged``, ``LanguageChanged``), so all servers rebuild
+their engines at the same index. Snapshots carry the changes to new servers. Before the leader
+proposes a function, it checks that the name is not built in, that the size is within the limit, and
+that the function loads.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from rayft.actors.raft.messages import EntryKind
 
 __all__ = ["FIRST_TOKEN", "NOBODYS_TOKEN", "ReadRequest", "WriteProposal"]
 
-# Tokens from here on are the administrator's; those below the state machine's.
+# Tokens below this value belong to the state machine, and those above to the ``Administrator``.
 FIRST_TOKEN = 1 << 62
 # The token of requests that a server makes by itself. The administrator's tokens are above it.
 NOBODYS_TOKEN = FIRST_TOKEN
@@ -23,7 +23,7 @@ class WriteProposal:
     """The event that proposes a batch of writes, executed on the head in ``term``, to Raft.
 
     Batches of one ``generation`` build on one another: when one is refused, so are all later ones,
-    and the machine, which is told of the first one alone, begins a new generation.
+    and the state machine is told only of the first. It then begins a new generation.
     """
 
     token: int

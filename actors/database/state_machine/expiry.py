@@ -1,10 +1,11 @@
 """Time to live on the leader: it deletes what has expired, in small transactions of its own.
 
-A *run* deletes all that had expired by the last time in a database's schedule. That is a function
-of the clock and the graph, so no progress is recorded, and a new leader finds what is left. The
-directory repeats each schedule, so no graph is opened before its run is due.
+A *run* deletes everything that had expired at the most recent time in a database's schedule. This
+depends only on the clock and the graph, so no progress is recorded, and a new leader finds the
+remaining work. The directory holds a copy of each schedule, so no graph is opened before its run is
+due.
 
-The indexes of the head (``graph/storage/ttl.py``) only propose entities. The statement looks at
+The indexes of the head (``graph/storage/ttl.py``) only supply candidates. The statement looks at
 each ``ttl`` again when it is executed, after any transaction that holds the entity's lock.
 
 Databases take turns, one transaction at a time, so clients' writes wait for one at most.
@@ -43,7 +44,8 @@ from rayft.graph.storage.writes.conflict_keys import conflict_keys
 __all__ = ["Expiry"]
 
 # The maximum numbers of expired entities, and of relationships of expired nodes, that one
-# transaction deletes. A *hub*, which has more relationships, loses them first.
+# transaction deletes. A node with more relationships is a *hub*. Its relationships are deleted
+# first, in separate transactions.
 ENTITIES_MAX = 250
 ATTACHED_MAX = 10_000
 # Other databases proceed once a transaction has run for this time, as when it waits for a lock.
@@ -54,12 +56,13 @@ LOOKS_MAX = 32
 # ``RETRY_SECONDS``.
 FAILURES_MAX = 20
 RETRY_SECONDS = 10.0
-# The maximum number of refused entities remembered per database, and the seconds that each adds to
-# the delay before they are retried.
+# Entities whose deletion failed are retried after a pause. ``REFUSED_MAX`` limits how many are
+# remembered per database, and each lengthens the pause by ``REFUSED_SECONDS``.
 REFUSED_MAX = 100_000
 REFUSED_SECONDS = 0.1
 
-# Captured changes show this, so that their readers can tell an expiry from a client's deletion.
+# This transaction metadata appears in captured changes, so that their readers can tell an expiry
+# from a client's deletion.
 _METADATA = Packer().pack({"rayft.ttl": True})
 _EXPIRED = f"x.ttl < CASE WHEN x.ttl < {ttl.MICROSECONDS_MIN} THEN $ms ELSE $ms * 1000 END"
 _NODES = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND x:TTL AND {_EXPIRED}"
@@ -72,7 +75,11 @@ _DELETE = {
 
 @dataclass(frozen=True, slots=True)
 class _ExpiryBatch:
-    """The entities of one transaction; or a hub, of which it deletes some relationships."""
+    """The entities that one transaction deletes.
+
+    With ``is_hub``, ``ids`` holds one node of high degree, and only relationships of it are
+    deleted.
+    """
 
     entity: str
     ids: list[int]
@@ -99,11 +106,11 @@ class _ExpiryRun:
     # The halves of failed batches, as a stack.
     halves: list[_ExpiryBatch] = field(default_factory=list)
     entity: str = NODE  # the kind of the last batch
-    failures: int = 0  # transient ones
+    failures: int = 0  # the number of transient failures
     error: str = ""
 
     def next_batch(self, root: Root) -> _ExpiryBatch | None:
-        """Choose from the indexes; nodes and relationships in turn, so that neither starves."""
+        """Choose the next entities to delete, alternating between nodes and relationships."""
         if self.failures >= FAILURES_MAX or len(self.refused) >= REFUSED_MAX:
             return None
         if self.halves:
@@ -139,7 +146,7 @@ class _Ended:
     refused: _FailedDeletions = field(default_factory=_FailedDeletions)
     rests_until: float = -inf  # after a run that ended early, none starts before this clock time
     version: int = -1  # the database's version
-    next_expiry: float = 0.0  # in that version, in seconds since 1970
+    next_expiry: float = 0.0  # the earliest expiry time in ``version``, in seconds since 1970
 
     def next_run(self, database: ServerDatabase, moment: int, now: float) -> _ExpiryRun | None:
         """The run that is due, if there is one."""
@@ -162,7 +169,8 @@ class Expiry:
         self._long_writes = long_writes
         self._clock = executor.runtime.clock
         self._waiting: dict[ServerDatabase, _ExpiryRun] = {}  # in the order of their turns
-        self.writing: dict[ServerDatabase, tuple[float, Then]] = {}  # with the time of the start
+        # The running deletion of each database: its start time and its callback.
+        self.writing: dict[ServerDatabase, tuple[float, Then]] = {}
         self._ended: dict[ServerDatabase, _Ended] = {}
         self._nodes_deleted = self._relationships_deleted = self._failures = 0
 
@@ -193,7 +201,10 @@ class Expiry:
         self._go_on()
 
     def turn(self) -> None:
-        """Abort the transactions that STOP TTL has overtaken. Call it before the writer's turn."""
+        """Abort pending deletions in databases where TTL was stopped.
+
+        Call before ``Writer.turn``.
+        """
         for database, (_, then) in self.writing.items():
             if _has_stopped(database):
                 self._own_writes.terminate(then)
@@ -208,7 +219,7 @@ class Expiry:
             try:
                 if _may_expire(database):
                     self._take_turn(database, run)
-            except GraphError as error:  # a damaged graph stops no other one
+            except GraphError as error:  # a damaged graph must not block other databases
                 self._failures += 1
                 run.failures, run.error = FAILURES_MAX, error.message
                 self._end(database, run)
@@ -223,7 +234,10 @@ class Expiry:
             self._start(database, run, batch)
 
     def _may_be_prolonged(self, database: ServerDatabase, hub: int) -> bool:
-        """Whether a write of a hub may be under way. Deleting its relationships would not wait."""
+        """Whether a running write might extend the TTL of the node ``hub``.
+
+        Deleting only the node's relationships would not wait for that write.
+        """
         deletion = WriteSet()
         deletion.delete_node(hub)
         with database.locks.mutex:

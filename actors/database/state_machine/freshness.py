@@ -3,13 +3,14 @@
 A server that does not lead cannot tell by itself whether it is behind: cut off from the leader, or
 back after a while, its graph looks like any other. So it asks the leader for its read index
 (``FreshnessAsked``), and once it has applied the log up to the answer it shows everything that was
-acknowledged before the question left. One question serves all reads that wait when it leaves.
+acknowledged before this *question* was sent. One question serves all reads that are waiting at that
+time.
 
-Questions are counted. A read that allows no staleness needs an answer to one that left after it
-came, from a leader that a majority has confirmed (``actors/raft/leader.py``). Then it is
-linearizable, and no clock has a part in this. Other reads go by ``since``, the moment of the newest
-question. That also counts the time in which this server leads. A leader that was deposed may not
-know it for one election time-out.
+Questions are numbered. A read that allows no staleness needs the answer to a question sent after
+the read arrived, from a leader that a majority has confirmed (``actors/raft/leader.py``). Such a
+read is linearizable without relying on clocks. Other reads use ``since``, the send time of the
+newest question whose answer is applied. ``since`` also advances while this server leads, although a
+deposed leader may not notice its loss for one election timeout.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTol
 
 __all__ = ["Freshness"]
 
-# The interval after which a question to the leader is repeated, in case it was lost.
+# The interval after which a read index request is repeated, in case it was lost.
 ASK_SECONDS = 0.2
 # The limit on unanswered questions, and on answers whose index is not applied yet.
 QUESTIONS_MAX = 16

@@ -1,7 +1,7 @@
 """Write sets of consecutive log entries, which are applied as one.
 
-The leader has checked each of them. Together, their changes of single entities are many enough to
-be applied as columns (``graph/storage/writes/regrouped.py``).
+The leader has checked each of them. Combined, they hold enough single-entity changes to be applied
+as columns (``graph/storage/writes/regrouped.py``).
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def _apply_as_one(root: Root, packed: list[bytes]) -> bool:
         whole.steps += steps
         whole.triggers += triggers
     try:
-        root.apply(whole)  # the packed form has nothing for the change log
+        root.apply(whole)  # packed write sets never carry data for the change log
     except CorruptionError:
         raise
     except GraphError:

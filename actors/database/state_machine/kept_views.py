@@ -26,7 +26,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["KeptViews"]
 
-# The limit on recent views, each of which retains the chunks that the next write replaced.
+# The limit on recent views. Each keeps alive the chunks that the following write replaced.
 RECENT_VIEWS_MAX = 128
 # The lifetime of a request for views. A server repeats its requests twice a second.
 WANTED_SECONDS = 3.0
@@ -40,7 +40,7 @@ _Then = Callable[[View | None], None]
 class KeptViews:
     """Keeps earlier views. Any thread may call ``at``; only the applying thread may do the rest.
 
-    ``replica`` gives the replica, which in a reader is another one after each checkpoint.
+    ``replica`` returns the current replica. A reader process replaces it after each checkpoint.
     """
 
     def __init__(self, replica: Callable[[], Replica], clock: Callable[[], float]) -> None:
@@ -53,7 +53,9 @@ class KeptViews:
         self._waits: list[tuple[int, int, _Then, float]] = []
 
     def at(self, database: ServerDatabase, index: int) -> View | None:
-        """A view as of an applied index, if it is a leader's newest one or is kept."""
+        """The view at an applied index, if it is the leader's current view or was kept; else
+        None.
+        """
         replica, view = self._replica(), database.leader_view
         if view is not None and min(view.index, replica.unchanged_since(database)) <= index:
             return view
@@ -79,13 +81,13 @@ class KeptViews:
         return None
 
     def watch(self, number: int) -> int:
-        """Keep a database's views for a moment, from the index that this returns."""
+        """Keep a database's views for ``WAIT_SECONDS``, starting at the returned log index."""
         self._watches[number] = self._clock() + WAIT_SECONDS
         self.serve()
         return self._replica().applied_index
 
     def want(self, views: Iterable[tuple[int, int]]) -> None:
-        """Keep recent views for a while, and those of these databases' numbers and log indexes."""
+        """Keep recent views for a while, and also ``views``: (database number, log index) pairs."""
         self._wanted_until = self._clock() + WANTED_SECONDS
         self._recent()
         for number, index in views:
@@ -120,7 +122,7 @@ class KeptViews:
         replica.listen(self.serve if self._watches or self._waits else None)
 
     def sweep(self, oldest: dict[ServerDatabase, int], *, has_room: bool = True) -> None:
-        """Drop the views whose time is up, and lower ``oldest`` to the versions of the others."""
+        """Drop expired views, and lower each database's ``oldest`` version to cover those kept."""
         self.serve()
         replica, now = self._replica(), self._clock()
         if not has_room or (now > self._wanted_until and not self._watches):

@@ -1,10 +1,10 @@
 """Archiving the log: what the leader does for ``BACKUP LOG``.
 
-An archive outside of the cluster asks for the committed entries behind those that it has, again and
-again, and says up to where it has them safely. From time to time the leader notes that in the log
-(``log_commands.LogArchived``). So all servers keep what is not archived yet, up to a limit
-(``storage/compaction.py``), and another leader goes on where this one was. The notes have a time
-like all entries: an archive that has one is complete up to then, even if nobody writes.
+An external archiver polls for the committed entries after those that it has, and reports up to
+which index it has stored them durably. The leader periodically records that index in the log
+(``log_commands.LogArchived``). So all servers keep the unarchived entries, up to a limit
+(``storage/compaction.py``), and a new leader can continue. These records have timestamps like all
+entries, so they show up to when an archive is complete, even if nobody writes.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ __all__ = ["LogArchiving"]
 PIECE_BYTES = 2 * 2**20
 # The interval between two ``LogArchived`` entries. All servers write and sync each one.
 NOTE_SECONDS = 20.0
-# An archive is reported while its lag is between these values. Beyond, it may have been abandoned.
+# A health warning is shown while an archive's lag is between these values. An archive with a
+# greater lag may have been abandoned.
 LATE_SECONDS, GIVEN_UP_SECONDS = 300.0, 24 * 3600.0
 # An archive polls every ten seconds. The leader considers it stopped after ``SILENT_SECONDS``
 # without a poll. Other servers do so when it lags by more than ``STOPPED_SECONDS``.
@@ -59,9 +60,11 @@ class LogArchiving:
         self._runtime = executor.runtime
         self._writer = writer
         self._host = host
-        self._pending: LogArchived | None = None  # since the last note; the least of several
+        # The lowest position that archivers have reported since the last ``LogArchived`` entry.
+        self._pending: LogArchived | None = None
         self._proposed_at = -NOTE_SECONDS
-        self._heard = -1, 0.0  # the term in which an archive last asked, and until when that counts
+        # The term of an archiver's last poll, and the time until which it counts as running.
+        self._heard = -1, 0.0
         self._reported_index = 0  # the index that an archiver last reported to this server
         self.lost = 0  # the entries after this index were dropped before they were archived
 
@@ -116,7 +119,7 @@ class LogArchiving:
 
     @property
     def awaited_index(self) -> int:
-        """The last entry that an archive has; 0 if there is none, or it seems to be given up."""
+        """The index of the last archived entry; 0 if there is no archive or it seems abandoned."""
         archived = self._replica.archived
         behind = self._runtime.time_of_day() - archived.time_ms / 1000
         return archived.index if behind < GIVEN_UP_SECONDS else 0

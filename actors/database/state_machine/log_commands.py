@@ -18,8 +18,8 @@ of most kinds, by which they are both encoded and decoded. These kinds have a fo
 
 A kind without the number of a database is about the database with the number 0.
 
-A name is what a client calls its transaction (``outcomes.py``); ``done`` 0 says that it has not
-been committed and never will be.
+A *name* is a transaction's idempotency key (``outcomes.py``). ``done`` 0 means that the transaction
+has not been committed and never will be.
 
 One entry carries a whole batch of transactions; they are committed, or not, together. A payload
 above ``FRAGMENT_BYTES`` is proposed as several consecutive entries (FRAGMENT ... COMMAND), so that
@@ -109,7 +109,7 @@ _TRANSACTIONS = tuple(
     bytes((VERSION, kind))
     for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES, _KIND_STAGED)
 )
-# The format that a kind of entry came with. All servers read the kinds that are not here.
+# The format version that introduced each kind of entry. All servers read the unlisted kinds.
 FIRST_FORMATS = {
     23: formats.BACKUP_MANIFESTS,
     24: formats.STANDBY_REPORTS,
@@ -139,7 +139,7 @@ class TransactionId(NamedTuple):
     acknowledged: int
 
 
-NOBODY = TransactionId(0, 0, 0)  # for what the leader does by itself
+NOBODY = TransactionId(0, 0, 0)  # the id of commands that the leader proposes by itself
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +158,7 @@ class Transactions:
     ids: tuple[TransactionId, ...]
     write_sets: tuple[bytes, ...]
     names: tuple[Named, ...] = ()
-    databases: tuple[int, ...] = ()  # the number for each write set; empty if all are 0
+    databases: tuple[int, ...] = ()  # the database number of each write set; empty if all are 0
     staged_bytes: int = 0  # the size of the first write set, if that was staged and is empty here
 
 
@@ -209,7 +209,7 @@ class RestoredBranches(Struct, frozen=True):
     """The branches that come with a restored graph."""
 
     change: DirectoryChange
-    tops: tuple[bytes, ...]  # for each new one, the top blocks of its base and of itself
+    tops: tuple[bytes, ...]  # two top blocks per new branch: that of its base, then its own
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,7 +228,7 @@ class RestoreEnded:
     size: int
     transaction: TransactionId
     database: int = 0
-    # If the leader cannot open the old graph: the mode of a change log that restarts.
+    # Set only if the leader cannot open the old graph. The change log then restarts in this mode.
     capture: str = ""
     branches: RestoredBranches | None = None
 
@@ -275,7 +275,7 @@ class DatabasesChanged:
 
 @dataclass(frozen=True, slots=True)
 class StateCopied:
-    """The log command that gives a further group a newer version of the shared state."""
+    """The log command that updates the shared state in a Raft group other than the first."""
 
     copy: SharedStateDelta
     transaction: TransactionId
@@ -299,7 +299,7 @@ class MoveAdvanced:
 
 @dataclass(frozen=True, slots=True)
 class BranchMerged:
-    """The log command that applies write sets to a branch's parent, and then renews the branch."""
+    """The log command that applies write sets to a branch's parent, and then resets the branch."""
 
     renewal: DatabasesChanged
     write_sets: tuple[bytes, ...]
@@ -313,12 +313,12 @@ class BranchMerged:
 
 
 class PastChange(Struct, frozen=True, omit_defaults=True):
-    """What happens to the pasts of databases, which are given by their numbers."""
+    """A change to the retained history of databases, which are identified by number."""
 
-    forgotten: tuple[tuple[int, Mark], ...] = ()  # each with the oldest state that it keeps
+    forgotten: tuple[tuple[int, Mark], ...] = ()  # (database, oldest state to keep) pairs
     erased: int | None = None
-    reset: tuple[int, int] | None = None  # with the log index of the state that it gets
-    with_backlogs: bool = False  # the reset brings back the runs of triggers that waited then
+    reset: tuple[int, int] | None = None  # (database, log index of the state to reset it to)
+    with_backlogs: bool = False  # whether the reset also restores that state's pending trigger runs
 
 
 @dataclass(frozen=True, slots=True)
@@ -341,7 +341,7 @@ class LogArchived:
     """The log command that records that an external archive has all entries up to ``index``."""
 
     index: int
-    time_ms: int  # when that entry was proposed, since 1970
+    time_ms: int  # when the entry at ``index`` was proposed, in milliseconds since 1970
 
 
 Command = (
@@ -369,9 +369,10 @@ Command = (
 
 
 class _PayloadField(NamedTuple):
-    """How one value stands in a payload. ``decode`` raises ``ValueError`` for damaged bytes."""
+    """The encoding of one payload field. ``decode`` raises ``ValueError`` for damaged bytes."""
 
-    size: int | struct.Struct | None  # in bytes; or the length before it; or None for all the rest
+    # A fixed size in bytes, the format of a length prefix, or None for the rest of the payload.
+    size: int | struct.Struct | None
     encode: Callable[[Any], bytes | memoryview]
     decode: Callable[[memoryview], Any]
     is_valid: Callable[[Any], object] = lambda _: True
@@ -428,8 +429,8 @@ _WRITE_SETS = _PayloadField(
 )
 _ENDED = {"restore": _RESTORE, "size": _U64, "transaction": _WHO}
 
-# By kind: the class of its command, and its fields in their order. A command gets the first kind of
-# its class that leaves out only fields with their default values.
+# Maps each entry kind to its command class and its fields in order. If a class has several kinds,
+# the encoder picks the first that includes every field with a non-default value.
 _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     2: (ClusterNamed, {"cluster_id": _CLUSTER_ID, "format": _FIRST_FORMAT}),
     3: (DigestAsked, {}),
@@ -565,17 +566,17 @@ def join(pieces: Sequence[bytes]) -> tuple[bytes, int]:
 
 
 def time_of(data: bytes) -> int:
-    """The time that ``split`` has put on an entry, or on the first of several; 0 for none."""
+    """The timestamp that ``split`` has put on a command's first entry; 0 for none."""
     return join([data[: _TIME.size]])[1]
 
 
 def _start_of(data: bytes) -> int:
-    """Where the payload begins in an entry, or in the first of several."""
+    """The offset of the payload in a command's first entry."""
     return _TIME.size if data.startswith(_TIMED) else 0
 
 
 def class_of(data: bytes) -> type | None:
-    """The class of the command that begins with an entry; None for transactions."""
+    """The class of the command whose first entry is ``data``; None for transactions."""
     start = _start_of(data)
     head = data[start : start + _HEAD.size]
     if len(head) < _HEAD.size or head[1] not in (*_LAYOUTS, _KIND_RESTORED_BRANCHES):
@@ -584,14 +585,14 @@ def class_of(data: bytes) -> type | None:
 
 
 def is_staged_transactions(data: bytes) -> bool:
-    """Whether an entry, or the first of several, holds the transaction of the staged bytes."""
+    """Whether ``data`` begins the command that commits the staged write set."""
     return data.startswith(_STAGED, _start_of(data))
 
 
 def leaves_staged(data: bytes, *, before: bool) -> bool:
     """Whether bytes are staged after the command that begins with this entry.
 
-    ``before`` says whether any were before it.
+    ``before`` says whether bytes were staged before the command.
     """
     if class_of(data) is StagedPart:
         return len(data) > _start_of(data) + _SIZED.size
@@ -605,7 +606,7 @@ def is_reset(payload: bytes) -> bool:
 
 
 def is_transactions(data: bytes) -> bool:
-    """Whether an entry, or the first of several, holds clients' transactions."""
+    """Whether ``data`` is the first entry of a batch of clients' transactions."""
     return data.startswith(_TRANSACTIONS, _start_of(data))
 
 
@@ -671,7 +672,7 @@ def _decode_transactions(payload: bytes) -> Transactions:
 
 
 def _parts_from(payload: bytes, end: int) -> tuple[bytes, ...]:
-    """Cut the rest of a payload into parts that each have their length before them."""
+    """Split a payload into length-prefixed parts, starting at the offset ``end``."""
     write_sets: list[bytes] = []
     while end < len(payload):
         (length,) = _COUNT.unpack_from(payload, end)

@@ -53,7 +53,7 @@ NAMES_BYTES_MAX = 8 * 2**20
 # keys.
 MOVED_NAMES_MAX = NAMES_MAX // 4
 
-# A log that gets a million entries a second is full after nine years.
+# The bits for a log index. At a million entries a second, they last nine years.
 _INDEX_BITS = 48
 _INDEX_MASK = (1 << _INDEX_BITS) - 1
 _AGAIN_MAX = (1 << 16) - 1
@@ -67,8 +67,8 @@ _NAME = struct.Struct("<Q?B")
 
 @dataclass(slots=True)
 class _GatewayOutcomes:
-    floor: int = 0  # ids below are forgotten
-    heard_at: int = 0  # log index
+    floor: int = 0  # request ids below this value are forgotten
+    heard_at: int = 0  # the log index of the gateway's latest transaction
     # id -> log index, in log order. The bits above ``_INDEX_BITS`` count the id's repetitions,
     # because a statement that commits in batches uses one id for all of them.
     committed: dict[int, int] = field(default_factory=dict)
@@ -96,7 +96,10 @@ class NameTable:
         self._bytes -= len(name)
 
     def of_database(self, number: int) -> tuple[dict[bytes, bool], bool]:
-        """The newest outcomes that may be a database's, and whether those are all it ever had."""
+        """Return the newest outcomes whose keys may belong to a database.
+
+        The second value says whether they are complete: none was evicted or left out.
+        """
         prefixes = owner_prefix(number), HASHED
         found = [name for name in self._names if name.startswith(prefixes)]
         is_whole = len(found) <= MOVED_NAMES_MAX and not self.forgotten_to
@@ -106,7 +109,8 @@ class NameTable:
         """Record the outcomes of a database that has moved here at a log index."""
         excess = len(self._names) + len(outcomes.keys() - self._names.keys()) - NAMES_MAX
         others = (name for name in self._names if name not in outcomes)
-        for name in list(islice(others, max(excess, 0))):  # one by one, this would be quadratic
+        # Evict in bulk, because evicting one key per ``record`` call would take quadratic time.
+        for name in list(islice(others, max(excess, 0))):
             self._forget(name)
         for name, done in outcomes.items():
             self.record(Named(name, done), index)

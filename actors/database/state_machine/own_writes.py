@@ -4,7 +4,7 @@ Each is an autocommit statement in the ordinary queue of writes. So it waits for
 pipeline, shows in SHOW TRANSACTIONS, and can be terminated.
 
 Nobody repeats such a write after a change of leader. Whoever starts one must find the work that is
-left in the replicated state, and the write must take its work out of that state.
+left in the replicated state, and the write must remove the work that it has done from that state.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class OwnWrites:
 
         ``then`` is called exactly once, in this thread, and at once if the statement is invalid.
         The queue's limits do not apply, so the caller must limit how many writes it has under way.
-        With a ``trigger``, the write works off that one's backlog in place of the statement.
+        With a ``trigger``, the write runs that trigger's pending firings in place of the statement.
         """
         executor, identity = self._executor, next(self._ids)
         # Nobody will ask for its outcome, so the replicated state may forget its id at once.

@@ -10,8 +10,8 @@ A read that allows no staleness is linearizable either way: a follower asks the 
 index, and one question serves all reads that wait. If that fails the read is refused, and its
 gateway asks the leader.
 
-The leader publishes each new view, so a request that needs nothing newer goes on in the thread that
-has it at hand. It does not wait for a write that the state machine's thread is executing.
+The leader publishes each new view, so a request that needs nothing newer continues in its current
+thread. It does not wait for a write that the state machine's thread is executing.
 
 The name of a request's database is resolved in the state that the request gets. So a read on a
 follower finds a database that was created or replaced before the read began.
@@ -58,17 +58,20 @@ class PendingReads:
         self._host = host
         self._clock = executor.runtime.clock
         self._started = self._clock()
-        self.found_in_log = (0, 0)  # at the start: the last index, and its term
-        self.found_committed = 0  # at the start: an index up to which the log was committed
+        self.found_in_log = (0, 0)  # the index and term of the log's last entry at start-up
+        self.found_committed = 0  # the commit index known at start-up
         self.freshness = Freshness(self._ask, self._clock)
         self._tokens = count(1)
         self._unconfirmed: dict[int, Sequence[RequestContext]] = {}  # by token
-        # Each request is paired with the number of the first question sent after its arrival.
+        # Reads that wait for a fresher graph. Each is paired with the number of the first read
+        # index request sent after its arrival.
         self._too_old: list[tuple[int, RequestContext]] = []
         self._mutex = threading.Lock()
-        self._unapplied: list[tuple[int, RequestContext]] = []  # each with the index that it needs
-        self._arrived: deque[RequestContext] = deque()  # for the state machine's thread
-        self._read_at = -inf  # when the last of those came
+        # Reads that wait for the log to be applied, each with the index that it needs.
+        self._unapplied: list[tuple[int, RequestContext]] = []
+        # New reads that the state machine's thread has yet to take.
+        self._arrived: deque[RequestContext] = deque()
+        self._read_at = -inf  # when the last read was added to ``_arrived``
         self._applying_since: float | None = None
         self._published_index = -1  # the applied index, for other threads
 
@@ -128,7 +131,8 @@ class PendingReads:
         """Refuse the reads that wait behind a large entry, so that another server answers them."""
         if self._applying_since is None:
             return
-        with self._mutex:  # so the state machine's thread continues applying, and touches no list
+        # The mutex blocks ``end_applying``, so the state machine's thread cannot use the lists.
+        with self._mutex:
             since = self._applying_since
             if since is None or self._clock() - since < limits.APPLY_WAIT_SECONDS_MAX:
                 return
@@ -148,7 +152,8 @@ class PendingReads:
         for context in contexts:
             self._too_old.append((next_question, context))
             if _bookmark(context) > replica.applied_index and not replica.leading_term:
-                self.freshness.ask(context.received)  # so that the commit index does not wait there
+                # Asking makes the leader send its commit index without delay.
+                self.freshness.ask(context.received)
         self.serve()
 
     @property
@@ -242,7 +247,7 @@ class PendingReads:
                     unprepared |= needed <= published
                 elif view.index >= published:
                     ready.append((context, view))
-                else:  # the entries since then were about other databases
+                else:  # the entries after ``view.index`` changed only other databases
                     later = View(view.root, published, view.term, view.version, view.ids)
                     ready.append((context, later))
         if unprepared:
@@ -272,7 +277,7 @@ class PendingReads:
             try:
                 if database not in views:
                     views[database] = replica.committed_view(database)
-            except CorruptionError as error:  # a graph that cannot be opened stops no other one
+            except CorruptionError as error:  # a damaged graph must not block other databases
                 executor.fail(context, error)
                 continue
             _hand_out(context, views[database])
@@ -284,7 +289,7 @@ class PendingReads:
         since = now - limits.FRESHNESS_SECONDS_MAX
         self._refuse_stale([pair for pair in self._too_old if pair[1].received < since])
         if self.waits:
-            self.serve()  # which asks again
+            self.serve()  # this asks the leader for its read index again
         with self._mutex:
             late = [pair for pair in self._unapplied if _is_late(pair[1], now)]
             self._unapplied = [pair for pair in self._unapplied if not _is_late(pair[1], now)]

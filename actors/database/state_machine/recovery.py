@@ -65,9 +65,10 @@ class Findings:
     snapshot: SnapshotMark
     last_index: int
     last_term: int
-    entries: int  # in the log, behind the snapshot
+    entries: int  # the number of log entries after the snapshot
     torn_bytes: int
-    membership: Membership | None  # the newest; None: only the configuration files say
+    # The newest membership; None if only the configuration files list the members.
+    membership: Membership | None
     interrupted: bool  # an earlier recovery was begun and not finished
     damage: str = ""  # describes damage to the log that may have lost later entries
 
@@ -93,7 +94,7 @@ class Recovery:
         if DataDirectory.inspect(path, server_id) is None:
             raise DirectoryRefused(f"{path} is not a data directory of rayft: nothing to recover.")
         self.path = path
-        self.damaged: list[str] = []  # the databases that ``run`` could not bring along
+        self.damaged: list[str] = []  # the databases that ``run`` could not recover
         root, self._lock = DataDirectory.open_locked(path)
         try:
             self._identity = self._read_identity(server_id)
@@ -117,7 +118,7 @@ class Recovery:
         assert identity is not None
         return identity
 
-    # ----------------------------------------------------------------- looking
+    # ----------------------------------------------------------------- inspection
 
     def look(self) -> Findings:
         """Inspect the data directory without changing it."""
@@ -173,7 +174,7 @@ class Recovery:
             raise DirectoryRefused(f"{self.path}: {error}") from error
         return recovered, restored
 
-    # ----------------------------------------------------------------- doing
+    # ----------------------------------------------------------------- recovery
 
     def run(self, time: str) -> str:
         """Turn the directory into a cluster of one, and return the new cluster id.
@@ -203,7 +204,8 @@ class Recovery:
         # being mistaken for those of new changes.
         for database in replica.databases:
             if database.record.capture != OFF:
-                with suppress(DamageError):  # it cannot be copied either
+                # A damaged graph cannot be copied to the new snapshot anyway.
+                with suppress(DamageError):
                     head = database.head
                     head.changes = head.changes.with_timeline(int(plan.cluster_id[:8], 16))
                     database.set_view_to_head()
@@ -269,7 +271,7 @@ class Recovery:
             directory=secrets.token_hex(8),
             removed=False,
             peers={},
-            witness=False,  # its files suit a server with a graph as well
+            witness=False,  # a witness's files also work for a server with a graph
         )
         disk.replace(_IDENTITY, identity.encode())
         disk.remove(_PLAN)

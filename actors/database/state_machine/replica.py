@@ -10,8 +10,8 @@ When leadership is lost the speculations are dropped and the heads go back to th
 their entries are committed after all, they arrive through the log like anybody else's.
 
 A graph has a UUID, which element ids show. It stays with the data: a snapshot, a backup and a
-recovered cluster keep it. The first database has the id of the cluster that it began in, from
-format 3 of the log on (``formats.ELEMENT_IDS``), on all servers from the same entry on.
+recovered cluster keep it. Since log format 3 (``formats.ELEMENT_IDS``), the first database's UUID
+is the id of its original cluster. All servers assign it at the same log entry.
 """
 
 from __future__ import annotations
@@ -103,7 +103,8 @@ class Speculation:
     proposed_at: float
     answers: Sequence[Any]  # see ``commit/entry.py``
     ids: Sequence[TransactionId]
-    keys: Mapping[bytes, bool]  # the idempotency keys that it settles: committed, or never
+    # The idempotency keys settled: True if committed, False if ruled out.
+    keys: Mapping[bytes, bool]
 
 
 class Replica:
@@ -142,17 +143,18 @@ class Replica:
         self.standby: Reports = {}  # never changed in place
         # The databases that this leader has used in its term.
         self._led: dict[ServerDatabase, None] = {}
-        self._restored_at = 0  # the index of the snapshot that it has begun with
-        self._written_at: dict[int, int] = {}  # by database: the index of its last write since
-        self.last_write_index = 0  # no graph was written after this, not even one that is gone
+        self._restored_at = 0  # the index of the snapshot that this replica was restored from
+        # The log index of each database's last write after ``_restored_at``.
+        self._written_at: dict[int, int] = {}
+        self.last_write_index = 0  # the index of the last write to any graph, even a dropped one
         self._fragments: list[bytes] = []
-        # The caller applies the entries up to this index in a row, and reads no graph between
-        # them, except after a command that is no transaction.
+        # Write sets of entries up to this index may be buffered and applied together. The caller
+        # reads no graph until then, except after a command other than a transaction.
         self.gathers_until = 0
         self._gathered = PendingWriteSets()
         self._listener: Callable[[], None] | None = None
         self._time_ms = 0  # when the command that is being applied was proposed
-        self._command_after = 0  # the index before its first entry
+        self._command_after = 0  # the index before the current command's first entry
 
     @property
     def cluster_id(self) -> str:
@@ -164,7 +166,7 @@ class Replica:
 
     @property
     def past_has_triggers(self) -> bool:
-        """Whether the states that are recorded from now on have the backlogs of triggers."""
+        """Whether past states recorded from now on include the pending runs of triggers."""
         return self.format >= formats.KEPT_TRIGGER_RUNS
 
     # ----------------------------------------------------------------- reading
@@ -197,7 +199,10 @@ class Replica:
         )
 
     def unchanged_since(self, database: ServerDatabase) -> int:
-        """An index since which a database has not been written. It rises before a new view."""
+        """A log index after which a database has not been written.
+
+        A write raises this index before it publishes its new view.
+        """
         return self._written_at.get(database.record.number, self._restored_at)
 
     def view_if_unchanged(self, database: ServerDatabase, index: int) -> View | None:
@@ -206,7 +211,7 @@ class Replica:
         return self.committed_view(database) if self.unchanged_since(database) <= index else None
 
     def listen(self, listener: Callable[[], None] | None) -> None:
-        """Have one function called after each entry from now on, or none."""
+        """Set the function to call after each applied entry; None removes it."""
         self._listener = listener
 
     def _numbered(self, number: int) -> ServerDatabase:
@@ -250,7 +255,7 @@ class Replica:
             self.staged.clear()
             self.restore_parts.clear()
         elif entry.kind is EntryKind.FRAGMENT:
-            # Kept even if ours: leadership may be lost before the command is complete.
+            # Keep even this leader's own fragments: it may be deposed before the command ends.
             self._fragments.append(entry.data)
         elif ours:
             return self._complete(entry)
@@ -314,11 +319,12 @@ class Replica:
     def _record(
         self, write_sets: Sequence[bytes], numbers: Iterable[int], *, ours: bool = False
     ) -> None:
-        """Enter an entry's applied write sets into the pasts of their databases."""
+        """Add an entry's applied write sets to the retained history of their databases."""
         for number, own in _by_number(write_sets, numbers).items():
             if (past := self.pasts.to_change(number)) is not None:
                 database = self._numbered(number)
-                root = database.view() if ours else database.head  # a view would cost a fork
+                # On a follower, ``view()`` would have to fork the head.
+                root = database.view() if ours else database.head
                 past.record(
                     self.applied_index,
                     self._time_ms,
@@ -375,7 +381,8 @@ class Replica:
                 self._end_restore(command)
             self.databases.restored_count += 1
             self.last_write_index = index
-            self._begin_past(command.database)  # the ids of the backup mean other things
+            # Discard the history, because the backup's ids denote different entities.
+            self._begin_past(command.database)
             if command.branches is not None:
                 self._restore_branches(self._numbered(command.database), command.branches)
             self.restore_parts.clear()
@@ -482,7 +489,7 @@ class Replica:
                 self._begin_past(record.number)
 
     def _begin_past(self, number: int) -> None:
-        """Erase a database's past. If it keeps one, that begins with its committed graph."""
+        """Erase a database's history. If retention is on, restart it from the committed graph."""
         self.pasts.end(number)
         database = self.databases.get(number)
         if database is not None and database.record.past_seconds:
@@ -532,7 +539,9 @@ class Replica:
         self.name_graph(self.cluster_id, format)
 
     def name_graph(self, cluster_id: str, format: int) -> list[ServerDatabase]:
-        """Give the first database its UUID if ``format`` has element ids; return it if so.
+        """Give the first database its UUID, if it has none and ``format`` has element ids.
+
+        Returns a list with that database if it was changed, and an empty list otherwise.
 
         A leader calls this before proposing.
         """
@@ -684,7 +693,8 @@ class Replica:
             proposed = (s.views[database][0] for s in reversed(self.pending) if database in s.views)
             database.head = (next(proposed, None) or database.view()).fork()
             if not any(database in speculation.views for speculation in self.pending):
-                # The undone versions have conflict keys, which transactions must get past.
+                # The conflict log still has the keys of the undone versions. Advance the view's
+                # version past them, so that new transactions do not conflict with them.
                 root, index = database.view(), self.applied_index
                 database.set_view(root, database.version, index, self.leading_term)
         return undone
@@ -696,7 +706,8 @@ class Replica:
         self.exchange_count += 1
         database.head = _adopted(root, database)
         database.conflicts.forget(database.version + 1)
-        # Ids that open transactions have are not given out again, should this be taken back.
+        # Only move the id allocator forward. If the exchange is undone, ids that open transactions
+        # hold must not be allocated again.
         database.ids.skip_to(root.next_node_id, root.next_relationship_id)
 
     def key_outcome(self, key: bytes) -> bool | None:
@@ -711,7 +722,10 @@ class Replica:
     # ----------------------------------------------------------------- snapshots
 
     def capture(self) -> tuple[SnapshotMeta, Roots] | None:
-        """The contents of a snapshot of this moment; None amid a command or an image's upload."""
+        """The metadata and roots for a snapshot of the current state, or None if none is possible.
+
+        That is so amid a command of several entries, or while a backup image is being uploaded.
+        """
         if self.whole_index < self.applied_index or self.restore_parts.parts:
             return None
         if self.databases.suspended and self.format < formats.REPAIR:
@@ -745,7 +759,8 @@ class Replica:
         first: dict[str, Any] = {"ids": self.databases.branch_ids()}
         if self.databases.suspended:
             first["suspended"] = sorted(self.databases.suspended)
-        if backlogged := list(self.databases.backlogged):  # a reader may open a graph meanwhile
+        # Copy the keys, because a reading thread may open a graph meanwhile.
+        if backlogged := list(self.databases.backlogged):
             first["backlogged"] = sorted(one.record.number for one in backlogged)
         if self.databases.transit is not None:
             first["transit"] = to_builtins(self.databases.transit)

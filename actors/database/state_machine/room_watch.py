@@ -4,15 +4,16 @@ Every server tells the leader twice a second how much room it has. Reads go on w
 writes do as soon as there is room again.
 
 *Disks.* A log that cannot be written ends the process. So a leader refuses new data while its own
-disk has less than ``limits.DISK_FREE_BYTES_MIN`` left, or while those with room are no majority. A
-leader without room hands over as soon as another server has said that it has some. The remaining
-space is a reserve for writes that add nothing, and for the checkpoints that then free the space.
+disk has less than ``limits.DISK_FREE_BYTES_MIN`` left, or while the servers with room form no
+majority. A leader without room hands over as soon as another server has said that it has some. The
+remaining space is a reserve for writes that add nothing, and for the checkpoints that then free the
+space.
 
 *Memory.* Every voter applies every write, so the one with the least room decides, and another
 leader would not help. Only writes that add data are refused. Large ones are refused first
-(``execution/memory_pool.py`` has the parts), so that an import which does not fit leaves room for
-an application's small writes. A large write counts against each server until that server has
-measured its memory with the write in it.
+(``execution/memory_pool.py`` defines the thresholds), so that an import which does not fit leaves
+room for an application's small writes. A large write counts against each server until that server
+has measured its memory with the write in it.
 
 Large writes may still fill the memory for a while, until a checkpoint has moved them to files. So
 small writes have a *reserve* of their own, which only they use up, and only while memory is full.
@@ -66,7 +67,7 @@ _ENTRY_BYTES = 256
 REFUSED_SECONDS = 10.0
 # The temporary memory that applying a deletion needs, in bytes per byte of its log entry.
 _APPLIED_PER_BYTE = 10
-# Deletions must leave the disk reserve divided by this, for elections and for drops.
+# Deletions must leave 1/16 of the disk reserve free, for elections and for dropping databases.
 _LAST_DISK_PARTS = 16
 _MIB = 2**20
 
@@ -80,7 +81,7 @@ class _FreeSpace:
     disk_full: bool = False
     memory: MemoryRoom | None = None  # witnesses and older versions report none
     memory_full: bool = False
-    reserve_used_bytes: int = 0  # by small writes, since memory became full
+    reserve_used_bytes: int = 0  # bytes added by small writes since memory became full
     refused_at: float = -inf
 
     def update(self, report: DiskRoom | MemoryRoom, now: float) -> None:
@@ -136,8 +137,9 @@ class RoomWatch:
         self._rooms = {host.server_id: self._own}
         self._disk_full_since = 0.0
         self._tries = 0
-        self._troubled = False  # the log has said that memory is short
-        self._admitted: list[tuple[int, int, float]] = []  # large writes: index, bytes, when
+        self._troubled = False  # whether the current shortage of memory has been logged
+        # Recently admitted large writes: (expected log index, added bytes, time of admission).
+        self._admitted: list[tuple[int, int, float]] = []
         self.disk_refusal: ErrorText | None = None  # why this leader takes no writes that add data
 
     # ----------------------------------------------------------------- reports
@@ -239,14 +241,17 @@ class RoomWatch:
         return growth
 
     def has_disk_reserve(self, size_bytes: int = 0) -> bool:
-        """Whether the logs of this leader and of a majority have room for what frees space."""
+        """Whether this leader and a majority have the disk space to log a write that frees
+        space.
+        """
         least = limits.DISK_FREE_BYTES_MIN // _LAST_DISK_PARTS + size_bytes
         short = [room for _, room in self._voters() if room.disk_free < least]
         has_room = self._own.disk_free >= least and 2 * len(short) < len(self._host.voters())
         return has_room or not self.disk_refusal
 
     def _use_disk_reserve(self, encoded_bytes: int) -> None:
-        if not self.has_disk_reserve(2 * encoded_bytes):  # a past or a change log repeats it
+        # The retained history or the change log may store the write a second time.
+        if not self.has_disk_reserve(2 * encoded_bytes):
             raise no_room(
                 ErrorText(
                     "The disks are nearly full, and their reserve has no room for this write.",
@@ -305,7 +310,7 @@ class RoomWatch:
                 raise no_room(_memory_text(server, memory, size_bytes))
 
     def _graphs_bytes(self) -> int:
-        """Estimate the open graphs, with the room of deleted entities and with their caches."""
+        """Estimate the bytes of the open graphs, including deleted entities' space and caches."""
         roots = [database.recent_root() for database in list(self._replica.databases.open)]
         size = sum([max(data_bytes(root), structure_bytes(root)) for root in roots])
         return size + COPIES.size_bytes + DECODED.size_bytes
@@ -341,7 +346,7 @@ class RoomWatch:
             and peer in self._rooms
             and self._rooms[peer].when > self._disk_full_since
         ]
-        self._tries += 1  # the one that was asked last may be away
+        self._tries += 1  # rotate among the candidates, since the last one may be down
         return ready[self._tries % len(ready)] if ready else 0
 
 
@@ -360,7 +365,7 @@ def _memory_text(server: int, memory: MemoryRoom, size_bytes: int) -> ErrorText:
 
 
 def _process_text(memory: MemoryRoom, size_bytes: int, graphs_bytes: int) -> ErrorText:
-    """The refusal of a database inside a program, whose own data may be what fills the limit."""
+    """The out-of-memory error of an embedded database, whose host program shares the limit."""
     is_graph = 4 * graphs_bytes > memory.data_bytes
     return ErrorText(
         "This process has no room in memory for this write, which would add about "

@@ -41,8 +41,9 @@ class GroupSharing:
     def __init__(self, replica: Replica, host: Host) -> None:
         self._replica = replica
         self._host = host
-        self._copied: dict[int, SharedState] = {}  # by version, the oldest first
-        self.refusal = ""  # why there can be no further group, if that is so
+        # The shared states sent to other groups, by version, the oldest first.
+        self._copied: dict[int, SharedState] = {}
+        self.refusal = ""  # if set, the reason why no group can be added
 
     def status(self, *, with_counts: bool) -> GroupStatus:
         directory = self._replica.databases.directory
@@ -51,7 +52,7 @@ class GroupSharing:
         return GroupStatus(directory.catalog, self._members(), dict(counts))
 
     def _members(self) -> GroupMembers:
-        if not self._replica.membership:  # the founders are in no entry
+        if not self._replica.membership:  # no log entry lists the initial members
             return GroupMembers(dict.fromkeys(self._host.voters(), ""))
         found = Membership.decode(self._replica.membership)
         addresses = {one.server_id: ServerLocation.of(one.address).address for one in found.members}

@@ -72,7 +72,8 @@ class StateMachine:
     """
 
     has_graph = True
-    starts_own_writes = True  # for expiry and triggers; not in a directory that is only read
+    # Whether TTL expiry and trigger backlogs run; False for a data directory opened read-only.
+    starts_own_writes = True
     damage: tuple[ServerNote, ...] = ()  # which databases are damaged here, and the remedy
 
     def __init__(
@@ -147,8 +148,8 @@ class StateMachine:
     def may_put_off(self, entries: Sequence[Entry]) -> bool:
         """Whether applying these entries may be deferred, since no request waits for them.
 
-        Several entries in a row take a follower less time each, and leave the processor to the
-        leader while its clients wait. A read that comes meanwhile is queued behind them.
+        A follower applies entries more cheaply in a batch, and deferring them leaves the processor
+        to the leader while its clients wait. A read that arrives meanwhile is queued behind them.
         """
         if self.replica.soft_state.role is Role.LEADER or self.reading.waits:
             return False
@@ -157,7 +158,8 @@ class StateMachine:
     def apply(self, entries: Sequence[Entry]) -> None:
         """Apply committed entries, and answer the requests in them."""
         replies: Replies = []
-        # A leader has applied its entries beforehand, and a server alone has no other to ask.
+        # Only a follower refuses reads during a long apply. A leader has already executed its
+        # entries, and a server without a leader has no other server to send the reads to.
         if sheds := self.replica.soft_state.leader not in (0, self.host.server_id):
             self.reading.begin_applying()
         self.replica.gathers_until = entries[-1].index
@@ -216,7 +218,7 @@ class StateMachine:
             self._functions = replica.functions
             self.executor.set_functions(replica.databases, replica.functions)
         self.executor.set_directory(replica.databases.directory)
-        if self.has_graph:  # without a graph it knows no users, and would end all logins
+        if self.has_graph:  # a server without a graph knows no users, and would end all logins
             self.executor.set_users(replica.users, replica.users_index)
 
     def _note_cluster(self) -> None:
@@ -242,7 +244,8 @@ class StateMachine:
 
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
         """Undo a proposal that Raft has refused to append, and those that build on it."""
-        if self.replica.is_pending(token):  # otherwise what is pending was built without it
+        # Otherwise the proposal is already undone, and no pending one builds on it.
+        if self.replica.is_pending(token):
             self._restorer.lose()
             self.writer.refused(token, reason)
 
@@ -259,7 +262,7 @@ class StateMachine:
         """As the first leader, draw the cluster's id and propose it, unless the log has one."""
         replica = self.replica
         if replica.leading_term and not replica.cluster_id and not replica.pending:
-            # In this server's own format: nobody older has to read this log.
+            # Use this server's newest format, since no older server has to read a new log.
             cluster_id, format = self.host.new_id(), replica.newest_format
             named = replica.name_graph(cluster_id, format)
             self.writer.propose(encode(ClusterNamed(cluster_id, format)), written=named)
@@ -370,7 +373,8 @@ class StateMachine:
                 self._tell_leader(report)
         elif not self.writer.is_late():
             voters = set(self.host.voters()) - set(self.host.witnesses())
-            _, alike = self.host.member_formats()  # two versions may take digests in two ways
+            # Different releases may compute digests differently.
+            _, alike = self.host.member_formats()
             may_ask = len(voters) > 1 and alike and not self.room.disk_refusal
             if (verdict := self.watch.verdict(voters)) is not None:
                 self.writer.propose(encode(DigestAgreed(verdict.index, verdict.digest)))

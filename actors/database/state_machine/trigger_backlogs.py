@@ -1,4 +1,4 @@
-"""Has the leader work off the backlogs of triggers that run after the commit.
+"""Makes the leader run the queued firings, or *backlogs*, of AFTER COMMIT triggers.
 
 Each trigger with a backlog has one write under way (``own_writes.py``), which runs the firings in
 their order, as many as are due. So a slow or failing trigger delays no other one. Nothing is kept
@@ -35,7 +35,8 @@ class TriggerBacklogs:
         self._clock = executor.runtime.clock
         self._own_writes = own_writes
         self._running: set[tuple[ServerDatabase, str]] = set()
-        self._resting: dict[tuple[ServerDatabase, str], float] = {}  # until when, after an error
+        # The time of the next retry for each trigger that has failed.
+        self._resting: dict[tuple[ServerDatabase, str], float] = {}
 
     def turn(self) -> None:
         """Start a write for each trigger that has committed firings, and no write under way."""
@@ -59,7 +60,8 @@ class TriggerBacklogs:
             if not trigger.backlog or key in self._running or key in self._resting:
                 continue
             has_waited = database.stalls.mark(Cause.NO_USER, name) == trigger.dequeued
-            if has_waited and self._users.obstacle(database, trigger):  # spares the log an entry
+            # The user is still missing, so a retry would only add a useless log entry.
+            if has_waited and self._users.obstacle(database, trigger):
                 self._resting[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS
             else:
                 self._running.add(key)

@@ -65,7 +65,7 @@ def users_change(
     if isinstance(change, ChangePrivileges) and replica.format < formats.MEMGRAPH_PRIVILEGES:
         change = replace(change, of_memgraph=False)  # REVOKE DATABASE must not wait for an upgrade
     if isinstance(change, ChangePrivileges) and replica.format < formats.LABEL_SETS:
-        change = replace(change, is_label_set=False)  # nor must a denial
+        change = replace(change, is_label_set=False)  # a denial must not wait for an upgrade
     asker, has_ids = users.logged_in(request.login), replica.format >= formats.IDENTITIES
     unique = unique_text(replica.cluster_id, unique) if has_ids else ""
     decided = decide(change, users, replica.databases.directory, asker, unique)
@@ -85,7 +85,7 @@ def users_change(
 
 
 def may_revoke(request: requests.Request, users: Users) -> bool:
-    """Whether a request that has changed nothing may repeat a revocation."""
+    """Whether a request that changed nothing may be the retry of one that took rights away."""
     if not isinstance(request, requests.ChangeUsers):
         return False
     record = decode_parameters(request.change, DIALECTS[0])
@@ -113,8 +113,8 @@ def check_privilege_formats(change: UserChange, log_format: int) -> None:
 def identity(users: Users, name: str, *, current: bool) -> dict[str, Any]:
     """The data with which a gateway checks a password. The hash is None for an unknown user.
 
-    ``current`` says that this server has applied all that it ever had, so that an unknown user
-    really does not exist.
+    ``current`` says that this server has applied its whole log again since its start, so that an
+    unknown user really does not exist.
     """
     user = users.named(name)
     found: dict[str, Any] = {"password": None, "login": 0, "suspended": False}

@@ -2,11 +2,12 @@
 
 While changes are captured, each transaction runs by itself, and not together with others like it.
 So each one has a write set, a user and a time of its own. The before-images of the entities that it
-touches travel with the write set through the log (``graph/storage/cdc/``). Followers only enter it.
+touches travel with the write set through the log (``graph/storage/cdc/``). Followers only append
+them to their change log.
 
-A database that follows another one applies that one's write sets as they are, in their order. Its
-change log is then the same, with the same identifiers. So its own newest identifier says how far it
-has come, and is written together with the changes.
+A standby database applies the write sets of its source unchanged and in order, so both have the
+same change log with the same identifiers. The standby's newest identifier thus records its
+progress, and is written atomically with the changes.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from rayft.graph.values.temporal.values import date_time_of
 
 __all__ = ["capture", "check_not_following", "write_sets_of"]
 
-# Write sets with their bytes, in the order in which they are applied.
+# Pairs of a write set and its encoding, in the order in which they are applied.
 WriteSets = list[tuple[WriteSet, bytes]]
 
 _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
@@ -98,7 +99,7 @@ def write_sets_of(context: RequestContext, root: Root) -> WriteSets:
     settings = LogSettings(
         str(wanted.get("mode", log.mode)),
         str(wanted.get("source", log.following)),
-        int(wanted["branch"]),  # a timeline, under the key that the last release sends
+        int(wanted["branch"]),  # the timeline, which the previous release sends as "branch"
     )
     if settings.following and settings.following != log.following:
         database.check_without_branches("follow another database")

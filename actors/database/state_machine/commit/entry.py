@@ -1,4 +1,4 @@
-"""A log entry of transactions while the leader puts it together, and the answers that wait."""
+"""A log entry of transactions that the leader is building, with the replies due at its commit."""
 
 from __future__ import annotations
 
@@ -42,7 +42,8 @@ class DraftEntry:
     afterwards: list[Task] = field(default_factory=list)  # to call when the entry is proposed
     ids: list[TransactionId] = field(default_factory=list)
     written: dict[ServerDatabase, list[bytes]] = field(default_factory=dict)
-    keys: dict[bytes, bool] = field(default_factory=dict)  # settled here: committed, or never
+    # The idempotency keys that this entry settles: True if committed, False if ruled out.
+    keys: dict[bytes, bool] = field(default_factory=dict)
 
     def encode(self, staging: Staging) -> bytes:
         keys = [*starmap(Named, self.keys.items())]
@@ -55,7 +56,7 @@ class DraftEntry:
         return log_commands.encode_transactions(self.ids, encoded, keys, numbers, staged=staged)
 
     def withdraw(self, context: RequestContext, error: Exception) -> None:
-        """Let a transaction fail that has succeeded so far."""
+        """Remove a transaction that was recorded as successful, and fail it with ``error``."""
         self.answers = [answer for answer in self.answers if answer[0] is not context]
         self.ids.remove(transaction_id(context))
         if context.transaction is not None:
@@ -75,7 +76,8 @@ class DraftEntry:
         self.answers.append(answer)
         self.ids.append(transaction_id(context))
         transaction = context.transaction
-        # A statement of many batches has no key, and can be terminated between them.
+        # Skip the batches of CALL IN TRANSACTIONS: that statement has no idempotency key, and can
+        # still be terminated between its batches.
         if transaction is not None and (context.on_reply is None or context.gateway == OWN_GATEWAY):
             transaction.on(Event.EXECUTE)
             if transaction.idempotency_key and not repeated:

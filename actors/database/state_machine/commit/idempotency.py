@@ -28,7 +28,7 @@ NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
 def is_repeated(
     context: RequestContext, key: bytes, replica: Replica, pipeline: CommitPipeline
 ) -> bool:
-    """Answer a transaction whose idempotency key is used already, and return whether it is.
+    """If a transaction's idempotency key is already used, answer it and return True.
 
     Raises ``GraphError`` if the key was declared "not committed".
     """

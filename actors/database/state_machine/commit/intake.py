@@ -52,12 +52,16 @@ SCHEMA_ATTEMPTS_MAX = 3
 # The maximum number of retries of a conflicting COMMIT. Each moves the transaction to a newer
 # state, and takes its locks again.
 COMMIT_REFRESHES_MAX = 3
-# The maximum number of statements on one overlay. If one of them is refused, all run again.
+# The maximum number of statements in a *chain*, whose members run in turn on one shared write
+# buffer. If one of them is refused, all run again separately.
 CHAINED_MAX = 64
 
 
 class Intake:
-    """Takes one batch's requests to one database. ``resubmit`` queues a request that has waited."""
+    """Executes the requests of one batch that address one database.
+
+    ``resubmit`` puts a request back into the write queue after it has waited.
+    """
 
     def __init__(
         self,
@@ -68,12 +72,16 @@ class Intake:
     ) -> None:
         self.pipeline, self.entry, self.long_writes = pipeline, pipeline.entry, pipeline.long_writes
         self.replica, self.executor, self.resubmit = replica, executor, resubmit
-        self._statements: list[RequestContext] = []  # autocommit, yet to be run
+        self._statements: list[RequestContext] = []  # autocommit statements that have not run yet
         self._locked: dict[RequestContext, KeySet] = {}
-        self._backlogs_end = 0.0  # from then on, each trigger of this batch gets only one run
+        # After this clock time, each trigger in this batch runs only one firing of its backlog.
+        self._backlogs_end = 0.0
 
     def take(self, contexts: list[RequestContext], finished: LongWrite | None) -> None:
-        """Execute requests in their order. One of them may have ``finished`` as a long write."""
+        """Execute requests in order.
+
+        If one of them has already run as a long write, ``finished`` holds its result.
+        """
         for context in contexts:
             try:
                 self._add(context, finished if finished and finished.context is context else None)
@@ -145,7 +153,7 @@ class Intake:
             contexts = contexts[count:]
 
     def _chain(self, contexts: list[RequestContext]) -> int:
-        """Enter the first statements as one write, and return how many they are."""
+        """Run a prefix of the statements as one write, and return the length of that prefix."""
         base, clock = self.pipeline.base, self.executor.runtime.clock
         if base.changes.mode != OFF or base.triggers.active:
             return 0
@@ -192,7 +200,8 @@ class Intake:
         for context in contexts:
             context.run_seconds += seconds / len(contexts)
             if context.transaction is not None and context.transaction.has_outside_effects:
-                write.waits_for_locks = False  # after a wait it would run again
+                # A statement runs again after a lock wait, which would repeat its external effects.
+                write.waits_for_locks = False
         self.pipeline.commit(write)
         for context, result in zip(contexts, write.results, strict=True):
             self._succeed(context, result)
@@ -201,7 +210,7 @@ class Intake:
         self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
 
     def _change_locks(self, context: RequestContext, transaction: OpenTransaction) -> None:
-        """Let a statement wait for the locks that it has met, or release those of its last wait."""
+        """Make a blocked statement wait for its locks, or else release the locks that it holds."""
         locks, keys = context.database.locks, self._locked.get(context)
         if keys is not None:
             transaction.on(Event.WAIT)
@@ -213,7 +222,7 @@ class Intake:
     # ----------------------------------------------------------------- long writes
 
     def _take_over(self, long_write: LongWrite, snapshot: int | None) -> bool:
-        """Hand in a long write, or raise its error. Returns False if it is to run again."""
+        """Commit a finished long write, or raise its error. Returns False if it must run again."""
         attempt = long_write.finished
         write, has_schema = attempt.write, attempt.part.write_set.has_schema
         write.snapshot = snapshot
@@ -257,7 +266,10 @@ class Intake:
             self.entry.succeed(done(context))
 
     def _write_of(self, context: RequestContext, transaction: OpenTransaction) -> Write:
-        """A transaction's write with its triggers. A serializable one moves to the newest graph."""
+        """Build an explicit transaction's write, including the changes of its triggers.
+
+        A serializable transaction is first replayed on the newest graph.
+        """
         database, recording, view = context.database, transaction.recording, transaction.view
         if recording is None or view is None:  # another thread has closed it just now
             raise transaction_gone()
@@ -280,7 +292,10 @@ class Intake:
     def _overtaken(
         self, context: RequestContext, transaction: OpenTransaction, error: GraphError
     ) -> None:
-        """Retry a COMMIT on a newer state if possible, after a write without locks overtook it."""
+        """Handle a COMMIT that conflicts with an earlier write which took no locks.
+
+        The transaction is retried on a newer state if possible, and fails otherwise.
+        """
         recording = transaction.recording
         may_move = recording is not None and not (recording.serializable or recording.obstacle)
         if may_move and transaction.commit_refreshes < COMMIT_REFRESHES_MAX:
@@ -288,8 +303,9 @@ class Intake:
             self.entry.afterwards.append(partial(self.executor.refresh, context, self.resubmit))
             return
         if isinstance(error, ConstraintError):
-            # Its statements kept the constraint on its view, so another transaction was first.
-            # Run again, MERGE finds what is there, and CREATE is told that it exists.
+            # The constraint held in the transaction's snapshot, so a concurrent transaction took
+            # the value first. On a retry, MERGE finds that entity, and CREATE reports that it
+            # exists.
             restrictions = self.executor.context_of(transaction).limits.restrictions
             hides = restrictions is not None and restrictions.hides
             taken = "An entity with the same unique value exists" if hides else error

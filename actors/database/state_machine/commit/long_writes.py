@@ -1,9 +1,10 @@
-"""Writes that take long, and so run beside the others instead of in front of them.
+"""Runs slow writes in the background, so that they do not block the queue of other writes.
 
-Writes run one after the other in the state machine's thread. One that outlasts its trial there
-(``execution/scheduler.py``) is dropped, and becomes a *long write*. So do a change of the schema of
-a large graph, and a COMMIT that is large or has slow triggers. A long write runs in a query thread,
-on a fork of the head:
+Writes run one after the other in the state machine's thread. A write that exceeds a short time
+limit there (its *trial*, see ``execution/scheduler.py``) is stopped, and becomes a *long write*. So
+do a schema change of a large graph, and a COMMIT that is large or has slow triggers. A long write
+runs in a query thread, on a fork of the *head*: the leader's newest graph, which includes
+uncommitted writes. Its states are:
 
     queued      until no older long write that resembles it is left
     running     other writes go on, unless they would disturb its read set (``graph/read_set.py``);
@@ -11,7 +12,8 @@ on a fork of the head:
     finished    its fork catches up with the other writes, and becomes the head
                 (``graph/storage/write_fork.py``)
 
-Nothing that it has read has changed by then, so it is serializable at its place in the log.
+Nothing that a long write has read has changed when it ends, so it is serializable at its place in
+the log.
 
 Among long writes the older one wins. A finished write waits for older ones that it would disturb,
 and younger ones that it disturbs are restarted. So the oldest always completes, and no deadlock is
@@ -50,7 +52,8 @@ __all__ = ["LongWrite", "LongWrites", "WriteAttempt", "moves_to_head"]
 
 # The number of plans that are remembered as long-running.
 REMEMBERED_MAX = 64
-# The rounds in which a query thread applies the head's newer writes. The writer applies the rest.
+# How many times a query thread applies concurrent writes to a long write's fork. The state
+# machine's thread applies those that arrive later.
 CATCH_UP_ROUNDS = 8
 # The fixed cost of applying a step, expressed as a number of rows.
 ROWS_PER_STEP = 8
@@ -67,20 +70,24 @@ class WriteAttempt:
     missed_bytes: int = 0
     missed_work: int = 0
     finished: bool = False
-    has_had_turn: bool = False  # in the writer, after it has finished
+    has_had_turn: bool = False  # whether the writer has considered the finished attempt
     error: Exception | None = None
     write: Write = field(default_factory=lambda: Write(None))
     seconds: float = 0.0  # processor time, set if the attempt succeeded
     work: float = 0.0  # the estimated cost of applying the write set
     fork: WriteFork | None = None
-    disturbs: dict[WriteAttempt, bool] = field(default_factory=dict)  # cached for older attempts
+    # Caches, for each older attempt, whether this one changes data that the older one reads.
+    disturbs: dict[WriteAttempt, bool] = field(default_factory=dict)
 
     @property
     def part(self) -> WritePart:
         return self.write.parts[0] if self.write.parts else WritePart(WriteSet(), set(), set())
 
     def catch_up(self) -> None:
-        """Apply the missed writes to the fork, unless the write set itself is less work."""
+        """Apply the head's newer writes to the fork.
+
+        The fork is dropped instead if it is cheaper to apply this attempt's write set to the head.
+        """
         missed = self.missed
         if missed is None or self.missed_work > self.work:
             self.fork = None
@@ -102,14 +109,14 @@ class WriteAttempt:
 
 @dataclass(slots=True, eq=False)
 class LongWrite:
-    """A request that runs beside other writes, through all its attempts."""
+    """A write request that runs in the background. The object lasts through all its attempts."""
 
     context: RequestContext
     transaction: OpenTransaction
     read_set: ReadSet
     attempt: WriteAttempt | None = None  # None while it is queued
     attempts: int = 0
-    # Whether it has yielded to the writes that waited when it had finished.
+    # Whether this write, once finished, has already let one batch of queued writes go first.
     has_yielded: bool = False
 
     @property
@@ -143,12 +150,13 @@ class LongWrites:
         self.runner = runner
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
-        self._was_long: dict[object, int] = {}  # by database and plan: the size of its request
+        # The request size of each remembered slow statement, by database and plan.
+        self._was_long: dict[object, int] = {}
 
     # ----------------------------------------------------------------- which writes are long
 
     def expects_long(self, context: RequestContext) -> bool:
-        """Whether an autocommit statement is expected to take long, and so skips its trial."""
+        """Whether an autocommit statement should run as a long write without an inline attempt."""
         prepared = context.prepared
         assert prepared is not None, "the dispatcher has prepared it"
         if prepared.kind == "schema":
@@ -177,11 +185,11 @@ class LongWrites:
         return is_blind(write_set) or write_set.rows > limits.LONG_WRITE_ROWS_MIN
 
     def of(self, database: ServerDatabase) -> list[LongWrite]:
-        """The long writes of one database. Those of different databases never meet."""
+        """The long writes of one database. Those of different databases never conflict."""
         return [write for write in self.writes if write.context.database is database]
 
     def add(self, context: RequestContext, attempts: int = 0) -> None:
-        """Queue a statement or a COMMIT as a long write. Nothing of it has been entered."""
+        """Queue a statement or a COMMIT as a long write. It must have had no effect yet."""
         transaction = context.transaction
         assert transaction is not None, "all writes of clients belong to one"
         transaction.on(Event.WAIT)
@@ -197,7 +205,7 @@ class LongWrites:
         return found.joined(ReadSet(keys={each.key for _, each in restrictions.conditional}))
 
     def _remember(self, context: RequestContext, seconds: float) -> None:
-        """Record whether a plan's run took long, so that its next statement skips the trial."""
+        """Record whether a plan was slow, so that its next run starts as a long write."""
         if context.prepared is not None and not context.trigger:
             self._was_long.pop(_plan_key(context), None)
             if seconds > limits.TRIAL_SECONDS:
@@ -212,13 +220,13 @@ class LongWrites:
         return any(write.is_disturbed_by(write_set) for write in self.of(database))
 
     def hold(self, context: RequestContext) -> None:
-        """Hold back a write that is not entered yet, until a long write has ended."""
+        """Hold back a write that has had no effect yet, until a long write has ended."""
         if context.transaction is not None:
             context.transaction.on(Event.WAIT)
         self.held.append(context)
 
     def note(self, database: ServerDatabase, write_set: WriteSet, size: int) -> None:
-        """Record a write set that was entered, for the forks to catch up with."""
+        """Record an accepted write set, so that running long writes can apply it to their forks."""
         for write in self.of(database):
             attempt = write.attempt
             if attempt is None:
@@ -241,7 +249,8 @@ class LongWrites:
     def start_queued(self) -> None:
         """Begin the long writes whose turn it is, on the head as it is now."""
         considered: dict[ServerDatabase, list[LongWrite]] = {}
-        places = 2 * limits.LONG_WRITES_MAX  # so that one database cannot take them all
+        # Twice the limit per database, so that one database cannot take all slots.
+        places = 2 * limits.LONG_WRITES_MAX
         for write in self.writes:
             older = considered.setdefault(write.context.database, [])
             if not places or len(older) == limits.LONG_WRITES_MAX:
@@ -272,7 +281,8 @@ class LongWrites:
                 matrices = self._log_format() >= formats.MATRIX_COLUMNS
                 part.encoded = encode(part.write_set, matrices=matrices)
                 attempt.work = inf if part.write_set.has_schema else _work(part.write_set)
-                # The head is not compacted meanwhile, and the next long write may begin at once.
+                # Compact the fork here: the head is not compacted while a long write runs, and the
+                # next long write may begin right after this one.
                 self._pack(write, attempt, root, runtime.clock() - started)
                 if write.context.database.gains_by_compacting(root):
                     compact(root)
@@ -287,7 +297,7 @@ class LongWrites:
         self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu))
 
     def _pack(self, write: LongWrite, attempt: WriteAttempt, root: Root, seconds: float) -> None:
-        """Merge the thin chunks of a write's fork, for about the time that the write has taken.
+        """Merge the sparse chunks of a write's fork, for about as long as the write has run.
 
         Later writes and the server's sweeps continue the work.
         """
@@ -375,13 +385,13 @@ class LongWrites:
     def _drop(self, contexts: set[RequestContext]) -> None:
         for write in self.writes:
             if write.context in contexts:
-                write.attempt = None  # which stops its thread
+                write.attempt = None  # this makes the attempt's query thread stop
         self.held = [context for context in self.held if context not in contexts]
         self.writes = [write for write in self.writes if write.context not in contexts]
 
 
 def moves_to_head(transaction: OpenTransaction) -> bool:
-    """Whether a transaction's statements run again at its COMMIT, on the state that it changes."""
+    """Whether COMMIT replays a transaction's statements on the leader's newest graph."""
     recording = transaction.recording
     return recording is not None and recording.serializable and not recording.only_gds_writes
 
@@ -389,7 +399,9 @@ def moves_to_head(transaction: OpenTransaction) -> bool:
 def _own_read_set(context: RequestContext) -> ReadSet:
     """A request's own read set. That of a COMMIT is empty, unless it is serializable."""
     if context.transaction is not None and moves_to_head(context.transaction):
-        return ReadSet(everything=True, mentioned={""})  # so it resembles the others of its kind
+        # The dummy name makes these read sets resemble each other, so the commits run one at a
+        # time.
+        return ReadSet(everything=True, mentioned={""})
     prepared = context.prepared
     if prepared is None or context.trigger:
         return ReadSet()

@@ -48,10 +48,10 @@ __all__ = ["BatchLost", "BlockedByLongWrite", "CommitPipeline", "Locked", "check
 
 
 class BlockedByLongWrite(Exception):  # a signal to submit the write again later
-    """A write would change what a long write reads, and must wait for the end of that."""
+    """A write would change data that a long write reads, and must wait until that write ends."""
 
 
-class Locked(Exception):  # likewise
+class Locked(Exception):  # a signal to submit the write again later
     """A write must wait for the locks on its ``keys``."""
 
     def __init__(self, keys: KeySet) -> None:
@@ -76,12 +76,13 @@ class CommitPipeline:
     ) -> None:
         self.database = database
         self.entered = entry.written.setdefault(database, [])  # the write sets for the log
-        # The head, or a fork with the entered writes that are not ``_unapplied``. Those change no
-        # schema, trigger or setting, so this root answers for the newest graph on all that.
+        # The head, or a fork of it with all accepted writes except the ``_unapplied`` ones.
+        # Unapplied writes change no schema, trigger or setting, so these are always current here.
         self.base = database.head
-        self._unapplied: list[RequestContext] = []  # the authors of the last ``entered``
+        # The requests whose write sets are at the end of ``entered``, but not yet in ``base``.
+        self._unapplied: list[RequestContext] = []
         self._steps: list[Step] = []  # the steps of the unapplied writes
-        self._claimed: set[bytes] = set()  # the unique keys that they take
+        self._claimed: set[bytes] = set()  # the unique keys that the unapplied writes take
         self.entry = entry
         self._format = format
         self._capture = capture
@@ -89,7 +90,7 @@ class CommitPipeline:
         self.long_writes = long_writes
 
     def newest(self) -> Root:
-        """The graph with all entered writes. It is read-only, and valid until the next write."""
+        """The graph with all accepted writes. It is read-only, and valid until the next write."""
         if self._unapplied:
             authors, whole = self._unapplied, WriteSet(self._steps, [], is_checked=True)
             self._unapplied, self._steps, self._claimed = [], [], set()
@@ -102,13 +103,16 @@ class CommitPipeline:
         return self.base
 
     def _drop_unappliable(self, authors: list[RequestContext]) -> None:
-        """Rebuild the graph without those of the last writes that hit damage or a bug.
+        """Rebuild the graph after the deferred writes of ``authors`` failed to apply together.
+
+        They are applied one by one, and each that hits damaged data or a bug is withdrawn.
 
         Nothing has read their changes yet, and they do not depend on one another.
         """
         entered, last = self.entered, self.entered[-len(authors) :]
         del entered[-len(authors) :]
-        self.long_writes.restart(self.database)  # they have noted all of them
+        # The long writes have already recorded write sets that may now be withdrawn.
+        self.long_writes.restart(self.database)
         try:
             apply_logged(base := self.database.head.fork(), entered)
         except Exception as error:
@@ -128,7 +132,7 @@ class CommitPipeline:
         self.database.head = self.newest()
 
     def commit(self, write: Write) -> None:
-        """Enter a write.
+        """Validate a write, and add it to the log entry.
 
         Raises ``GraphError``, ``BlockedByLongWrite`` or ``Locked``, and then changes nothing.
         """
@@ -184,10 +188,12 @@ class CommitPipeline:
         return self.database.surely_fits(write.applied or self.base, write_sets)
 
     def _prepare(self, write: Write, *, needs_root: bool) -> Root | None:
-        """Capture, encode and admit each part. Return a fork that has them, unless they can wait.
+        """Capture each part's changes, encode it, and reserve memory for it.
 
-        Memory is asked for before a part is applied here, because the values of a refused write
-        would stay in heaps that roots share. A write that comes with a fork has asked as it ran.
+        Returns a fork with the parts applied, or None if applying them is deferred.
+
+        Memory is reserved before a part is applied, because the values of a refused write would
+        stay in heaps that roots share. A write that brings its own fork was checked as it ran.
         """
         author = write.author if self.base.changes.mode != OFF else None
         # The capture of each part needs the state before it.
@@ -235,9 +241,9 @@ class CommitPipeline:
     def _check_constraints(self, write: Write) -> Claims:
         """Check a small write's constraints, and return the unique keys that it takes.
 
-        A write without a conflict touches no entity of the unapplied ones. So only a unique key can
-        make it invalid after them, if it is valid without them, or a label that one of the writes
-        removes and a new relationship of another one requires.
+        A write that passed the conflict check touches no entity of the unapplied writes. So it can
+        be checked without applying them, except in two cases: both claim the same unique key, or
+        one removes a label that a new relationship of the other requires.
         """
         (part,) = write.parts
         if self.base.schema.enforcing and removes_labels(chain(self._steps, part.write_set.steps)):
@@ -257,7 +263,7 @@ class CommitPipeline:
 
     def _check_quota(self, write: Write, root: Root, *, measures: bool) -> None:
         write_sets = [part.write_set for part in write.parts]
-        # A standby must take what its source has admitted, whose estimate may differ.
+        # A standby must accept every write of its source, even if its own size estimate differs.
         if not root.changes.following or any(each.projections for each in write_sets):
             if measures:
                 self.database.check_size(root, write_sets)

@@ -4,7 +4,7 @@ Each run begins on a root that stays as it is. Generated code writes to an overl
 a write set. Operators and triggers need a graph with their own writes, so they yield a fork, too.
 A run that fails or is stopped leaves nothing to take back.
 
-A small write runs in the state machine's thread under a ``InlineTrial``, and a long one in a query
+A small write runs in the state machine's thread under an ``InlineTrial``, and a long one in a query
 thread. They differ only in their ``Supervision``.
 """
 
@@ -27,7 +27,7 @@ __all__ = ["WriteRunner", "applied"]
 
 
 class WriteRunner:
-    """Makes writes. Any thread may use it. Its methods raise ``GraphError``."""
+    """Runs requests to produce ``Write`` objects, in any thread. Methods raise ``GraphError``."""
 
     def __init__(self, executor: Executor, firer: Firer) -> None:
         self._executor = executor
@@ -52,7 +52,7 @@ class WriteRunner:
         return write
 
     def chain(self, contexts: Sequence[RequestContext], start: Root) -> Write | None:
-        """Run statements in turn on one overlay, up to the first that generated code declines.
+        """Run statements in turn on one write buffer, until one cannot run as generated code.
 
         They share only their write set: each has its own context. No trigger may be active.
         """
@@ -62,10 +62,11 @@ class WriteRunner:
             transaction, prepared = context.transaction, context.prepared
             assert transaction is not None and prepared is not None, "it is prepared"
             own = self._executor.context_of(transaction)
-            if own.limits.restrictions is not None:  # its user has another view of the graph
+            if own.limits.restrictions is not None:  # this user has a restricted graph view
                 break
             if work is None:
-                # A later statement must not complete what a constraint requires of an earlier one.
+                # Check required properties after each statement. Otherwise a later statement could
+                # supply a property that an earlier one omitted.
                 checks_each = start.schema.has_required
                 root = start.fork() if checks_each else start
                 work = own.new_transaction(root, context.database.ids, shared=not checks_each)
@@ -109,7 +110,7 @@ def _write_of(
     root: Root | None,
     results: list[Result],
 ) -> Write:
-    # An overlay's write set has yet to be validated, which yields its unique keys.
+    # Without a root, the write set is not validated yet. Validation computes its unique keys.
     part = (
         WritePart(write_set, conflict_keys(write_set))
         if root is None

@@ -21,14 +21,17 @@ __all__ = ["StagedBytes", "Staging"]
 
 
 class StagedBytes:
-    """The parts that a replica has applied. The first one began behind the log index ``after``."""
+    """The parts of a staged write set that a replica has received through the log.
+
+    ``after`` is the log index just before the first part.
+    """
 
     def __init__(self) -> None:
         self.size = self.after = 0
         self._parts: list[memoryview] = []
 
     def add(self, part: StagedPart, after: int) -> None:
-        """Keep a part whose entries begin behind the log index ``after``."""
+        """Store a part whose first entry follows the log index ``after``."""
         if not part.offset:
             self.clear()
             self.after = after

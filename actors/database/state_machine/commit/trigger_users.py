@@ -1,7 +1,7 @@
 """The users for whom triggers run, and which runs must wait for one.
 
 A trigger's owner may be suspended or dropped. A restore brings its users after their triggers. In
-both cases the runs after the commit wait, and the writes go on. A run of SECURITY INVOKER
+both cases the runs of AFTER COMMIT triggers wait, and the writes go on. A run of SECURITY INVOKER
 waits only for a user who may yet arrive, because it holds up the runs of all other users.
 """
 
@@ -25,17 +25,20 @@ _TO_ADOPT = "ALTER TRIGGER ... OWNER TO CURRENT USER gives it another owner."
 
 
 class TriggerUsers:
-    """Finds the users of triggers among the present ones. Any thread may use it."""
+    """Resolves the user as whom a trigger runs. Any thread may use it."""
 
     def __init__(self, executor: Executor) -> None:
         self._executor = executor
 
     def request_of(self, identity: str, token_roles: tuple[str, ...] | None = None) -> Request:
-        """A request that has the present rights of a user. Raises ``GraphError`` if it is gone."""
+        """Build a request with a user's current privileges.
+
+        Raises ``GraphError`` if the user is dropped or suspended.
+        """
         users = self._executor.guard.users
         if token_roles is not None:
             return Begin(login=NOBODY, token_user=TokenUser(identity, token_roles))
-        if not identity or not users:  # a cluster without users has no rights to keep apart
+        if not identity or not users:  # a cluster without users checks no privileges
             return Begin()
         user = users.acting_for(identity, self._executor.databases.users_cluster_id)
         if user is None or user.suspended:
@@ -57,7 +60,7 @@ class TriggerUsers:
         return tuple(filter(self._executor.guard.users.knows_role, token_roles))
 
     def obstacle(self, database: ServerDatabase, trigger: Trigger) -> GraphError | None:
-        """Why the next run of a trigger after the commit must wait for a user, if it must."""
+        """The reason why an AFTER COMMIT trigger's next run must wait for its user, or None."""
         if trigger.definition.as_invoker:
             return self._awaited_invoker(trigger) if trigger.backlog else None
         try:

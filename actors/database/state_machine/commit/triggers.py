@@ -1,16 +1,19 @@
-"""Runs triggers on the leader: in a transaction's own write, or for a firing of a backlog.
+"""Runs triggers on the leader, within the firing transaction or after its commit.
 
-``Firer.fire`` follows a transaction's statements on a fork. It runs the triggers before the
-commit, and adds their writes to the transaction's write set. For each trigger after the commit it
-adds a firing to that write set. ``Firer.run_backlog`` later runs the oldest firing of a trigger,
-and returns its writes together with the firing's removal. Followers only apply write sets.
+A *firing* is one pending run of an AFTER COMMIT trigger, with its events. A trigger's *backlog* is
+the queue of its firings.
+
+``Firer.fire`` follows a transaction's statements on a fork. It runs the BEFORE COMMIT triggers, and
+adds their writes to the transaction's write set. For each AFTER COMMIT trigger it adds a firing to
+that write set. ``Firer.run_backlog`` later runs the oldest firing of a trigger, and returns its
+writes together with the firing's removal. Followers only apply write sets.
 
 The events are those of the transaction's own steps, and nobody calls ``fire`` for the writes of a
 backlog. So no trigger fires a trigger.
 
 The constraints' requirements on an entity are checked after the triggers, which may satisfy them.
 
-``runs.py`` calls both methods, under a ``InlineTrial`` or in the thread of a long write.
+``runs.py`` calls both methods, under an ``InlineTrial`` or in the thread of a long write.
 """
 
 from __future__ import annotations
@@ -60,7 +63,7 @@ from rayft.graph.storage.writes.validate import check_connected
 __all__ = ["Firer", "Supervision", "TriggerFailed", "defers_checks"]
 
 HOOK_FAILED: Final = "Neo.ClientError.Transaction.TransactionHookFailed"
-# How ``apoc.util.validate`` begins the text that a trigger's author has chosen for its users.
+# The prefixes of errors from APOC's validations. A trigger's author wrote these messages for users.
 _VALIDATIONS: Final = (
     "Failed to invoke procedure `apoc.util.validate`",
     "Failed to invoke function `apoc.util.validatePredicate`",
@@ -73,7 +76,10 @@ _NOT_FOR_OWNER: Final = (
 
 
 class TriggerFailed(GraphError):
-    """A trigger has failed. ``record`` notes that, and gives up a firing that would fail again."""
+    """A trigger has failed.
+
+    ``record`` is a write set that stores the error, and dequeues a firing that would fail again.
+    """
 
     def __init__(
         self, message: ErrorText, code: str, record: WriteSet, stall: Cause | None
@@ -107,21 +113,26 @@ class _Fired(NamedTuple):
 
 
 def defers_checks(root: Root) -> bool:
-    """Whether a transaction must be applied as ``partial``, which ``Firer.fire`` then checks."""
+    """Whether the check of required properties waits until BEFORE COMMIT triggers have run.
+
+    If so, a transaction is applied as ``partial``, and ``Firer.fire`` does the check.
+    """
     return root.schema.has_required and any(
         not trigger.definition.after_commit for trigger in root.triggers.active
     )
 
 
 class Firer:
-    """Runs triggers with the rights and limits that they have. Any thread may use it."""
+    """Runs triggers with their users' privileges and limits. Any thread may use it."""
 
     def __init__(self, executor: Executor, format_in_force: Callable[[], int]) -> None:
         self._executor = executor
         self._format_in_force = format_in_force
         self.users = TriggerUsers(executor)
-        self.failures = 0  # since the server started; the state machine's thread counts them
-        self._failed_at: dict[ServerDatabase, float] = {}  # where ``status`` shows a failure
+        # Trigger failures since the server started, counted by the state machine's thread.
+        self.failures = 0
+        # The time of the last failure in each database for which ``status`` shows one.
+        self._failed_at: dict[ServerDatabase, float] = {}
 
     # ----------------------------------------------------------------- a transaction's triggers
 
@@ -146,7 +157,7 @@ class Firer:
         for trigger in before.triggers.active if write_set.steps else ():
             present = root.triggers.by_name.get(trigger.name)
             if present is None or trigger.name in dropped or present.paused:
-                continue  # the transaction itself has ended it
+                continue  # this transaction has dropped or paused the trigger
             with self._failing(context, trigger):
                 found = self._events(context, present, before, root, write_set, supervision)
             if found.events:
@@ -176,7 +187,10 @@ class Firer:
         own: WriteSet,
         written: list[tuple[Trigger, WriteSet]],
     ) -> None:
-        """Raise the failure of the trigger that has broken a constraint which ``own`` has kept."""
+        """Find the trigger that violated a constraint, and raise its failure.
+
+        Raises nothing if ``own``, the transaction's write set, fails the check itself.
+        """
         try:
             root.check(own)
         except RequiredPropertyError:
@@ -196,7 +210,8 @@ class Firer:
     ) -> _Fired:
         """The events of a write set that a trigger may see."""
         definition, request = trigger.definition, _transaction(context).request
-        # The last release would run a firing whose events were not filtered, whatever is hidden.
+        # While the owner is absent, events cannot be filtered by the owner's privileges. The
+        # previous release would run such a firing and expose hidden data, so check the format.
         may_wait = definition.after_commit and self._format_in_force() >= formats.KEPT_TRIGGER_RUNS
         user, absence = (
             (request, None) if definition.as_invoker else self._owner(context, trigger, may_wait)
@@ -221,7 +236,10 @@ class Firer:
     def _owner(
         self, context: RequestContext, trigger: Trigger, may_wait: bool
     ) -> tuple[Request, GraphError | None]:
-        """A request with the trigger owner's rights, or one with all rights and the obstacle."""
+        """Return a request with the privileges of the trigger's owner, and None.
+
+        If the owner cannot run the trigger, return an unrestricted request and the reason.
+        """
         if may_wait and (obstacle := self.users.obstacle(context.database, trigger)):
             return Begin(), obstacle
         try:
@@ -230,7 +248,10 @@ class Firer:
             return Begin(), error
 
     def _enqueue(self, context: RequestContext, fired: _Fired, root: Root) -> Enqueue | Fail:
-        """Add a firing to a backlog. If that is full while it waits for a user, give the run up."""
+        """Build the change that adds a firing to a trigger's backlog.
+
+        If the backlog is full and waits for a missing user, the firing is discarded as failed.
+        """
         trigger, database = fired.trigger, context.database
         firing, backlog = self._firing(context, fired), trigger.backlog
         is_full = (
@@ -321,9 +342,9 @@ class Firer:
         work = own.new_transaction(root, context.database.ids, explicit=is_partial, shared=False)
         parameters = body.parameters(fired.events, work.root, client_metadata(fired.metadata))
         for _ in work.run(prepared, parameters).chunks():
-            pass  # a statement that only reads fails while its rows are made
+            pass  # a read-only statement raises its errors only while its rows are consumed
         if is_partial:
-            check_connected(stored_root(work.root))  # which also applies what is pending
+            check_connected(stored_root(work.root))  # this also applies the pending writes
         if work.write_set.has_schema or work.write_set.projections or work.write_set.triggers:
             raise GraphError(
                 "A trigger cannot change indexes, constraints, projections or triggers.",
@@ -339,7 +360,10 @@ class Firer:
         supervision: Supervision,
         metadata: bytes,
     ) -> StatementContext:
-        """The context of ``user``, with a transaction's memory and the time for one trigger."""
+        """Build the context of one trigger run as ``user``.
+
+        The run has its own time limit, and its memory is charged to the transaction.
+        """
         executor, transaction = self._executor, _transaction(context)
         guard, record = executor.guard, context.database.record
         seconds = min(supervision.seconds, executor.settings.seconds_max / 2)
@@ -380,7 +404,10 @@ class Firer:
     def _failure(
         self, context: RequestContext, trigger: Trigger, cause: Exception, *, may_pass: bool = False
     ) -> GraphError:
-        """The error of a request whose trigger has failed; a ``TriggerFailed`` if that counts."""
+        """Build the error for a request whose trigger has failed.
+
+        It is a ``TriggerFailed``, unless the transaction itself was aborted.
+        """
         transaction = _transaction(context)
         if transaction.aborted is not None:
             return transaction.aborted()
@@ -389,7 +416,8 @@ class Firer:
             "It exceeded the time limit for triggers." if error.code == TIMED_OUT else error.message
         )
         may_pass = may_pass or error.code.startswith("Neo.TransientError")
-        passes = may_pass and not isinstance(error, LimitError)  # a retry would hit it again
+        # A retry would exceed the same limit again.
+        passes = may_pass and not isinstance(error, LimitError)
         record = WriteSet(triggers=(Fail(trigger.name, _noted(error.code, reason)),))
         stall = Cause.TOO_LONG if error.code == TIMED_OUT else None
         if context.trigger and passes:
@@ -398,7 +426,7 @@ class Firer:
             record.triggers += (Dequeue(trigger.name, trigger.dequeued),)
             stall = Cause.GAVE_UP
         if isinstance(error, GraphError) and error.code != TIMED_OUT and (parts := error.parts):
-            reason = f"{parts.cause} {parts.remedy}"  # the message has an outcome of its own
+            reason = f"{parts.cause} {parts.remedy}"  # omit the outcome, which is added below
         rights = self._executor.context_of(transaction).limits.restrictions
         knows_more = not trigger.definition.as_invoker and rights is not None and rights.hides
         if knows_more and not reason.startswith(_VALIDATIONS):
@@ -428,7 +456,7 @@ class Firer:
         return True
 
     def note_given_up(self, database: ServerDatabase, write_set: WriteSet) -> None:
-        """Count the runs that a transaction's full backlogs have not taken."""
+        """Count the firings of a transaction that were discarded because a backlog was full."""
         for change in write_set.triggers:
             if type(change) is Fail:
                 self._show_failure(database, Cause.GAVE_UP, change.name)
@@ -439,7 +467,7 @@ class Firer:
         database.stalls.note(cause, name, now)
 
     def sweep(self, now: float) -> None:
-        """Keep the databases with recent failures open, because ``status`` opens none."""
+        """Keep databases with recent failures open, because ``status`` inspects only open ones."""
         for database, at in list(self._failed_at.items()):
             if now - at >= limits.FAILURE_SHOWN_SECONDS or not database.is_available:
                 del self._failed_at[database]
@@ -465,7 +493,7 @@ class Firer:
             running = []
         knows_entities = bool(own.mentioned) and not (own.deletes or context.trigger)
         for trigger in running:
-            with suppress(GraphError):  # then it fails before it reads anything
+            with suppress(GraphError):  # a trigger that cannot be prepared reads nothing
                 prepared = engine.prepare(body_of(trigger.definition).text)
                 found = found.joined(read_set_of(prepared))
                 found.given |= not knows_entities

@@ -35,7 +35,7 @@ class WritePart(Struct):
 
 
 class Write(Struct):
-    """Write sets that are committed together, and how they have come about."""
+    """Write sets that are committed together, with the context needed to validate them."""
 
     # The author named in captured changes; None if the write sets enter the change log unchanged.
     author: RequestContext | None
@@ -43,11 +43,13 @@ class Write(Struct):
     # A fork of the newest graph with the parts applied and checked, if somebody has made one.
     applied: Root | None = None
     results: Sequence[Result] = ()  # the results of the write's autocommit statements
-    # The version on which the parts were made, unless they are known to be right for the newest.
+    # The database version that the write has read, for the conflict check. None if the parts are
+    # known to be valid on the newest graph.
     snapshot: int | None = None
-    # The keys that count for conflicts with ``snapshot``, once its triggers have fired.
+    # Set once triggers have fired: the transaction's conflict keys without those of its triggers.
+    # Only these keys are checked against ``snapshot``.
     own_keys: ConflictKeys | None = None
-    # The author's rights, unless the parts were made through a view that has checked them.
+    # The author's access restrictions to enforce; None if they were enforced as the write ran.
     restrictions: Restrictions | None = None
     # If False, the long writes that this write disturbs are restarted.
     waits_for_long_writes: bool = False

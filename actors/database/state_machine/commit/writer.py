@@ -7,11 +7,12 @@ too, because what made it fail may not be committed yet.
 
 A batch may have writes of any databases, and executes them database by database. While the queue is
 longer than a batch, the writes of other databases go before those of the busy ones. No batch is
-executed while a change of the directory is on its way, so none can follow its database's end.
+executed while a change of the directory is uncommitted, so no write can follow the drop of its
+database in the log.
 
-A write that takes long leaves the queue, and comes back when it has run beside the others
-(``long_writes.py``). If it has many bytes, the writes that wait by then go before it, in
-an entry of their own. If it has some megabytes, others go on between its parts (``staging.py``).
+A slow write leaves the queue, runs in the background, and then returns (``long_writes.py``). If its
+write set is large, the writes queued meanwhile go first, in an entry of their own. A write set of
+several megabytes is proposed in parts, with other writes between them (``staging.py``).
 """
 
 from __future__ import annotations
@@ -89,7 +90,8 @@ class Writer:
         self._committed_at = -inf
         self._staging = Staging()
         self._others_at = -inf  # when a batch without a long write was last proposed
-        self._after: deque[tuple[int, Task]] = deque()  # each waits for the proposal of a version
+        # Tasks that each wait until the proposal with the given version is committed or undone.
+        self._after: deque[tuple[int, Task]] = deque()
 
     # ----------------------------------------------------------------- the queue
 
@@ -144,8 +146,8 @@ class Writer:
             finished = long_writes.ready() if long_writes.writes else None
             if not ((finished or self.waiting) and self.has_room()) or self.changes_directory:
                 break
-            # A batch costs the same messages and syncs however small it is. So the next one gathers
-            # while one is under way, unless it is large already.
+            # A batch costs the same messages and syncs however small it is. So while one is
+            # uncommitted, let writes accumulate, unless there are already enough for a large batch.
             gathers = self._replica.pending and len(self.waiting) < limits.OVERLAPPING_BATCH_MIN
             if gathers and not (finished and finished.has_yielded):
                 break
@@ -179,7 +181,10 @@ class Writer:
         return contexts
 
     def _is_to_stage(self, write: LongWrite) -> bool:
-        """Whether a part of a finished write is to be proposed next. The first call decides."""
+        """Whether to propose another part of a finished write's write set next.
+
+        The first call for an attempt decides whether the write set is staged in parts at all.
+        """
         attempt = write.finished
         if not attempt.has_had_turn:
             attempt.has_had_turn = True
@@ -188,7 +193,10 @@ class Writer:
         return self._staging.lacks_parts_of(attempt)
 
     def _gains_by_staging(self, database: ServerDatabase, attempt: WriteAttempt) -> bool:
-        """Whether others would wait for a write set, which the log will take as it is encoded."""
+        """Whether to propose a write set in parts, because one entry would delay other writes.
+
+        A write set is staged only if it will be accepted, and will not be encoded again.
+        """
         size = len(attempt.part.encoded)
         has_others = self.waiting or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
         if not has_others or size <= 2 * limits.STAGED_PART_BYTES:
@@ -236,7 +244,7 @@ class Writer:
         self._released += len(held)
 
     def sweep(self, now: float) -> None:
-        """Refuse the writes that wait for a majority which does not answer, or for too long."""
+        """Refuse the writes that have timed out, or that wait for an unresponsive majority."""
         if overdue := self.long_writes.take_overdue(now):
             self._executor.reply_all([(c, c.error_reply(error)) for c, error in overdue])
             self._release()
@@ -267,7 +275,7 @@ class Writer:
         for database, group in self._by_database(everything, batch).items():
             try:
                 self._replica.take_lead(database)
-            except CorruptionError as error:  # a graph that cannot be opened stops no other one
+            except CorruptionError as error:  # a damaged graph must not block other databases
                 batch.at_once += [(context, context.error_reply(error)) for context in group]
                 continue
             pipeline = self._pipeline(database, batch)
@@ -288,7 +296,10 @@ class Writer:
     def _by_database(
         self, contexts: list[RequestContext], batch: DraftEntry
     ) -> dict[ServerDatabase, list[RequestContext]]:
-        """Sort requests by their databases, which are final from now on. Refuse the others."""
+        """Bind each request to its database for good, and group the requests by database.
+
+        Requests that cannot be bound, or that were sent for another term, are refused.
+        """
         groups: dict[ServerDatabase, list[RequestContext]] = {}
         replica, rebind = self._replica, self._executor.rebind
         for context in contexts:
@@ -308,7 +319,7 @@ class Writer:
         return CommitPipeline(database, entry, format, captures, self.room, self.long_writes)
 
     def commit_alone(self, database: ServerDatabase, write: Write) -> list[bytes]:
-        """Enter a write that has a log entry of its own, and return the bytes of its write sets.
+        """Accept a write that gets a log entry of its own, and return its encoded write sets.
 
         The caller must propose them at once. Raises ``GraphError``.
         """
@@ -355,7 +366,7 @@ class Writer:
         batch: DraftEntry | None = None,
         written: Iterable[ServerDatabase] = (),
     ) -> None:
-        """Propose a command whose effects the heads of the ``written`` databases have.
+        """Propose a command that is already applied to the heads of the ``written`` databases.
 
         ``answers`` are sent once it commits.
         """

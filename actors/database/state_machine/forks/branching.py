@@ -83,15 +83,15 @@ _REOPENING: Final = (
 
 
 class _MergeAttempt(NamedTuple):
-    """A merge that a query thread has worked out."""
+    """A merge that a query thread has computed."""
 
-    number: int  # from 1
+    number: int  # counts the attempts, from 1
     premises: tuple[object, ...]  # the state besides the parent's graph that must not have changed
     merge: PreparedMerge
 
 
 class Branching:
-    """Executes statements about branches, in the turn that the queue of commands gives them.
+    """Executes statements about branches when ``CommandQueue`` reaches them.
 
     ``resume`` queues a statement again, with what a query thread has worked out for it.
     """
@@ -168,7 +168,7 @@ class Branching:
             return
         if isinstance(change, DropBranch) and guard.may(request, _P.DROP_DATABASE):
             return
-        # A merge ends in a reset, so it needs the steps below, too.
+        # A merge also resets the branch, so the checks below apply to it, too.
         if isinstance(change, MergeBranch):
             guard.authorize(request, parent, Right.WRITE)
         guard.authorize(request, parent, _P.BRANCH)
@@ -221,7 +221,7 @@ class Branching:
         if isinstance(earlier, _MergeAttempt):
             attempts = earlier.number
             if earlier.premises == premises and earlier.merge.catch_up(parent.head):
-                # Caused by a later write; the next attempt reports it.
+                # A violation here was caused by a later write. The next attempt reports it.
                 with suppress(ConstraintError):
                     self._propose_merge(context, parent, earlier.merge, restrictions, renewal)
                     return
@@ -272,7 +272,8 @@ class Branching:
         assert branch.parent is not None, "it is a branch"
         request, parent = context.request, branch.parent.record
         if isinstance(change, MergeBranch) and not planned.conflict_count:
-            with suppress(ConstraintError):  # most merges keep the constraints, and need no search
+            # Most merges violate no constraint, so try that before searching for violations.
+            with suppress(ConstraintError):
                 return self._prepare(request, parent, planned, restrictions)
         check_constraints(planned)
         sees_schema = self._executor.guard.sees_schema(request, parent)
@@ -304,7 +305,8 @@ class Branching:
                 f"`{parent.name}` SET OPTION nestedProperties true"
             )
         prepared = PreparedMerge(ours, write_sets, list(map(conflict_keys, write_sets)))
-        is_captured = ours.changes.mode != OFF  # a capture needs the head of its time
+        # Change capture needs the head as of the commit, so no fork can be prepared for it.
+        is_captured = ours.changes.mode != OFF
         if is_captured and not (planned.constraints or ours.schema.is_closed):
             return prepared
         merged = ours.fork()

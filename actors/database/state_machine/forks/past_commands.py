@@ -1,7 +1,8 @@
-"""Changes to a past other than writes: RESET DATABASE, ERASE PAST, and expiry.
+"""Executes RESET DATABASE and ERASE PAST, and expires the retained history of databases.
 
-Each server ends its own periods, and measures their space. The leader decides by its clock and its
-measurements what is forgotten, and says so in the log.
+A database's history, its *past*, is divided into *periods*. Each server ends its own periods, and
+measures their size. The leader decides from its own clock and measurements which states to discard,
+and records that in the log.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["PastCommands"]
 
-# A period ends after the retention divided by this. Data may outlive the retention by one period.
+# The number of periods per retention time. Data may outlive the retention by one period.
 _PERIODS_PER_RETENTION: Final = 8
 _PASTS_PER_SWEEP: Final = 128
 _BUILT_STATE_SECONDS: Final = 30.0
@@ -80,7 +81,8 @@ class PastCommands:
             self._states.request(context, database, position, partial(self._resume, context))
             return
         self._states.confirm(database, state, position)
-        with_backlogs = bool(state.root.triggers.backlog_count)  # never before their format
+        # No format check is needed: past states have backlogs only if the log format supports them.
+        with_backlogs = bool(state.root.triggers.backlog_count)
         root = reset_root(state.root, database.head, with_backlogs=with_backlogs)
         database.check_size(root)
         replica.exchange(database, root)
@@ -92,7 +94,7 @@ class PastCommands:
         self._writer.propose(payload, [done(context)], written=[database])
 
     def sweep(self, *, may_propose: bool) -> None:
-        """End periods, measure them, and propose to forget them, in some of the pasts."""
+        """Maintain the next few histories: end periods, measure them, and expire old ones."""
         replica, runtime = self._replica, self._executor.runtime
         if not replica.pasts:
             return
@@ -106,7 +108,8 @@ class PastCommands:
             assert database is not None, "a past ends with its database"
             record, first_ms = database.record, past.periods[-1].first_ms
             if first_ms and now_ms - first_ms > 1000 * record.past_seconds / _PERIODS_PER_RETENTION:
-                with suppress(CorruptionError):  # a graph that cannot be opened stops no other one
+                # A graph that cannot be opened must not block other databases.
+                with suppress(CorruptionError):
                     past.end_period(database.view())
                     replica.pasts.to_change(past.number)
             if may_propose and (oldest := oldest_to_keep(record, past, now_ms)) > past.oldest:

@@ -50,7 +50,7 @@ class PastStates:
         self._is_building = False
 
     def is_settled(self, database: ServerDatabase, position: PastPosition) -> bool:
-        """Whether this server has a later write, so that no entry can alter a position's state."""
+        """Whether the state at ``position`` is final, because a later write is already applied."""
         past = self._replica.pasts.get(database.record.number)
         if past is None:
             return False
@@ -66,7 +66,7 @@ class PastStates:
         return window
 
     def confirm(self, database: ServerDatabase, state: PastState, position: PastPosition) -> None:
-        """Raise ``GraphError`` unless all servers will have a state at the next proposed entry."""
+        """Raise ``GraphError`` unless all servers can still build ``state`` at the next entry."""
         self.window(database).check_state(state, position)
         pending = self._replica.pending
         if any(database in one.views and class_of(one.payload) is RestoreEnded for one in pending):

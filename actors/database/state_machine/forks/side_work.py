@@ -13,12 +13,12 @@ from rayft.actors.database.execution.query_threads import checkpoint
 
 __all__ = ["limits_check"]
 
-# Measuring the memory takes longer than a small step of work.
+# Limits are checked only once per this many calls, because measuring the memory is slow.
 _CALLS_PER_CHECK: Final = 16
 
 
 def limits_check(executor: Executor, context: RequestContext) -> Callable[[], None]:
-    """Make the function that such work calls between its steps.
+    """Make the limit check that background work for a request calls between its steps.
 
     The function yields to other threads. It raises ``GraphError`` if the request is aborted or
     times out, or if the server cannot spare the memory that the process has gained since this call.

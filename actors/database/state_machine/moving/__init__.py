@@ -1,1 +1,1 @@
-"""A server's side of a move: the blocks that leave, those that arrive, and the leader's steps."""
+"""A server's side of moving a database between groups: sending and receiving its blocks."""

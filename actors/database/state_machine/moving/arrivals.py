@@ -30,7 +30,7 @@ class Arrivals:
 
     @property
     def wants_checkpoint(self) -> bool:
-        """Whether a checkpoint would free the memory, or the files, of such blocks."""
+        """Whether a checkpoint would free the memory, or the files, of received blocks."""
         return self._uncaptured_bytes >= CHECKPOINT_BYTES
 
     def add(self, records: bytes) -> None:
@@ -61,14 +61,14 @@ class Arrivals:
         return {n: UploadedGraph(top, self.blocks, shared) for n, top in manifest.tops.items()}
 
     def added_to(self, roots: ChangedRoots) -> ChangedRoots:
-        """The roots of a checkpoint of this moment, with the blocks that have come so far."""
+        """Return a new checkpoint's ``roots``, extended by the blocks received so far."""
         blocks, self._uncaptured_bytes = self.blocks.fork() if self.blocks.names else None, 0
         if blocks is None and ARRIVAL not in roots.stored:
             return roots
         return ChangedRoots(roots.stored, {**roots.changes, ARRIVAL: blocks})
 
     def restore(self, roots: Roots) -> None:
-        """Go on with the blocks in the roots of a snapshot."""
+        """Resume from the received blocks that a snapshot has stored among its ``roots``."""
         self.blocks, self.received_bytes = UploadedBlocks(), 0
         if isinstance(stored := roots.get(ARRIVAL), StoredGraph):
             self.blocks = UploadedBlocks.stored(stored.top, stored.checkpoint)

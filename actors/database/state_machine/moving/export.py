@@ -1,8 +1,8 @@
 """Reads a database that is to move as blocks, with its branches and their pasts.
 
 A copy goes in *rounds*. Each takes one committed state, and has only the blocks that the earlier
-rounds lacked. The round of the frozen state ends with a block that lists all tops and has the
-manifest. Nothing here knows what a block holds.
+rounds lacked. The round of the frozen state ends with a block that lists the top block of each
+graph and has the manifest. Nothing here knows what a block holds.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def estimated_bytes(replica: Replica, database: ServerDatabase) -> int:
 
 
 class Export:
-    """One copy of a database. It is the graphs' ``Sink``, and one thread at a time uses it."""
+    """Exports a database once, as the ``Sink`` of its graphs. One thread at a time uses it."""
 
     def __init__(self, first: Fetch) -> None:
         self.key = first.move.id, first.copy
@@ -72,7 +72,7 @@ class Export:
         self._top = b""
 
     def go_on(self, replica: Replica, database: ServerDatabase, stage: MoveStage) -> None:
-        """Begin the next piece, and a round if none is under way. In the state machine's thread."""
+        """Begin the next piece, and a new round if needed. Runs in the state machine's thread."""
         if self._round is None:
             family = replica.databases.with_branches(database)
             roots = _roots(replica, family)

@@ -53,7 +53,7 @@ from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["Mover"]
 
-# The timeout after which a frozen database gets its writes back.
+# The timeout after which a database that was frozen for a move accepts writes again.
 FROZEN_SECONDS_MAX = 10.0
 # The time in which open transactions may end before a database is frozen. New ones wait.
 DRAIN_SECONDS = 0.25
@@ -63,7 +63,7 @@ GROWTH_BYTES_MAX = 8 * 2**20
 _IDLE_SECONDS_MAX: Final = 120.0
 # No further blocks are taken while more bytes than this wait for a checkpoint.
 _HELD_BYTES_MAX: Final = 3 * CHECKPOINT_BYTES
-# The maximum number of received blocks reported to a restarted copy, which resends the others.
+# A restarted copy is told of at most this many blocks that have arrived. It resends all others.
 _NAMES_MAX: Final = 500_000
 
 
@@ -86,7 +86,8 @@ class Mover:
         self._clock = executor.runtime.clock
         self._export: Export | None = None
         self._fetched_at = -inf
-        self._seen: tuple[Transit | None, float] = None, 0.0  # the last transit, and since when
+        # The last observed state of a move, and when it was first seen.
+        self._seen: tuple[Transit | None, float] = None, 0.0
 
     def execute(self, context: RequestContext, prepared: object) -> None:
         """Answer or propose a step. Raises ``GraphError``."""
@@ -105,7 +106,7 @@ class Mover:
             self._answer(context, MoveAnswer(stage, data=data, format=self._replica.format))
 
     def sweep(self, *, may_propose: bool) -> None:
-        """Give up a move that has stopped writes for too long. That needs no other group."""
+        """Abort a move that has blocked writes for too long, without asking any other group."""
         transit, now = self._replica.databases.transit, self._clock()
         if now - self._fetched_at > _IDLE_SECONDS_MAX or not self._replica.leading_term:
             self._export = None
@@ -158,7 +159,8 @@ class Mover:
         copied = inf if self._export is None else self._export.round_bytes
         if data_bytes(database.recent_root()) - copied > GROWTH_BYTES_MAX:
             return "It grows faster than it can be copied"
-        if now >= database.drains_until + FROZEN_SECONDS_MAX:  # otherwise it has had its time
+        # Start a new drain period only if the previous one is long past.
+        if now >= database.drains_until + FROZEN_SECONDS_MAX:
             database.drains_until = now + 2 * DRAIN_SECONDS
         is_early = now < database.drains_until - DRAIN_SECONDS
         return "Transactions are open" if is_early and any(t.may_write for t in running) else ""
@@ -189,7 +191,8 @@ class Mover:
         try:
             if self._replica.arrivals.blocks.held_bytes > _HELD_BYTES_MAX:
                 raise no_room("The leader is still writing the data received so far to disk.")
-            self._writer.room.reserve(2 * len(step.blocks))  # in the log, and in the replica
+            # The blocks take memory twice: in the log, and in the replica.
+            self._writer.room.reserve(2 * len(step.blocks))
         except GraphError as error:
             self._answer(context, MoveAnswer(MoveStage.COPYING, error.message))
             return

@@ -1,1 +1,1 @@
-"""Restoring a backup through the log: its graph, its branches, and what concerns no graph."""
+"""Restores a backup through the log: its graph, its branches, and other state such as users."""

@@ -35,7 +35,7 @@ CHECKPOINT_BYTES = 32 * 2**20
 class RestoreParts:
     """The parts of an upload that have been applied so far.
 
-    Once no more come, another thread may read ``parts`` and ask for the ``graph``.
+    Once the upload is complete, another thread may read ``parts`` and ask for the ``graph``.
     """
 
     def __init__(self, offer: Callable[[bytes, Callable[[], bytes]], None]) -> None:
@@ -46,7 +46,7 @@ class RestoreParts:
         self._uuid = ""
         self._uncaptured_bytes = 0
         self._is_captured = False
-        # Is given the name and the bytes of each block, since a stored one may be damaged.
+        # Called with each block's name and a loader of its bytes, to repair a damaged stored copy.
         self._offer = offer
 
     @property
@@ -99,11 +99,11 @@ class RestoreParts:
         return root
 
     def is_newer_than(self, root_version: int) -> bool:
-        """Whether a complete upload is blocks of a later version. Raises ``CorruptionError``."""
+        """Whether the upload has blocks newer than ``root_version``. Raises ``CorruptionError``."""
         return self._blocks is not None and self._blocks.root_version() > root_version
 
     def branch(self, top: bytes, lend: Lender) -> Root:
-        """Another graph among the uploaded blocks. Raises ``CorruptionError``."""
+        """Open the uploaded graph whose top block is ``top``. Raises ``CorruptionError``."""
         if (blocks := self._blocks) is None:
             raise CorruptionError("the backup's branches were not uploaded in block format")
         root = open_root(top, blocks, lend=lend)
@@ -111,7 +111,7 @@ class RestoreParts:
         return root
 
     def added_to(self, roots: ChangedRoots) -> ChangedRoots:
-        """The roots of a checkpoint of this moment, with the blocks that have come so far."""
+        """Return a new checkpoint's ``roots``, extended by the blocks uploaded so far."""
         blocks = self._blocks
         self._uncaptured_bytes, self._is_captured = 0, blocks is not None
         if blocks is not None:
@@ -126,7 +126,7 @@ class RestoreParts:
             self._blocks.adopt(checkpoint)
 
     def restore(self, roots: Roots) -> None:
-        """Go on with the upload in the roots of a snapshot, if there is one."""
+        """Resume the upload that a snapshot has stored among its ``roots``, if there is one."""
         self.clear()
         if isinstance(stored := roots.get(UPLOAD), StoredGraph):
             self._blocks = UploadedBlocks.stored(stored.top, stored.checkpoint)

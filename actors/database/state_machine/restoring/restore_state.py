@@ -40,7 +40,7 @@ _TO_RESTORE_USERS = (
 
 
 class StateSteps:
-    """Executes these steps on the leader. Its methods raise ``GraphError``."""
+    """Executes ACCESS, DENIALS and STATUS on the leader. Its methods raise ``GraphError``."""
 
     def __init__(self, replica: Replica, executor: Executor, writer: Writer) -> None:
         self._replica = replica
@@ -117,9 +117,11 @@ class StateSteps:
             database = replica.databases.find(report.only) if report.only else replica.database
             if isinstance(database, ServerDatabase):
                 follows_anew = bool(database.head.changes.following)
-            else:  # only its group knows; a command that began later repeats the take-over's time
+            else:
+                # Only the database's own group knows whether it follows. A ``rayft follow`` that
+                # started after the take-over shows this by sending back the take-over's time.
                 follows_anew = report.time_ms == last.time_ms
-            if not follows_anew:  # the command has not noticed the take-over
+            if not follows_anew:  # ``rayft follow`` has not noticed the take-over
                 raise refused("This cluster has taken over, and is no longer a standby")
         report = structs.replace(report, time_ms=int(executor.runtime.time_of_day() * 1000))
         payload = log_commands.encode(StandbyReported(report, transaction_id(context)))

@@ -2,13 +2,13 @@
 
 A client uploads a graph to the leader in parts (``RESTORE DATABASE ...``, see
 ``restore_statements.py``). Each part becomes entries of the log, and every server gathers them in
-its ``RestoreParts``; the database is untouched. The last entry, ``RestoreEnded``, makes what was
-gathered the graph, on every server at the same log index. Before the leader proposes it, it has
+its ``RestoreParts``; the database is untouched. The last entry, ``RestoreEnded``, replaces the
+graph by the upload, on every server at the same log index. Before the leader proposes it, it has
 opened that graph, so what is in the log can be opened everywhere.
 
 The graph comes as blocks, which the leader verifies one by one and checkpoints move to the disk.
-The client is told to wait while they fall behind. Where the client or a server is of an earlier
-release, the graph comes as an image instead, which must fit in memory.
+The client is told to wait while checkpoints fall behind. Where the client or a server is of an
+earlier release, the graph comes as an image instead, which must fit in memory.
 
 A restore belongs to one leadership: the first entry of another leader drops the parts, so that a
 leader's death half-way leaves the old graph. So does ``RestoreDropped``, which a leader proposes
@@ -85,7 +85,7 @@ _PACKER = Packer()
 
 # The bytes of an uploaded part per log entry, chosen so that an entry needs no fragments.
 ENTRY_BYTES = log_commands.FRAGMENT_BYTES - 256
-# A backup is in memory as parts and as a graph, which is larger than the file.
+# A backup is in memory twice: as uploaded parts, and as a graph, which is larger than the file.
 _COPIES = 2
 # Backpressure: no blocks are accepted while more bytes than this wait for a checkpoint.
 _HELD_BYTES_MAX = 3 * CHECKPOINT_BYTES
@@ -120,10 +120,11 @@ class Restorer:
         self._clock = executor.runtime.clock
         self._steps = StateSteps(replica, executor, writer)
         self._upload: _Upload | None = None
-        self.loaded: list[Callable[[], None]] = []  # ends of restores that wait for their turn
+        # Callbacks that each finish a restore whose backup is loaded; ``turn`` runs them.
+        self.loaded: list[Callable[[], None]] = []
 
     def turn(self) -> None:
-        """End a restore whose backup is loaded, unless its database may be dropped just now."""
+        """Finish loaded restores, unless a pending directory change might drop their database."""
         while self.loaded and not self._writer.changes_directory:
             self.loaded.pop(0)()
 
@@ -268,7 +269,8 @@ class Restorer:
 
             def check() -> None:
                 grown = max(pool.resident_bytes() - before, 0)
-                # Every server will load it beside its graph and the file, which then both go.
+                # Every server must hold the new graph, the old graph and the backup file at once.
+                # The last two are freed afterwards.
                 room.check_growth(grown, QUERIES_PART)
                 loan.resize(grown)
 
@@ -310,7 +312,7 @@ class Restorer:
                 self._require(formats.REPAIR, "A restore of a damaged database")
             if schedule_of(found.schema) is not None:
                 self._require(formats.TIME_TO_LIVE, "A backup with time to live")
-            if not upload.asked.follows:  # a standby takes all that its source has
+            if not upload.asked.follows:  # a standby accepts its source's data regardless of quota
                 upload.database.check_size(found)
             if found.schema.has_graph_type:
                 self._require(formats.GRAPH_TYPES, "A backup with a graph type")
@@ -328,7 +330,9 @@ class Restorer:
             database.record.number,
             branches=None if change is None else RestoredBranches(change, upload.tops),
         )
-        if is_lost:  # there is no head to replace, so this server applies it as the others do
+        # The old graph cannot be opened, so the leader applies the entry at commit, like a
+        # follower.
+        if is_lost:
             ended = dataclasses.replace(ended, capture=database.record.capture)
             self._writer.propose_directory(log_commands.encode(ended), [done(context)])
             return
@@ -362,7 +366,10 @@ class Restorer:
     def _propose(
         self, upload: _Upload, data: bytes, context: RequestContext, *, is_last: bool = False
     ) -> None:
-        """Propose the next bytes of an upload. A request is answered when its last ones commit."""
+        """Propose the next bytes of an upload.
+
+        With ``is_last``, their commit answers the request.
+        """
         command = RestorePart(upload.name, upload.proposed, memoryview(data))
         upload.proposed += len(data)
         self._writer.propose(log_commands.encode(command), [done(context)] if is_last else [])
@@ -389,7 +396,10 @@ def _check_order(upload: _Upload, part: PartOfRestore) -> None:
 
 
 def _check_target(database: ServerDatabase, asked: BeginRestore) -> None:
-    """Raise ``GraphError`` unless a backup may be restored into a database. It may be stopped."""
+    """Raise ``GraphError`` unless a backup may be restored into a database.
+
+    A stopped database is a valid target.
+    """
     if database.dropped:
         raise database.unavailable()
     database.check_not_moving()

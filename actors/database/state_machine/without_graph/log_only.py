@@ -80,7 +80,7 @@ class SnapshotFetch:
         self._directory = directory
         disk.make_directory(directory)
         for name in disk.names(directory):
-            # Left by an earlier incarnation, or by an abandoned fetch.
+            # Remove files left by an earlier server process, or by an abandoned fetch.
             disk.remove(f"{directory}/{name}")
         self._incoming: Incoming | None = None
         self._sender = 0  # snapshots of the same log index differ between servers

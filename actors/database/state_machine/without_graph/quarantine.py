@@ -16,7 +16,7 @@ for election. The steps are:
 4. When its own log has got as far as the image, the image becomes its snapshot, the case is closed,
    and the process ends once more. The next start is an ordinary one.
 
-A server that comes to this more than ``CASES_MAX`` times has bad memory or a bad disk: it refuses
+A server that is quarantined more than ``CASES_MAX`` times has bad memory or a bad disk: it refuses
 to start until a person has looked.
 """
 
@@ -51,12 +51,12 @@ class DivergenceRecord:
 
     time: str  # when the divergence was detected
     found: str  # a description of the divergence
-    since: int  # an image must stand for the log up to here at least
-    folder: str  # where the files of that time are
+    since: int  # the replacement snapshot must cover the log at least up to this index
+    folder: str  # the folder to which the diverged snapshots are moved
     base_index: int = -1  # the snapshot that the log follows; -1 if not looked up yet
     base_term: int = 0
     base_membership: str = ""
-    aside: bool = False  # the files have been moved
+    aside: bool = False  # whether the snapshots have been moved to ``folder``
     image: str = ""  # the image's name, once it is received and verified
     closed: bool = False
 
@@ -157,7 +157,7 @@ class QuarantinedMachine(LogOnlyMachine):
     def quarantine(self, case: DivergenceRecord, disk: Disk, snapshots: SnapshotStore) -> None:
         """Start fetching the snapshot that repairs a diverged state onto the server's disk."""
         self._case = case
-        # Further than the verdict if the log behind it is gone: the two must meet.
+        # The new snapshot must cover the divergence, and reach the start of this server's log.
         self._at_least = max(case.since, case.base_index)
         self._disk = disk
         self._fetch = SnapshotFetch(disk, snapshots, _RESCUE, self.host.post, self._at_least)

@@ -1,9 +1,9 @@
 """The state machine of a witness: a voter that keeps the log and has no graph.
 
 A witness makes a majority with either of two servers, so that each of them can be lost. It must
-therefore have all that a returning server may lack: the log, and behind it a snapshot. It cannot
-write snapshots, so it copies a file of the leader's whenever one is due (``fetch``), and then cuts
-its log as any server does. The file is never loaded.
+therefore have all that a returning server may lack: the log, and the snapshot that precedes it. It
+cannot write snapshots, so it copies a file of the leader's whenever one is due (``fetch``), and
+then cuts its log as any server does. The file is never loaded.
 
 It leads only to bring another server up to date (``raft/handover.py``), and serves no clients then.
 """
@@ -73,7 +73,7 @@ class WitnessMachine(LogOnlyMachine):
         """Set the disk, and the store to which fetched snapshots are moved."""
         self._disk = disk
         self._snapshots = snapshots
-        # Removes an earlier incarnation's partial files.
+        # The constructor removes the partial files that an earlier process has left.
         SnapshotFetch(disk, snapshots, _FETCHED, self.host.post, 0)
         self._fetch: SnapshotFetch | None = None
         self._fetched: Callable[[SnapshotMeta | None], None] = lambda meta: None
