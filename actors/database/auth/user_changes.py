@@ -1,8 +1,8 @@
 """Requests to change users, and the leader's decisions on them.
 
 A gateway makes one of these values from a command (``gateway/commands/users.py``), with the
-password hashed already, and sends it as a PackStream map. ``decide`` says how the users concerned
-are afterwards, or refuses; only that result goes through the log.
+password hashed already, and sends it as a PackStream map. ``decide`` computes the new state of the
+affected users, or refuses; only that result goes through the log.
 
 A cluster that has an administrator always keeps one who can log on: otherwise everybody would be
 locked out. docs/guides/users.md says how to recover from a lost password.
@@ -133,7 +133,8 @@ _CHANGES: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Chang
 def change_record(change: Change) -> dict[str, Any]:
     """Convert a change of users to the map that is sent to the leader."""
     record = {"change": type(change).__name__, **asdict(change)}
-    for name in ("of_memgraph", "is_label_set", "condition"):  # which older leaders do not know
+    # These fields are omitted when unset, because older leaders do not know them.
+    for name in ("of_memgraph", "is_label_set", "condition"):
         if record.get(name) in (False, ""):
             del record[name]
     return record
@@ -175,7 +176,8 @@ def privileges_for(change: Change) -> list[PrivilegeAction]:
             }
         case role_changes.ChangePrivileges():
             revokes = change.verb.startswith("REVOKE")
-            replaces = change.action == p.MEMGRAPH  # a grant takes the place of a denial
+            # A Memgraph-style grant also removes a matching denial.
+            replaces = change.action == p.MEMGRAPH
             needed = {p.REMOVE_PRIVILEGE: revokes or replaces, p.ASSIGN_PRIVILEGE: not revokes}
         case SetRoles():
             needed = {p.ASSIGN_ROLE: bool(change.roles), p.REMOVE_ROLE: True}

@@ -1,16 +1,15 @@
-"""Users and roles: a value that all servers hold alike.
+"""Users and roles, as an immutable value that is identical on all servers.
 
-``Users`` is part of the replicated state. It never changes: a change, which comes through the log,
-makes another one. The leader decides what a user looks like afterwards and puts that into the log
-(``user_registry.py``); all servers only take it down, so a later version with other rules
-changes nothing that was decided.
+``Users`` is part of the replicated state. Each change in the log produces a new value. The leader
+computes the new state of a user and writes that result to the log (``user_registry.py``). Servers
+only store the result, so a later release with different rules cannot alter past decisions.
 
-A *login* is what a connection has once its client has shown a password: a number, the index of the
-log entry that set that password. Gateways put it on every request, and each server looks up what it
-is worth with the users as they are then. So a new password, a suspension or a removal ends what was
-opened before, everywhere, as soon as it is applied, and a new user never inherits an old one's
-connections. Two numbers belong to no user: ``NOBODY``, and ``CLUSTER``, which is the cluster itself
-(the Python handle, and every client where authentication is off).
+A *login* is the number that a connection gets when its client has given the right password: the
+index of the log entry that set that password. Gateways attach the login to every request, and each
+server looks it up among its current users. So a new password, a suspension or a removal invalidates
+existing connections on every server as soon as it is applied, and a new user never inherits an old
+one's connections. Two numbers belong to no user: ``NOBODY``, and ``CLUSTER``, which is the cluster
+itself (the Python handle, and every client where authentication is off).
 """
 
 from __future__ import annotations
@@ -51,14 +50,16 @@ __all__ = [
 ]
 
 NOBODY = 0
-CLUSTER = 1  # the first entry of a log is a leader's own, so no user has it
+CLUSTER = 1  # log index 1 is always a leader's own entry, so it is no user's login
 
-# All of them are in the memory of every server, and in the heads of snapshots.
+# Users are limited because every server keeps all of them in memory, and in each snapshot's header.
 USERS_MAX = 10_000
 NAME_CHARS_MAX = 64
-# The combinations of roles whose permissions are remembered. Tokens can name any combination.
+# The capacity of the permission cache, in combinations of roles. It needs a limit because tokens
+# can name any combination.
 _PERMISSIONS_MAX = 20_000
-# An id is the user's first name, this character, which no name has, and what makes it unique.
+# A user's id consists of the user's original name, this separator (which no name contains), and a
+# unique suffix.
 _ID_SEPARATOR = "\x1f"
 _CLUSTER_CHARS = 8  # the length of the cluster id prefix in the unique part of a user's id
 _OF_TOKEN = "token"  # noqa: S105  # the end of an id
@@ -70,15 +71,19 @@ class User:
 
     name: str
     password: str
-    login: int = 0  # the log index at which the password was set; 0 for the current entry
+    # The log index at which the password was set. In a ``UserChange``, 0 stands for the index of
+    # the entry that carries the change.
+    login: int = 0
     roles: tuple[str, ...] = ()  # in alphabetical order, without PUBLIC
     suspended: bool = False
     change_required: bool = False  # nothing may be done before the password is changed
     home: str = ""  # the name or alias of the home database, which need not exist; empty: default
-    privileges: tuple[RolePrivilege, ...] = ()  # the user's own, from Memgraph's statements
+    # Granted directly to the user, by Memgraph-style statements.
+    privileges: tuple[RolePrivilege, ...] = ()
     id: str = ""  # empty for a user from before format 5 who has not been renamed since
     home_dropped: bool = False  # grants ON HOME do not hold until the home is set again
-    # The identities of users of other clusters who had this name when their data came here.
+    # The identities that this user has inherited: those of other clusters' users who had the same
+    # name when their data was copied here.
     succeeds: tuple[str, ...] = ()
 
     @property
@@ -93,7 +98,10 @@ class User:
 
     @property
     def other_identities(self) -> tuple[str, ...]:
-        """The identities that another cluster cannot tell by their names to be this user's."""
+        """This user's identities that another cluster cannot match to the user by name.
+
+        These are the inherited identities and, after a rename, the user's own.
+        """
         return self.succeeds if self.first_name == self.name else (*self.succeeds, self.identity)
 
     def record(self) -> dict[str, Any]:
@@ -136,7 +144,7 @@ class UserChange:
     def encode(self) -> bytes:
         value = {"users": [user.record() for user in self.users], "dropped": self.dropped}
         if self.roles or self.dropped_roles:
-            # Former names came with format 5.
+            # ``former_names`` was added in format 5, so it is omitted when empty.
             roles = [msgspec.to_builtins(r)[: None if r.former_names else -1] for r in self.roles]
             value |= {"roles": roles, "dropped_roles": self.dropped_roles}
         if self.retired:
@@ -168,7 +176,8 @@ class Users:
         roles: Mapping[str, UserRole] = FIRST_ROLES,
         retired: frozenset[str] = frozenset(),
     ) -> None:
-        # The names that users without an id have given up, and that still stand for those users.
+        # The former names of renamed or dropped users who had no id. Such a name remains the
+        # identity of its former user.
         self.retired = retired
         self.roles = roles  # by name, with PUBLIC and the built-in ones
         self._by_name = {user.name: user for user in users}
@@ -202,11 +211,11 @@ class Users:
         return f"{name} (dropped)" if is_dropped else name
 
     def acting_for(self, identity: str, cluster_id: str) -> User | None:
-        """The user whose rights a trigger of ``identity`` has in this cluster.
+        """The user with whose rights this cluster runs a trigger that ``identity`` owns.
 
-        A backup or a standby brings the triggers of another cluster's users, and those go by their
-        names, also if one has been renamed there or here. A user whom this cluster has dropped has
-        no successor.
+        A backup or a standby brings triggers that another cluster's users own. Such an owner is
+        matched to a local user by name, even after a rename in either cluster. Returns None for an
+        owner whom this cluster has dropped.
         """
         user = self._by_identity.get(identity)
         if user is not None or self._is_own(identity, cluster_id):
@@ -215,7 +224,7 @@ class Users:
         return self._successors.get(identity) or self.named(name) or self._renamed.get(name)
 
     def may_arrive(self, identity: str, cluster_id: str) -> bool:
-        """Whether ``identity`` is of another cluster, and nobody acts for it here yet."""
+        """Whether ``identity`` comes from another cluster, and matches no local user yet."""
         is_foreign = bool(identity) and not self._is_own(identity, cluster_id)
         return is_foreign and self.acting_for(identity, cluster_id) is None
 
@@ -247,7 +256,10 @@ class Users:
         return found
 
     def knows_role(self, name: str) -> bool:
-        """Whether a role has this name, or had it and so still denies something to a token."""
+        """Whether a role has this name, or had it.
+
+        A former name still applies denials to tokens.
+        """
         return name in self.roles or name in self._former_denials
 
     def all(self) -> list[User]:
@@ -290,7 +302,10 @@ class Users:
 
     @cached_property
     def has_label_rules(self) -> bool:
-        """Whether Memgraph's rules on labels or types are in use. Any grant may narrow those."""
+        """Whether any Memgraph-style rule on labels or types exists.
+
+        If so, even a grant can reduce a user's rights, because it overrides the rules for ``*``.
+        """
         lists = *(role.privileges for role in self.roles.values()), *(u.privileges for u in self)
         held = (each for privileges in lists for each in privileges)
         return any(each.action is PrivilegeAction.MEMGRAPH and each.element for each in held)
@@ -304,7 +319,7 @@ class Users:
 
     @cached_property
     def roles_bytes(self) -> int:
-        """About how much of a snapshot the roles, their privileges and their members take."""
+        """The estimated bytes that roles, their privileges and memberships take in a snapshot."""
         of_roles = sum(len(name) + len(role.encoded) for name, role in self.roles.items())
         of_roles += sum(len(name) + 4 for role in self.roles.values() for name in role.former_names)
         members = sum(len(name) + 4 for user in self for name in user.roles)
@@ -330,7 +345,7 @@ class Users:
         return [*(user.record() for user in self.all()), *retired]
 
     def role_records(self) -> list[dict[str, Any]]:
-        """The roles that a new cluster does not have as they are, as a snapshot stores them."""
+        """The snapshot records of all roles except the unchanged default ones."""
         own = (
             (name, role) for name, role in self.roles.items() if role is not FIRST_ROLES.get(name)
         )

@@ -2,7 +2,7 @@
 
 A branch is a database whose record names a parent. Wherever a change of the directory stores a new
 record of that kind, each server forks the parent's graph as of that entry. So a reset drops the
-branch and stores it again under a new number, and so does a merge, behind its writes.
+branch and stores it again under a new number, and a merge does the same after its writes.
 """
 
 from __future__ import annotations
@@ -34,7 +34,8 @@ from rayft.bolt import status as codes
 
 __all__ = ["BRANCHES_MAX", "decide_branch", "expired", "find_branch"]
 
-# The limit for each database. Each checkpoint lists all blocks of each branch, twice.
+# The maximum number of branches per database. Branches are limited because each checkpoint lists
+# all blocks of each branch twice.
 BRANCHES_MAX: Final = 1_000
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}")
 
@@ -115,7 +116,7 @@ def _create(
     record = DatabaseRecord(
         new_number(directory),
         name,
-        parent.uuid,  # so that an element id means the same entity in both
+        parent.uuid,  # the parent's UUID, so that element ids are the same in parent and branch
         given.now_ms,
         language=parent.language,
         memory_bytes_max=parent.memory_bytes_max,

@@ -23,10 +23,13 @@ class GroupRecord(Struct, frozen=True, omit_defaults=True):
     uuid: str = ""
     founders: tuple[int, ...] = ()  # the voters with which its log begins
     servers: tuple[int, ...] = ()  # the hosts that are to run it; the first one should lead
-    started: bool = False  # its log has its members, and a copy of the shared state
+    # Whether the group's log already holds its members and a copy of the shared state.
+    started: bool = False
     draining: bool = False  # the group gets no new databases
-    needed: int = 0  # the version of the last change that is not acknowledged without this group
-    # The members of ``servers`` that are yet to be added with a low id.
+    # The version of the latest change that this group must apply before the change is acknowledged.
+    needed: int = 0
+    # The hosts in ``servers`` that have yet to join the group, and whose ids are not above the
+    # highest id that the group has used.
     joining: tuple[int, ...] = ()
 
 
@@ -37,7 +40,7 @@ class Move(Struct, frozen=True, omit_defaults=True):
     source: int
     target: int
     count: int  # the database's ``move_count`` afterwards
-    id: int = 0  # 0 while it waits for its turn
+    id: int = 0  # 0 while the move is queued
     failure: str = ""  # why the source has kept the database
 
 
@@ -51,11 +54,12 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
     # Both are set when the change is applied, from the first CREATE GROUP on.
     version: int = 0
     cluster_id: str = ""
-    # By each id that a recovery has ended: the number from which databases may be forgotten.
+    # For each cluster id that a recovery has replaced: the lowest database number that the recovery
+    # may have lost.
     recovered: dict[str, int] = {}
     moves: tuple[Move, ...] = ()
     failed_moves: tuple[Move, ...] = ()  # the last few
-    last_move: int = 0  # the highest id so far
+    last_move: int = 0  # the highest id that a move has had
 
     @property
     def further(self) -> tuple[GroupRecord, ...]:
@@ -64,7 +68,10 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
 
     @property
     def layout(self) -> object:
-        """The groups' servers and addresses. Unlike the version, it ignores users and databases."""
+        """The groups' servers and addresses.
+
+        Unlike ``version``, this value stays the same when only users or databases change.
+        """
         return [(group.number, group.servers) for group in self.groups], self.addresses
 
     def group(self, number: int) -> GroupRecord | None:

@@ -98,21 +98,22 @@ class CreateDatabase(_DatabaseChange, frozen=True):
     memory_bytes_max: int = 0
     capture: str = "OFF"
     guarded: bool = (
-        # The statement was not sent to ``system``, so ``DatabaseDirectory.inherited`` refuses it.
+        # True if the statement was not sent to ``system``. It is then refused while
+        # ``DatabaseDirectory.inherited`` is set.
         False
     )
     past_seconds: int = 0
     past_bytes_max: int = 0
     nested_properties: bool | None = None
     dialect: str | None = None
-    group: int | None = None  # None for the emptiest
+    group: int | None = None  # None for the group with the fewest databases
     reachable: tuple[int, ...] = ()  # the further groups that have a leader
     full: tuple[int, ...] = ()  # the groups that refuse new data
     branches: tuple[str, ...] = ()  # as in ``DropDatabase``
 
 
 class AlterDatabase(_DatabaseChange, frozen=True):
-    """Set those fields of a database's record that are not None. START and STOP are this, too."""
+    """Sets the fields of a database's record that are not None. Also used for START and STOP."""
 
     online: bool | None = None
     read_only: bool | None = None
@@ -123,7 +124,7 @@ class AlterDatabase(_DatabaseChange, frozen=True):
     past_seconds: int | None = None
     past_bytes_max: int | None = None
     nested_properties: bool | UnsetType | None = UNSET  # here, None removes the option
-    dialect: str | UnsetType | None = UNSET  # and here
+    dialect: str | UnsetType | None = UNSET  # None removes this option, too
 
 
 class ResetDatabase(_DatabaseChange, frozen=True):
@@ -141,7 +142,7 @@ class RenameDatabase(_DatabaseChange, frozen=True):
 class DropDatabase(_DatabaseChange, frozen=True):
     if_exists: bool = False
     with_aliases: bool = False
-    branches: tuple[str, ...] = ()  # some of those that it has in a further group
+    branches: tuple[str, ...] = ()  # some of the database's branches, if another group holds it
 
 
 class CreateAlias(_DatabaseChange, frozen=True):
@@ -259,7 +260,7 @@ def decide(
 def with_renamed_branches(
     decided: DirectoryChange, directory: DatabaseDirectory
 ) -> DirectoryChange:
-    """Complete a change of databases by the branches that repeat their names."""
+    """Extend a change of databases so that branches follow their parents' new names and aliases."""
     renamed = [
         structs.replace(
             branch,

@@ -61,21 +61,27 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     capture: str = "OFF"  # the mode of change data capture (txLogEnrichment)
     past_seconds: int = 0  # for how long its past is kept (pastRetention)
     past_bytes_max: int = 0  # pastLimit; 0 for the default
-    # The next five fields are those of a branch.
+    # The next five fields are used only by branches.
     parent: int | None = None  # the number of the database that it was forked from
-    parent_names: tuple[str, ...] = ()  # which say whose home database the parent is
+    # The parent's name and aliases, which are compared with users' home databases.
+    parent_names: tuple[str, ...] = ()
     owner: str = ""  # the ``User.identity`` of its creator
     expires_ms: int = 0  # since 1970; 0 for never
-    key_scope: int = 0  # the earlier number under which its idempotency keys still count
+    # After a merge has renumbered the branch: the earlier number, which still scopes its
+    # idempotency keys.
+    key_scope: int = 0
     # The option nestedProperties of any database; None leaves that to the servers' flag.
     nested_properties: bool | None = None
-    # While time to live runs in its graph: the period and the first run (``graph/storage/ttl.py``).
+    # The period and the first run of the graph's time-to-live schedule; None unless the schedule is
+    # active (``graph/storage/ttl.py``).
     ttl_runs: tuple[int, int] | None = None
     dialect: str | None = None  # one of ``DIALECTS``; None leaves that to the servers' flag
-    # The group that holds it, and how often it has moved. A branch is where its parent is.
+    # The group that holds the database, and how often the database has moved. A branch is always in
+    # its parent's group.
     group: int = FIRST_GROUP
     move_count: int = 0
-    # The group that was given up with its graph. It awaits a restore until START DATABASE.
+    # If not 0, the lost group that held this database's graph. The database waits for a restore
+    # until START DATABASE clears this field.
     lost_group: int = 0
     closed_schema: bool = False  # a copy of its graph's ``Schema.is_closed``
 
@@ -96,7 +102,10 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         return fields[: -1 if self.lost_group else -2 if self.group or self.move_count else -4]
 
     def with_graph_fields_of(self, other: DatabaseRecord) -> DatabaseRecord:
-        """A copy with the fields of ``other`` that mirror the graph, and only its group knows."""
+        """A copy in which the fields that mirror the graph are taken from ``other``.
+
+        Only the group that holds the graph knows their current values.
+        """
         return structs.replace(
             self,
             uuid=other.uuid,
@@ -214,7 +223,7 @@ class DatabaseDirectory:
 
     @property
     def expiring(self) -> Sequence[DatabaseRecord]:
-        """The databases in which time to live runs."""
+        """The databases with an active time-to-live schedule."""
         if self._expiring is None:
             self._expiring = [record for record in self if record.ttl_runs is not None]
         return self._expiring
@@ -282,7 +291,8 @@ class DatabaseDirectory:
                 _put(new._by_name, hash(name) % _PARTS, name, record)
             if not new.catalog.version or record.number in numbers_of(self.group):
                 new.next_number = max(new.next_number, record.number + 1)
-        if new.catalog.version:  # numbers of other groups come in any order
+        # Sort again, because the databases of other groups may arrive in any order.
+        if new.catalog.version:
             for part in {record.number // _PARTS for record in change.stored}:
                 new._by_number[part] = dict(sorted(new._by_number[part].items()))
             new._by_number = dict(sorted(new._by_number.items()))
@@ -309,7 +319,10 @@ class DatabaseDirectory:
         return DatabaseDirectory(*structs.astuple(stored))
 
     def pages(self) -> list[Mapping[Any, Any]]:
-        """The directory for a checkpoint. A page of records is one object until it changes."""
+        """The directory as pages for a checkpoint.
+
+        An unchanged page of records remains the same Python object.
+        """
         return [self._head(), *self._by_number.values()]
 
     @staticmethod

@@ -20,7 +20,7 @@ __all__ = ["DatabaseOptions", "read_options"]
 
 _SIZE: Final = re.compile(r"\s*([0-9]{1,18}(?:\.[0-9]{1,6})?)\s*(?:([kmgt])(?:i?b)?|b)?\s*")
 _UNITS: Final = {None: 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}
-# A smaller limit is more likely a number of MiB without its unit than what was meant.
+# A smaller limit is rejected, because it is probably a number of MiB whose unit was forgotten.
 _MEMORY_BYTES_MIN: Final = 64 * 2**10
 _MEMORY_BYTES_MAX: Final = 2**60
 _TIME: Final = re.compile(
@@ -40,7 +40,7 @@ class DatabaseOptions:
     past_seconds: int | None = None
     past_bytes_max: int | None = None
     nested_properties: bool | UnsetType | None = UNSET  # here, None removes the option
-    dialect: str | UnsetType | None = UNSET  # and here
+    dialect: str | UnsetType | None = UNSET  # None removes this option, too
     group: int | None = None
     closed_schema: bool | None = None
 

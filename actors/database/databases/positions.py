@@ -21,7 +21,8 @@ __all__ = ["PastPosition", "datetime_of", "past_name", "position_of", "split_pos
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND: Final = timedelta(milliseconds=1)
-# Cypher writes the name of a time zone behind the offset, which already says enough.
+# Matches the zone name that Cypher appends, as in "+01:00[Europe/Paris]". The offset alone
+# identifies the moment.
 _ZONE_NAME: Final = re.compile(r"\[[^\[\]]*\]\Z")
 _CHARS_MAX: Final = 100
 
@@ -74,7 +75,10 @@ def split_position(name: str) -> tuple[str, PastPosition | None]:
 
 
 def past_name(name: str | None, position: object) -> str:
-    """The name of a state of a database, or of the home database. Raises ``ValueError``."""
+    """Build the name ``database@position`` of a past state. Raises ``ValueError``.
+
+    Without ``name``, the result refers to the home database.
+    """
     try:
         found = position_of(bookmark_of(position) if type(position) is int else position)
         return found.in_database(split_position(name or "")[0])

@@ -1,16 +1,18 @@
-"""Enforces a database's ``memoryLimit``, on what its tenant can delete.
+"""Enforces a database's ``memoryLimit``, which applies to the data that its tenant can delete.
 
-Captured changes, the past and the writes of branches do not count. Any reader can make projections,
-so those have the same amount again to themselves. So have names, which nobody can delete.
+Captured changes, the past and the writes of branches do not count. Projections, which any reader
+can create, have a separate budget of the same size. So do the names of labels, types and keys,
+which nobody can delete.
 
-The backlogs of triggers are *pending* data, which counts together with the graph. But what frees
-room must not be refused for the lack of it. So a deletion may add to the backlogs until they alone
-have the limit, and a trigger's run may add to the graph until that alone has it.
+The backlogs of triggers are *pending* data, which counts together with the graph. But work that
+frees memory must not be refused for lack of memory. So a deletion may add to the backlogs until the
+backlogs alone reach the limit, and a trigger's run may add to the graph until the graph alone does.
 
-There are three checks, each for what the one before cannot vouch for. Small writes only add their
-growth to the last known size, until that is a hundredth of the limit. Then a bound is computed from
-the counts of all columns. Beyond that bound the graph is measured, which takes a pass over its
-cells while other databases' writes wait. So a measurement is used again.
+There are three checks of increasing cost, and each runs only if the previous one cannot prove that
+the write fits. First, small writes add their estimated growth to the last known size, until this
+growth reaches 1% of the limit. Second, an upper bound is computed from the counts of all columns.
+Third, the graph is measured. That takes a pass over its cells while other databases' writes wait,
+so a measurement is reused.
 """
 
 from __future__ import annotations
@@ -44,17 +46,20 @@ _SMALL_ROWS_MAX: Final = 256
 class _QuotaMeasurement:
     limit: int
     size: int
-    shared: int  # the bound at that time
-    growth: int  # by the writes since then; if ``size`` is over the limit, by the refused write
+    shared: int  # the upper bound ``shared_bytes`` at the time of the measurement
+    # The bytes added since the measurement; if ``size`` is over the limit, the bytes that the
+    # refused write would add.
+    growth: int
     refusals: int = 0
 
 
 class Quota:
-    """The leader's checks of one database. It must hear of all writes, in their order."""
+    """The leader's quota checks for one database. It must see all writes, in their order."""
 
     def __init__(self) -> None:
         self._last: _QuotaMeasurement | None = None
-        self._known_bytes = inf  # the graph was no larger at the last ``check`` that it passed
+        # An upper bound on the graph's size at the last successful ``check``.
+        self._known_bytes = inf
         self._unchecked_bytes = 0  # the growth by small writes since then
 
     def surely_fits(self, root: Root, write_sets: Sequence[WriteSet], room: int) -> bool:
@@ -78,7 +83,10 @@ class Quota:
         write_sets: Sequence[WriteSet] | None,
         pending: int,
     ) -> None:
-        """Raise ``GraphError`` if write sets have made ``root`` too large; None for a new graph."""
+        """Raise ``GraphError`` if ``write_sets`` have made ``root`` too large.
+
+        ``write_sets`` is None if ``root`` is an entirely new graph.
+        """
         limit = record.memory_bytes_max
         if write_sets is None or (self._last is not None and self._last.limit != limit):
             self._last, self._known_bytes = None, inf
@@ -111,7 +119,8 @@ class Quota:
             self._last, self._known_bytes = None, shared
             return 0
         if last is not None and last.size <= room:
-            # A write may use values that a heap has already, and its estimate may miss large ones.
+            # Use the larger of two estimates. The change of ``shared`` misses writes that reuse
+            # values already in a heap, and ``growth`` may miss large values.
             last.growth += unchecked + growth
             size = last.size + max(last.growth, shared - last.shared)
             if size <= room + _TOLERANCE * limit:
@@ -129,7 +138,7 @@ class Quota:
 
 
 def check_names(record: DatabaseRecord, before: Root, after: Root) -> None:
-    """Raise ``GraphError`` if the catalog has grown to beyond the limit."""
+    """Raise ``GraphError`` if the names of labels, types and keys have outgrown the limit."""
     limit = record.memory_bytes_max
     if (size := catalog_bytes(after)) > max(limit, catalog_bytes(before)):
         subject = "The names of the labels, types and keys of the"
@@ -137,7 +146,11 @@ def check_names(record: DatabaseRecord, before: Root, after: Root) -> None:
 
 
 def _backlogs_exceed(record: DatabaseRecord, size: int, *, may_pass: bool) -> GraphError:
-    """``may_pass`` says that the write fits once the earlier runs are done."""
+    """The error for a write that exceeds the limit because of the triggers' backlogs.
+
+    With ``may_pass``, the write will fit once earlier trigger runs are done, so the error is
+    transient.
+    """
     remedy = (
         "Write less at once, let the triggers catch up, use ALTER TRIGGER ... DISCARD BACKLOG, "
         "drop them"

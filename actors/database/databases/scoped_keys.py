@@ -1,7 +1,8 @@
 """The form of clients' idempotency keys in the table of outcomes, which all databases share.
 
-The first database has its keys as they are. Any other has a hash behind a byte that UTF-8 never
-has. In a cluster with groups, the database's number comes first, so that its keys can move with it.
+The keys of database 0 are stored unchanged. Other databases' keys are hashed, and prefixed with a
+byte that never occurs in UTF-8. In a cluster with groups, the database's number comes first, so
+that its keys can move with it.
 """
 
 from __future__ import annotations

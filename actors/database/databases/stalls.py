@@ -1,7 +1,8 @@
 """The stalls that a leader has observed in the background work of one database.
 
-Stalls are not replicated, because the next leader meets them again. Nobody needs to end one either:
-each has a *mark*, by which ``execution/state_parts.py`` tells from the graph whether it is over.
+Stalls are not replicated, because the next leader runs into them again. They are never cleared
+explicitly either. Each stall has a *mark*, a counter or a time, which ``execution/state_parts.py``
+compares with the current state to see whether the stall is over.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from typing import Final
 
 __all__ = ["Cause", "Stalls"]
 
-# A database has up to 100 triggers, each with up to three causes. Their names come and go.
+# Enough for a database's 100 triggers with up to three causes each. The oldest entry is evicted,
+# because triggers are created and dropped.
 _STALLS_MAX: Final = 512
 
 

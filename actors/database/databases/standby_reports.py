@@ -29,7 +29,7 @@ __all__ = [
     "with_report",
 ]
 
-# A database that is further behind, or a report that is older, is a problem.
+# A database's lag or a report's age above this threshold is reported as a problem.
 LATE_SECONDS: Final = 60.0
 # The maximum number of databases that a report names; the others are only counted. Each checkpoint
 # contains all reports.
@@ -39,7 +39,7 @@ REPORT_BYTES_MAX: Final = 32 * 1024
 
 
 class Lag(Struct, frozen=True):
-    """A database that lacks something that its source has."""
+    """How far one database of a standby is behind its source."""
 
     name: str
     transactions: int = 0
@@ -63,7 +63,8 @@ class StandbyReport(Struct, frozen=True):
     source: str  # an address
     source_cluster_id: str
     lags: tuple[Lag, ...] = ()  # the worst first
-    problem_count: int = 0  # of all lags
+    # The number of lagging databases that count as problems, including those not in ``lags``.
+    problem_count: int = 0
     trouble: str = ""  # why nothing is followed at present
     time_ms: int = 0  # when the standby's leader got the report
     taken_over_at: int | None = None  # the sum of the databases' positions at a take-over
@@ -84,7 +85,7 @@ class StandbyReport(Struct, frozen=True):
             yield f"{self.problem_count - len(named):,} more databases are behind"
 
 
-Reports: TypeAlias = Mapping[str, StandbyReport]  # by ``only``
+Reports: TypeAlias = Mapping[str, StandbyReport]  # keyed by ``StandbyReport.only``
 
 
 def with_report(reports: Reports, new: StandbyReport, directory: DatabaseDirectory) -> Reports:
@@ -107,7 +108,7 @@ def notes_of(reports: Reports, directory: DatabaseDirectory, now: float) -> list
 
 
 def storage_items(active: Iterable[StandbyReport], now: float) -> list[tuple[str, float]]:
-    """The rows of SHOW STORAGE INFO about a standby; none for another cluster."""
+    """The standby's rows for SHOW STORAGE INFO; empty if this cluster is not a standby."""
     if not (reports := list(active)):
         return []
     lags = (lag.seconds for one in reports for lag in one.lags)

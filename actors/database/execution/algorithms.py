@@ -46,7 +46,7 @@ __all__ = ["TaskRunner", "engine_with_tasks"]
 
 # The interval at which a waiting statement checks its deadline.
 POLL_SECONDS = 0.05
-# How much less of a contended processor a task gets than a server: nice(2).
+# The nice(2) value of an algorithm's task, which gives it a lower priority than a server.
 NICENESS = 10
 _PROGRESS = struct.Struct("d")
 
@@ -120,7 +120,10 @@ def engine_with_tasks() -> NewEngine:
 
 @contextmanager
 def _progress_file() -> Iterator[str]:
-    """The path of an empty temporary file. Without a place for one, a task shows no progress."""
+    """Yield the path of an empty temporary file through which a task reports its progress.
+
+    Yields "" if no file can be created; the task then reports no progress.
+    """
     try:
         handle, path = tempfile.mkstemp(prefix="rayft-progress-")
     except OSError:

@@ -8,17 +8,18 @@ With the parameter ``$contents`` (``backup_manifest.BackupRequest``), the file h
 the denials on its databases, and on request all users and roles, or the branches.
 
 With the parameter ``$known``, the joined names of the blocks that the client has, the file lists
-the graphs' blocks, and only the others are sent. While the log has an older format, and on a server
-of an older release, the parameter has no effect.
+the graphs' blocks, and only the missing blocks are sent. While the log has an older format, and on
+a server of an older release, the parameter has no effect.
 
 In a cluster of several groups, a server has only its own group's databases. It sends those as a
 part to a client that names its group in ``$group`` (``tools/backup/joining.py``). A client that
-only says that it ``$joins`` parts gets the list of groups, and any other one is refused.
+only sets ``$joins``, to say that it can join parts, gets the list of groups. Other clients are
+refused.
 
-Graphs are roots, so nobody waits for a backup and a backup waits for nobody: it shows one moment,
-at which its bookmark had been applied, however long the client takes to fetch it. The rows are made
-as they are fetched. A backup lacks what belongs to the cluster: members, users' functions, and the
-outcomes of transactions.
+A backup reads immutable snapshots of the graphs, so it neither blocks writes nor waits for them. It
+shows one moment, at which its bookmark had been applied, however long the client takes to fetch it.
+The rows are made as they are fetched. A backup lacks what belongs to the cluster: members, users'
+functions, and the outcomes of transactions.
 """
 
 from __future__ import annotations
@@ -93,7 +94,7 @@ class _BackupSelection:
     cluster_id: str
     directory: DatabaseDirectory
     branches: tuple[DatabaseRecord, ...]  # the branches of the selected databases
-    parent: DatabaseRecord | None  # if a branch was chosen
+    parent: DatabaseRecord | None  # the parent database, if a branch is backed up
     users: Users
 
     def manifest(self, wanted: BackupRequest) -> Manifest:
@@ -119,7 +120,9 @@ class Backups:
     def begin(
         self, context: RequestContext, place: LogPlace, log_format: int, past: Root | None = None
     ) -> None:
-        """Take the committed graphs, or one's ``past`` state, and have a query thread answer.
+        """Snapshot the committed graphs, and have a query thread stream the backup.
+
+        ``past`` replaces the graph if a past state of one database is backed up.
 
         This runs in the state machine's thread, at the log position ``place``.
         """
@@ -133,14 +136,17 @@ class Backups:
             if parent is not None:
                 chosen = structs.replace(chosen, group=parent.group, move_count=parent.move_count)
             directory = DatabaseDirectory((chosen,), inherited=directory.inherited)
-        # A restore must recognize the cluster of one database, whichever group has held that.
+        # The backup of a single database carries the first group's cluster id, so that a restore
+        # recognizes the cluster whichever group held the database.
         if is_of_further_group := bool(only and databases.directory.group):
             place = replace(place, cluster_id=databases.users_cluster_id)
         numbers = {record.number for record in directory if databases.get(record.number)}
         branches = tuple(
             b for b in databases.directory.branches if b.parent in numbers and not past
         )
-        if self._executor.settings.is_memgraph(None):  # the target may lack that flag
+        # Store the dialect in each record, because the restoring cluster may not have Memgraph's as
+        # its default.
+        if self._executor.settings.is_memgraph(None):
             directory = directory.changed(DirectoryChange(_with_dialect(directory)))
             branches = _with_dialect(branches)
         users = self._executor.guard.users
@@ -195,7 +201,8 @@ class Backups:
         except ValidationError as error:
             text = f"$contents is not valid: {error}. Nothing was done."
             raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR) from None
-        if wanted and wanted.users:  # as for SHOW USERS AS COMMANDS, which has the hashes, too
+        # The same privileges as for SHOW USERS AS COMMANDS, which also reveals password hashes.
+        if wanted and wanted.users:
             for action in (_P.ALL_DBMS, _P.SHOW_USER, _P.SHOW_PRIVILEGE):
                 self._executor.guard.require(context.request, action)
         if wanted and (wanted.users or wanted.branches):
@@ -213,7 +220,7 @@ class Backups:
         executor = self._executor
         if not is_chosen:
             executor.guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
-            for record in directory:  # nothing may be hidden from the user in any of them
+            for record in directory:  # the user must be allowed to see all data in every database
                 executor.guard.check_access(context.request, record)
         rows = _rows(file(date_time_of(executor.runtime.now()).iso_format()))
         with self._lock:

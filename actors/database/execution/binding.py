@@ -1,8 +1,9 @@
 """Binds statements, and caches the checks for each statement, user and database.
 
 A ``Bound`` is valid for one state of the users and the directory (``PrivilegeGuard.version``), and
-one record of its database. New functions make new engines, whose statements have other shapes. The
-schema is no part of it: a shape has a plan for each schema (``statements/prepared.py``).
+one record of its database. Registering functions creates new engines, whose statements have new
+``Shape`` objects and are bound again. A ``Bound`` does not depend on the schema, because a shape
+has a plan for each schema (``statements/prepared.py``).
 """
 
 from __future__ import annotations
@@ -119,7 +120,7 @@ class Binder:
         bound = Bound(context.version, record, frozenset(rights), writes, query)
         if len(self._bindings) >= BINDINGS_MAX or len(self._queries) > SHAPES_MAX:
             self._bindings, self._queries = {}, {}
-        if len(text) <= KEPT_CHARS_MAX:  # the engine keeps no longer ones
+        if len(text) <= KEPT_CHARS_MAX:  # the engine does not cache longer statements either
             self._bindings[key], self._queries[shape] = bound, query
         return bound
 

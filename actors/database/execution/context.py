@@ -46,7 +46,8 @@ __all__ = [
 Kind = TypeVar("Kind", bound=Request)
 Reason = Callable[[], GraphError]  # makes the error that tells a client why its transaction ended
 UNBOUND = -1
-# Stands for the gateway of a write that the leader has started (``state_machine/own_writes.py``).
+# The gateway number of a write that the leader has started itself
+# (``state_machine/own_writes.py``).
 OWN_GATEWAY = 0
 # The idempotency keys that the Python handle makes up. They only keep a write from being done
 # twice, whereas a program may ask for the outcome of its own key even if nothing was written.
@@ -69,7 +70,8 @@ class OpenTransaction(Struct, eq=False):
     autocommit: bool = True
     may_write: bool = False  # the transaction is explicit, and has write access
     idempotency_key: bytes = b""
-    # Only ``on`` changes these two. ``aborted`` is set in the stages ABORTED and CLOSED.
+    # Only the method ``on`` changes ``stage`` and ``aborted``. ``aborted`` is set in the stages
+    # ABORTED and CLOSED.
     stage: Stage = Stage.BLOCKED
     aborted: Reason | None = None
     running: Request | None = None  # its request that is not answered yet
@@ -80,7 +82,7 @@ class OpenTransaction(Struct, eq=False):
     present: Root | None = None
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # set if the transaction may write
-    statements: int = 0  # how many were answered
+    statements: int = 0  # the number of statements answered so far
     # The transaction has read a file, or called a user's function.
     has_outside_effects: bool = False
     is_batched: bool = False  # the statement is a CALL IN TRANSACTIONS, which cannot be retried
@@ -89,7 +91,8 @@ class OpenTransaction(Struct, eq=False):
     # The rights used so far, which COMMIT checks again if ``bound`` is outdated.
     rights: set[Demand] = field(default_factory=set)
     cursors: set[int] = field(default_factory=set)
-    peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
+    # The most memory that a statement has held since the query log last read this.
+    peak_bytes: int = 0
     parameters_loan: object = None  # the memory reserved for the last large request
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
     mutex: RLock = field(default_factory=RLock)  # held during each phase of a statement
@@ -119,7 +122,10 @@ class OpenTransaction(Struct, eq=False):
         return work is None or not work.write_set.empty or is_own_key(self.idempotency_key)
 
     def on(self, event: Event, reason: Reason | None = None) -> Stage | None:
-        """Apply an event (``stages.py``). Returns the previous stage; None if it is too late."""
+        """Apply an event (``stages.py``), and return the previous stage.
+
+        Returns None, and changes nothing, if the current stage does not accept the event.
+        """
         with _MOVING:
             before = self.stage
             if (after := MOVES[before].get(event)) is None:
@@ -152,7 +158,8 @@ class Unanswered(Struct):
     # The transaction must move to the newest state, even without a key conflict.
     must_move: bool = False
     is_locked: bool = False  # the request holds its locks, or will when it is resumed
-    has_waited: bool = False  # for writes that were not committed yet
+    # Whether it has already waited for other transactions' writes to commit.
+    has_waited: bool = False
 
 
 class RequestContext(Struct, eq=False):
@@ -179,7 +186,7 @@ class RequestContext(Struct, eq=False):
     result: Result | None = None  # the statement's result, once it has run
     # The parts of the error; the reply has only the joined message.
     error_parts: ErrorText | None = None
-    trigger: str = ""  # if the leader's own write is to work off the backlog of this trigger
+    trigger: str = ""  # the name of the trigger whose backlog this internal write processes, if any
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
     # None if the database is final, or the request names none.
     bound_in: int | None = None
@@ -204,7 +211,7 @@ class RequestContext(Struct, eq=False):
         return self.error_reply(reason() if reason and stopped else error)
 
     def error_reply(self, error: BaseException) -> Reply:
-        """Make the reply that reports this very error."""
+        """Make the reply for ``error``. Unlike ``failure``, never substitute an abort's reason."""
         self.error_parts = error.parts if isinstance(error, GraphError) else None
         return failure(self.request, error)
 

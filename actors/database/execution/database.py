@@ -11,11 +11,11 @@ many are open, small ones that are not in use are closed again once a checkpoint
 
 A branch begins as a fork of its parent's view. It keeps a second fork as its *base*, for diffs and
 merges. The base is a ``ServerDatabase`` that no directory lists, so checkpoints treat it like any
-other. Idle branches and bases are closed at any size, since they share with others what is slow to
-open.
+other. Idle branches and bases are closed at any size, since the structures that are slow to open
+are shared with other graphs.
 
-A database of another group has no ``ServerDatabase`` here, and so no graph that could be taken for
-its own. Only ``Databases.find`` returns it, as a ``RemoteDatabase``.
+A database of another group has no ``ServerDatabase`` here, so no local graph can be mistaken for
+its graph. Only ``Databases.find`` returns it, as a ``RemoteDatabase``.
 
 A database is *suspended* on a server that could not apply an entry to it, because a block is
 damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/``) or restored.
@@ -81,7 +81,8 @@ __all__ = [
 ]
 
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
-# The number of unwritten databases that are added to each comparison of digests.
+# Servers compare digests of their databases to detect divergence. Each comparison also covers this
+# number of open databases that need not have been written.
 _IDLE_COMPARED = 15
 # The limit on written but closed databases in each comparison, since all servers must open them.
 _CLOSED_COMPARED = 4
@@ -113,7 +114,10 @@ def open_graph(
 
 
 def owner_of(graph: int) -> int:
-    """The number of the database whose graph, base or past state has this number, or ``UPLOAD``."""
+    """Map the number of a graph, a branch's base or a past state to its database's number.
+
+    Returns ``UPLOAD`` for the special numbers ``UPLOAD`` and ``ARRIVAL``.
+    """
     if graph <= FIRST_NUMBER:
         return database_of(graph)
     return UPLOAD if graph in (UPLOAD, ARRIVAL) else max(graph, ~graph)
@@ -124,7 +128,7 @@ def _used_ids(root: Root) -> int:
 
 
 class _Unreadable(Struct):
-    """Stands for the stored graph of a suspended database, which lacks writes."""
+    """Replaces the outdated stored graph of a suspended database. Opening it raises an error."""
 
     new_error: Callable[[], DamageError]
 
@@ -151,13 +155,15 @@ class ServerDatabase:
     leader_view: View | None = None  # the newest view, once this leader has used the database
     ids: IdAllocator | None = None  # only on a leader; shared by a parent and its branches
     parent: ServerDatabase | None = None  # set only for a branch
-    # Likewise; its number is the branch's with all bits inverted.
+    # Set only for a branch: the state at which it was forked. The base's number is the branch's
+    # number with all bits inverted.
     base: ServerDatabase | None = None
     # The first node id and relationship id that no branch of this database has ever committed.
     branch_ids = (0, 0)
     dropped = False
-    moved_to: int | None = None  # the group that has it now, if that is why it is dropped
-    drains_until = -inf  # till then, the leader begins no transaction that may write
+    moved_to: int | None = None  # the database's new group, if a move is why it was dropped here
+    # Until this time, the leader begins no write transaction, in preparation for a move.
+    drains_until = -inf
     is_suspended = False
     used_at = -inf  # when a request last named the database
     newest_file = inf  # the head reads from no block file with a higher number
@@ -167,10 +173,13 @@ class ServerDatabase:
     locks = WriteLocks()
     _view: Root | None = None
     _quota: Quota | None = None  # valid during this leader's term
-    packer: Repacker | None = None  # once all servers can read packs, and the graph has needed any
-    _term_ids: IdAllocator | None = None  # ``ids``, which branches continue using after ``close``
+    # Set once all servers can read packed chunks and the graph has needed packing.
+    packer: Repacker | None = None
+    # The same allocator as ``ids``, but it survives ``close``, because branches keep using it.
+    _term_ids: IdAllocator | None = None
     _opened_ids = 0  # the number of ids that the graph had used when it was last opened
-    _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
+    # The stored graph to open instead of the one in ``Databases.stored``.
+    _own: StoredRoot | None = None
 
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
         self.record = record
@@ -202,7 +211,7 @@ class ServerDatabase:
     def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
         """Let a branch that is being opened share an index of its parent."""
         if self.parent is not None:
-            with suppress(DamageError):  # the parent's damage need not be the branch's
+            with suppress(DamageError):  # a damaged parent must not keep the branch from opening
                 return index_from(self.parent.head, root, info)
         return None
 
@@ -218,27 +227,31 @@ class ServerDatabase:
         return self._view
 
     def recent_root(self) -> Root:
-        """A recent state of the graph, which must not be searched. Any thread may ask."""
+        """A recent state of the graph. Any thread may call this.
+
+        The result must not be searched, because its indexes may not be filled.
+        """
         stored = None if self.is_open else self._stored()
         return self.__dict__.get("head") or opened(
             stored or self._stored() or Root.empty(), unfilled_index
         )
 
     def state(self, root: Root) -> DatabaseState:
-        """The parts of the database's state, with one of its roots. Any thread may ask."""
+        """The ``DatabaseState`` of this database, with ``root`` as its graph. Thread-safe."""
         past = self._databases.pasts.get(self.record.number)
         return DatabaseState(self.record, root, past, self.stalls)
 
     def set_changed(self) -> None:
-        """Record that no checkpoint has the committed graph, which is open."""
+        """Mark the open graph as changed since the last checkpoint."""
         self._own = None
         if not self.dropped:
             self._databases.unsaved[self.record.number] = self
 
     def close(self) -> bool:
-        """Let go of a branch or a small graph that a checkpoint has; return whether it could.
+        """Unload the graph from memory if possible, and return whether it was unloaded.
 
-        A transaction that has begun with it just now will conflict at its COMMIT.
+        Only a branch or a small graph is unloaded, and only if a checkpoint has all its writes. A
+        transaction that has just begun on the graph will conflict at its COMMIT.
         """
         if self.record.number in self._databases.unsaved or self.version != self.view_version:
             return False
@@ -294,7 +307,10 @@ class ServerDatabase:
             self._show_head()
 
     def skip(self, write_set: WriteSet) -> None:
-        """Note the ids that a suspended branch would have taken, which its parent must not use."""
+        """Reserve the ids in a write set that a suspended branch cannot apply.
+
+        The parent must never use these ids.
+        """
         ids = Root.empty()
         for created in write_set:
             if isinstance(created, CreateNodes):
@@ -359,7 +375,7 @@ class ServerDatabase:
         )
 
     def check_not_moving(self) -> None:
-        """Raise ``Redirect`` if the database is frozen, or has moved. Every change must ask."""
+        """Raise ``Redirect`` if the database is frozen or has moved. Call before every change."""
         if self.moved_to is not None:
             raise self.unavailable()
         if self.is_frozen:
@@ -398,7 +414,10 @@ class ServerDatabase:
         raise GraphError(ErrorText(f"{problem}."), code=codes.STATEMENT_ARGUMENT_ERROR)
 
     def surely_fits(self, root: Root, write_sets: Sequence[WriteSet]) -> bool:
-        """Whether write sets need no ``check_size``. ``root`` may lack their steps."""
+        """Whether a quick estimate shows that write sets fit, so ``check_size`` can be skipped.
+
+        The write sets need not have been applied to ``root`` yet.
+        """
         pending = root.triggers.by_name and pending_bytes(self.record, root)
         room = self.record.memory_bytes_max - (pending or 0)
         return self._quota is not None and self._quota.surely_fits(root, write_sets, room)
@@ -408,13 +427,18 @@ class ServerDatabase:
         self._quota = self._quota or Quota()
         pending = self.record.memory_bytes_max and pending_bytes(self.record, root)
         self._quota.check(self.record, root, write_sets, pending)
-        if write_sets is None:  # the caller may yet drop that graph
+        # Forget the measurement, because the caller may still discard the new graph.
+        if write_sets is None:
             self._quota = None
 
     # ----------------------------------------------------------------- the graph
 
     def gains_by_compacting(self, root: Root) -> bool:
-        """Whether to compact one of this database's roots. A branch would copy what it shares."""
+        """Whether compacting one of this database's roots is worthwhile.
+
+        Compacting a branch copies the data that it shares with its parent, so that only pays if the
+        root is mostly garbage.
+        """
         return not self.record.is_branch or (self.base is not None and is_mostly_garbage(root))
 
     def compact(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
@@ -426,14 +450,17 @@ class ServerDatabase:
         return True
 
     def needs_packing(self) -> bool:
-        """Whether the open graph may have thin chunks. Ask only if the log's format has packs."""
+        """Whether the open graph may have sparsely filled chunks that ``pack`` would merge.
+
+        Call this only if the log's format supports packed chunks.
+        """
         packer = self.packer or Repacker()
         if is_due := packer.is_due(self.head):
             self.packer = packer
         return is_due
 
     def pack(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
-        """Merge the head's thin chunks (``repacking.py``); return whether there were any."""
+        """Merge the head's sparse chunks (``repacking.py``); return whether there were any."""
         if not (self.packer and self.packer.pack(self.head, thorough=thorough, goes_on=goes_on)):
             return False
         self.set_changed()
@@ -441,14 +468,15 @@ class ServerDatabase:
         return True
 
     def adopt_pieces(self, start: Root, equal: Root) -> None:
-        """Take from ``equal`` the pieces that have not been written since ``start``."""
+        """Replace the head's pieces that are unchanged since ``start`` with those of ``equal``."""
         adopt_pieces(self.head, start, equal)
         self._show_head()
 
     def take_turn_to_reopen(self) -> bool:
         """Whether enough of the open graph is new that it pays to reopen it from its files.
 
-        The count begins anew if so. An idle branch is closed instead.
+        Returning True resets the count of new ids. A branch is never reopened; it is closed when it
+        is idle.
         """
         head = self.head
         new = _used_ids(head) - self._opened_ids
@@ -520,13 +548,14 @@ class Databases:
         self.directory = DatabaseDirectory()
         self.system = ServerDatabase(SYSTEM, self)  # always empty
         self._by_number = {FIRST.number: ServerDatabase(FIRST, self)}
-        self._by_name: dict[str, ServerDatabase] = {}  # a cache, replaced after the directory
+        # A cache, which is reset after each switch to a new directory.
+        self._by_name: dict[str, ServerDatabase] = {}
         self.stored: Mapping[int, StoredRoot] = {}  # the graphs of the newest checkpoint
         # The databases whose graphs differ from ``stored``, by number; None if dropped.
         self.unsaved: dict[int, ServerDatabase | None] = {}
         self.pasts = Pasts()
         self.suspended: set[int] = set()
-        self.damage_error = damage_error  # for a suspended one, by its number
+        self.damage_error = damage_error  # makes the error for a suspended database from its number
         self.restored_count = 0
         self.transit: Transit | None = None  # this group's last move
         self._dropped_count = 0
@@ -548,13 +577,13 @@ class Databases:
 
     @property
     def default(self) -> ServerDatabase:
-        """The default database; in a further group, which never holds that, ``system``."""
+        """The default database, or ``system`` in the groups that do not hold the default one."""
         found = self.find(FIRST.name)
         return found if isinstance(found, ServerDatabase) else self.system
 
     @property
     def dropped_count(self) -> int:
-        """A number that rises whenever a database or a part of a past is given up."""
+        """A counter that rises whenever a database or a part of its past is discarded."""
         return self._dropped_count + self.pasts.shelf.removed_count + self.restored_count
 
     @property
@@ -601,7 +630,9 @@ class Databases:
             if (database := self._by_number.get(record.number)) is not None:
                 if name in record.names:
                     found[name] = database
-                return database  # otherwise it was dropped just now, and the directory is newer
+                # If the lookup by number fails, the database was just dropped, and the loop retries
+                # with the newer directory.
+                return database
         if name.lower() == SYSTEM.name:
             return self.system
         raise not_found(name)
@@ -645,7 +676,8 @@ class Databases:
     def forget_conflicts(self, oldest: Mapping[ServerDatabase, int]) -> None:
         """Forget the conflict keys from before the ``oldest`` versions that writers still read."""
         for database in list(self.unswept):
-            # A transaction that another thread begins just now may have the view of the last call.
+            # Stay one call behind: a transaction that another thread is just beginning may still
+            # have the view from the previous call.
             version = min(database.swept_version, oldest.get(database, database.swept_version))
             database.swept_version = database.view_version
             if database.conflicts is not ServerDatabase.conflicts:
@@ -700,7 +732,8 @@ class Databases:
         """Close the branches and bases that were idle for ``idle_seconds``; return how many."""
         closed = 0
         for database in [one for one in self.open if one.record.is_branch]:
-            if database.record.number in self.unsaved:  # on a follower, no request shows its use
+            # Unsaved writes count as use, since a follower sees no requests for them.
+            if database.record.number in self.unsaved:
                 database.used_at = now
             elif now - database.used_at >= idle_seconds and database not in in_use:
                 closed += database.close()
@@ -740,13 +773,17 @@ class Databases:
                 continue
             if database is None:
                 database = self._add(structs.replace(record, ttl_runs=None, closed_schema=False))
-                if record.lost_group:  # a checkpoint may have its graph from an earlier stay
+                # Start empty: a checkpoint may still have a graph from when this group held the
+                # database before.
+                if record.lost_group:
                     database.reset(database.record, Root.empty())
                 try:
                     self._fork(database, origin())
                 except DamageError:
                     self.suspend(database)
-            now = database.record  # a write may have been committed since the leader decided
+            # Keep the current graph fields: a write may have changed them since the leader decided
+            # this change.
+            now = database.record
             database.record = record.with_graph_fields_of(now)
             database._quota = None  # the quota did not count writes while there was no limit
             stored.append(database.record)
@@ -754,7 +791,7 @@ class Databases:
         self._set_directory(directory, change.dropped)
 
     def join_group(self, group: int, next_number: int) -> None:
-        """Become a further group, which does not hold the database that every log begins with."""
+        """Become a group other than the first, and drop the default database of the new log."""
         directory = DatabaseDirectory(self.directory, next_number, group=group)
         self._set_directory(directory, [FIRST.number])
 
@@ -770,7 +807,7 @@ class Databases:
         self._set_directory(self.directory.changed(DirectoryChange((moved,), numbers[1:])), numbers)
 
     def take_in(self, records: Sequence[DatabaseRecord], roots: Roots) -> None:
-        """Hold a database that has moved here, and then its branches, with these graphs."""
+        """Add a database that has moved here. ``records`` lists it first, and then its branches."""
         for record in records:
             database = self._add(record)
             for one in filter(None, (database.base, database)):
@@ -786,7 +823,7 @@ class Databases:
 
     @staticmethod
     def _fork(branch: ServerDatabase, origin: Root | None) -> None:
-        """Give a new branch and its base ``origin``, or else its parent's committed graph."""
+        """Initialize a new branch and its base from ``origin``, or else from the parent's view."""
         if branch.parent is not None and branch.base is not None:
             # The base is stored first, so that its heaps are a prefix of the branch's.
             for database in (branch.base, branch):
@@ -798,7 +835,8 @@ class Databases:
                 ttl.stop(root)
                 database.reset(database.record, root)
                 database.view()
-            # A leader also counts a batch that has changed nothing, which followers do not see.
+            # Record the ids now, so that all servers agree: the leader would also record them after
+            # a batch that changed nothing, which followers never see.
             branch.parent.note_branch_ids(branch.view())
             branch.record = structs.replace(branch.record, closed_schema=root.schema.is_closed)
 
@@ -808,7 +846,8 @@ class Databases:
         for number in dropped:
             if (database := self._by_number.pop(number, None)) is not None:
                 self._drop(database)
-            elif number in self.stored:  # release 0.6.0 stored an empty graph for one that had left
+            elif number in self.stored:
+                # Release 0.6.0 stored an empty graph for a database that had moved away.
                 self.unsaved[number] = None
 
     def _drop(self, database: ServerDatabase) -> None:
@@ -852,7 +891,7 @@ class Databases:
         for number in gone:
             if (moved := directory.numbered(number)) is not None:
                 self._by_number[number].moved_to = moved.group
-            self._by_number[number].drop()  # while its graph is still stored
+            self._by_number[number].drop()  # must happen before ``stored`` is replaced
         self.stored, own = (roots, {}) if isinstance(roots, StoredRoots) else ({}, roots)
         self.pasts.shelf.restore(self.stored, own)
         for record in held.values():  # a parent comes before its branches

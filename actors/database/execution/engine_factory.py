@@ -52,7 +52,8 @@ FORBIDDEN = (
 )
 _WATCHDOG = Watchdog()
 _END = object()
-# Makes the queries of one call from its graph, its budget and, if it may write, its execution.
+# Makes the ``UserQueries`` for one call of user code, from the call's graph, its budget and, if it
+# may write, its execution.
 _NewQueries = Callable[[Root, Budget, Execution | None], UserQueries]
 
 
@@ -80,7 +81,9 @@ class GraphReader:
     def _rows(self, cursor: UserCursor) -> Iterator[dict[str, Any]]:
         next_batch = partial(self._queries.next_batch, cursor)
         try:
-            yield {}  # ``query`` takes this, so that ``finally`` also runs for an unread result
+            # ``query`` consumes this dummy row to start the generator, so that ``finally`` also
+            # runs for an unread result.
+            yield {}
             while (rows := _WATCHDOG.unwatched(next_batch)) is not None:
                 yield from rows
         finally:

@@ -5,10 +5,11 @@ state machine's writer. Every statement takes the same phases (``scheduler.py``)
 
     set up  ->  run  ->  lock, if it has written  ->  answer
 
-A statement is first tried in the short lane, and restarts in a query thread if it is not small.
+A statement is first tried in the short lane, the thread that runs small statements in batches, and
+restarts in a query thread if it is not small.
 
-A statement that has written is answered when it has the locks on that, and may have to run again on
-a newer view (``isolation/refreshing.py``).
+A statement that has written is answered once it has locked the entities that it wrote, and may have
+to run again on a newer view (``isolation/refreshing.py``).
 """
 
 from __future__ import annotations
@@ -144,7 +145,8 @@ class Executor:
         """Set the databases, and make new engines. Prepared statements keep their functions."""
         self.databases = databases
         self.binder.set_functions(functions)
-        self.binder.engine(databases.directory.default)  # so that no request waits for it
+        # Build the engine now, so that no request waits for it.
+        self.binder.engine(databases.directory.default)
 
     def set_directory(self, directory: DatabaseDirectory) -> None:
         """Abort the transactions of the databases that a new directory has dropped or stopped."""
@@ -156,7 +158,8 @@ class Executor:
             has_begun = transaction.view is not None or transaction.stage is not Stage.BLOCKED
             database = transaction.database
             is_backup = type(transaction.request) is Backup
-            # A read may end on its state of a database that has moved. The writer refuses writes.
+            # A read-only transaction may finish on its snapshot of a database that has moved away.
+            # The state machine's writer refuses any write.
             may_end = is_backup or (database.moved_to is not None and not transaction.may_write)
             if has_begun and not (database.is_available or may_end):
                 self.transactions.evict(transaction, database.unavailable)
@@ -199,7 +202,8 @@ class Executor:
         if isinstance(database, RemoteDatabase):
             if type(request) is not SetLanguage:
                 raise elsewhere(database.record.group)
-            # A database's language is in its record, which is the first group's to change.
+            # The language is stored in the database's record, which the first group changes even if
+            # another group holds the graph.
             self.guard.check_access(request, database.record)
             database = self.databases.system
         elif database is not self.databases.system:
@@ -339,7 +343,7 @@ class Executor:
         return self._leave_short_lane(context) if context.result is None else self._answer
 
     def _run_recorded(self, context: RequestContext, short: bool) -> Outcome:
-        """Run a statement in a transaction that may write. A COMMIT has none."""
+        """Run a statement in a transaction that may write. A COMMIT goes straight to locking."""
         transaction, statement, prepared = context.transaction, context.statement, context.prepared
         assert transaction is not None, "it is set up"
         recording = transaction.recording or _closed(transaction)
@@ -359,7 +363,8 @@ class Executor:
         recording = transaction.recording or _closed(transaction)
         if context.unanswered is None:
             keys = recording.written.add_statement(recording.work.write_set)
-            # After a move, the earlier statements may have written other entities.
+            # After a replay on a newer state, the earlier statements may have written different
+            # entities, so all keys are locked.
             context.unanswered = Unanswered(*recording.written.joined() if context.moves else keys)
         step = self.refresher.advance(context, recording, partial(self.run, context), short)
         if step is Next.ANSWER:
@@ -438,12 +443,16 @@ class Executor:
             workers=self.runtime.workers,
         )
         found = replace(found, limits=own, staleness_seconds=self._staleness_seconds(transaction))
-        if transaction.aborted is None:  # nobody would break the cycle in a closed one
+        # In a closed transaction, nothing would clear this reference cycle.
+        if transaction.aborted is None:
             transaction.context = found
         return found
 
     def context_before_view(self, waiting: RequestContext) -> StatementContext:
-        """The context of a request that waits for a view. Its user may exist only in that view."""
+        """The context of a request that still waits for its view of the database.
+
+        The user is not looked up, because this server may not have applied the user's creation yet.
+        """
         if waiting.transaction is not None and (found := waiting.transaction.context):
             return found
         return replace(self.binder.unbound, staleness_seconds=self._staleness_seconds(waiting))
@@ -453,7 +462,8 @@ class Executor:
         if type(request) is not Backup:
             if not getattr(request, "read_only", False):
                 return 0.0
-        elif asking.position is None:  # a backup is wanted most when a majority is lost
+        elif asking.position is None:
+            # A backup accepts any staleness, because it is needed most when the majority is lost.
             return inf
         allowed: int = request.staleness_ms_max
         if allowed < 0:
@@ -598,9 +608,10 @@ def _waits_for_move(context: RequestContext, database: ServerDatabase) -> bool:
 
 
 def _waits_for_log(transaction: OpenTransaction) -> bool:
-    """Whether a follower or a reader has yet to bind a transaction in the state that it gets.
+    """Whether a transaction on a follower or reader is still waiting for its view.
 
-    Its client may have begun it after the entries that are applied now.
+    Its rights are checked when it gets that view. They must not be checked now, because the client
+    may have begun it after the log entries that are being applied.
     """
     begin, database = transaction.request, transaction.database
     if type(begin) is not Begin or transaction.view or transaction.position or database.leader_view:

@@ -10,17 +10,18 @@ reserved in this order::
     88%   QUERIES_PART        above, idle readers are stopped, then the largest transaction
     95%   LAST_PART           above, whoever asks for more is stopped
 
-A statement takes a *loan* when it holds a MiB, or has run for some chunks, and reports to it from
-then on (``graph/cypher/runtime/budget.py``). So small statements never come here, and are never
-stopped. A loan ends when its statement's objects are freed, which is when the memory is.
+A statement takes a *loan* when it holds a MiB, or has run for some chunks, and reports its memory
+use to that loan from then on (``graph/cypher/runtime/budget.py``). So small statements never come
+here, and are never stopped. A loan ends when its statement's objects are freed, and with them its
+memory.
 
 *Data* is what stays when no statement runs: the graph, its indexes, the log and the program. It is
 measured twice a second, by a *sweep*.
 
 Each sweep first returns freed pages to the operating system, unless the server is at work and far
-below its limit. In a user's program it does so only after checkpoints and after growth.
-It collects garbage if there is a sign of some. Both chores are kept to a part of the time, a larger
-one when memory is short.
+below its limit. When embedded in a user's program, it does so only after checkpoints and after
+growth. It collects garbage if there is a sign of some. Both tasks are limited to a fraction of the
+time, which is larger when memory is short.
 """
 
 from __future__ import annotations
@@ -64,22 +65,24 @@ _MIB = 2**20
 # processes and a gateway.
 _MACHINE_PART = 0.9
 _OTHER_PROCESSES_BYTES = 384 * _MIB
-# A statement that asks for nothing more has the memory measured at most this often.
+# The minimum interval between memory measurements for a statement whose memory use is not growing.
 _MEASURE_SECONDS = 0.002
 # After returning memory or collecting garbage, that task pauses for this multiple of the time it
 # took. The second factor applies while memory is short.
 _REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
 _REST_SECONDS_MAX = 5.0
-# In a user's program each thread has an arena of ``malloc``, whose freed pages no other one uses.
+# The pause factor when embedded in a user's program. It is lower because each thread there has its
+# own ``malloc`` arena, whose freed pages no other thread reuses.
 _REST_TIMES_IN_PROGRAM = 20
 # The interval between garbage collections while memory is short and the graph has changed.
 _COLLECT_SECONDS = 5.0
-# The most that a byte of the log adds to the data, as far as it can be told beside running queries.
+# An upper estimate of the data bytes that one byte of the log adds. It bounds the data's growth
+# while running queries prevent a direct measurement.
 _DATA_PER_LOG_BYTE = 16
 # Bytes of Python objects for each byte of encoded parameters, if those are small maps.
 _DECODED_PER_BYTE = 12
-# Below this part of the limit, freed pages stay while there is work: it would take them again at
-# once, and each would cost a fault.
+# While memory use is below this fraction of the limit, a busy server keeps its freed pages. It
+# would reuse them at once, and each returned page would cost a page fault.
 _AMPLE_PART = 0.125
 # In a user's program, which has freed pages of its own, pages are kept until the process has grown
 # by this size.
@@ -87,7 +90,7 @@ _PROGRAM_GROWTH_BYTES = 32 * _MIB
 # Freed pages are also kept for this time after a large query, since the next one would fault them
 # in again.
 _QUERIED_SECONDS = 1.0
-# An uncommitted change of one entity.
+# The estimated memory of one uncommitted change to an entity.
 _STEP_BYTES = 512
 # A transaction that is below both this size and this age is not closed to free memory.
 _LARGE_BYTES = _MIB
@@ -116,7 +119,7 @@ class MemoryMeasurement:
 
 
 class PoolLoan:
-    """The memory that one statement, or one request's parameters, holds."""
+    """Accounts for the memory that one statement, or one request's parameters, holds."""
 
     __slots__ = (
         "__weakref__",
@@ -132,8 +135,9 @@ class PoolLoan:
         self._pool = pool
         self.transaction = transaction
         self.size_bytes = 0
-        self.reserved = 0, 0  # for one step: its bytes, and the server's memory when it began
-        self.resident_before = 0  # the server's memory when it was first found to be short
+        # A temporary reservation: its size, and the server's resident bytes when it was made.
+        self.reserved = 0, 0
+        self.resident_before = 0  # the server's resident bytes when this loan first met a shortage
         # The memory that the transaction held when it was stopped.
         self.stopped_bytes: int | None = None
 
@@ -204,7 +208,7 @@ class MemoryPool:
         self.readers_bytes = 0  # memory that reader processes hold for this server's queries
         self._shrink_readers = shrink_readers  # takes the target size in bytes
         self.log_bytes = 0  # log bytes that the state machine has applied
-        self.refusing = False  # even a small write needs to ask; ``RoomWatch`` says so
+        self.refusing = False  # set by ``RoomWatch`` while even small writes must call ``admit``
         self.admit = admit  # raises if the given number of additional bytes does not fit
         self._mutex = threading.Lock()
         self._loans: WeakSet[PoolLoan] = WeakSet()
@@ -214,11 +218,14 @@ class MemoryPool:
         # The loans of aborted transactions, at the last sweep.
         self._ending: WeakSet[PoolLoan] = WeakSet()
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
-        self._collected = -inf, 0, 0  # time, ``log_bytes`` and ``stopped``, when memory was short
+        # The time, ``log_bytes`` and ``stopped`` at the last garbage collection during a shortage.
+        self._collected = -inf, 0, 0
         self._swept_log_bytes = 0
         self._has_freed = False
-        self._least_bytes = process.resident_bytes()  # since freed pages were last returned
-        self._peak_bytes = 0  # the most resident bytes at a sweep, since they were last halved
+        # The lowest resident size since freed pages were last returned.
+        self._least_bytes = process.resident_bytes()
+        # The highest resident size at a sweep; reset when the size falls below half of it.
+        self._peak_bytes = 0
 
     def share_machine(self, servers: int) -> None:
         """Set the default memory limit from the number of servers on this machine."""
@@ -244,7 +251,7 @@ class MemoryPool:
         return self.resident_bytes() <= INDEXES_PART * self.limit_bytes
 
     def has_room_for_graph(self) -> bool:
-        """Whether another graph of any size that the servers admit fits beside the present one."""
+        """Whether a second graph of the largest admissible size fits beside the current data."""
         room = (LAST_PART - SMALL_WRITES_PART) * self.limit_bytes
         return self.measured.data_bytes - self._process.empty_bytes <= room
 
@@ -262,7 +269,7 @@ class MemoryPool:
         return loan
 
     def decode(self, context: RequestContext, decode: Callable[[RequestContext], T]) -> T:
-        """Decode a large request if there is room, and count what it takes for its transaction."""
+        """Decode a large request if there is room, and charge its memory to its transaction."""
         bytes_max = _DECODED_PER_BYTE * context.request.size
         loan, before = self.borrow(context.transaction), self.resident_bytes()
         loan.resize(bytes_max)
@@ -438,10 +445,11 @@ class MemoryPool:
         # After large work, free tuples lie all over the heap, and a collection is cheap.
         has_halved = 2 * resident < self._peak_bytes
         self._peak_bytes = resident if has_halved else max(self._peak_bytes, resident)
-        # A loan that outlasts its transaction is held by a cycle.
+        # A loan that outlives its transaction is being kept alive by a reference cycle.
         has_outlasted = bool(self._ending)
         self._ending = WeakSet(filter(_is_ending, self._all_loans()))
-        # So may be an old state of the graph, which a stopped statement read or a write replaced.
+        # A cycle may also keep an old state of the graph alive, after a statement was stopped or a
+        # write replaced that state.
         when, log_bytes, stopped = self._collected
         is_written = log_bytes != self.log_bytes and self._clock() - when > _COLLECT_SECONDS
         may_keep_graph = is_short and (is_written or stopped != self.stopped)
@@ -460,7 +468,7 @@ class MemoryPool:
     def _evict(self, excess: float) -> None:
         """Stop large or old transactions that request no memory, to free ``excess`` bytes.
 
-        Even one that holds little keeps the state of the graph at which it began.
+        Even a small transaction pins the snapshot of the graph on which it began.
         """
         old = self._clock() - _OLD_SECONDS
         for transaction, size in self._holders():

@@ -46,14 +46,14 @@ Demand: TypeAlias = tuple[Right | PrivilegeAction, str]
 # These actions bypass the engine's filter, so they require a user from whom no data is hidden.
 RAW_ACTIONS: Final = frozenset({_P.BACKUP, _P.READ_CHANGES, _P.TTL_MANAGEMENT, _P.TRIGGER})
 
-# Before a request's database is known, a right or privilege in a database means only that the user
-# must have some privilege.
+# The right that each type of request needs. While the request's database is not known yet, a right
+# in a database is checked only loosely: the user must have at least one privilege.
 OPERATIONS: Final[Mapping[type[Request], Need]] = {
-    requests.Run: Right.READ,  # and what ``rights_for`` says of the query
+    requests.Run: Right.READ,  # plus the query's ``rights_for``
     requests.Pull: Right.READ,
     requests.Discard: Right.READ,
     requests.Begin: OpenTo.USER,  # drivers change passwords inside of transactions, too
-    requests.Commit: OpenTo.USER,  # and what its queries needed, again
+    requests.Commit: OpenTo.USER,  # the rights of its queries are also checked again
     requests.Rollback: OpenTo.GATEWAY,
     requests.Release: OpenTo.GATEWAY,
     requests.Outcome: OpenTo.GATEWAY,
@@ -72,7 +72,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.MoveStep: OpenTo.CLUSTER,
     requests.TakeCopy: OpenTo.CLUSTER,
     requests.KeepCatalog: OpenTo.CLUSTER,
-    # The leader checks these by what they ask for.
+    # For these two, the leader checks further privileges that depend on the requested change.
     requests.ChangeDatabases: Right.READ,
     requests.ChangeUsers: Right.READ,
     # The requests of commands need what the table of commands says.
@@ -152,7 +152,7 @@ def privileges_for_databases(change: changes.Change) -> list[PrivilegeAction]:
     match change:
         case changes.CreateDatabase():
             needed = {_P.CREATE_DATABASE: True, _P.DROP_DATABASE: replaces}
-        case changes.ResetDatabase():  # as a restore
+        case changes.ResetDatabase():  # needs the same privileges as a restore
             needed = {_P.CREATE_DATABASE: True, _P.DROP_DATABASE: True}
         case changes.DropDatabase():
             needed = {_P.DROP_DATABASE: True, _P.DROP_ALIAS: change.with_aliases}
@@ -204,7 +204,8 @@ _RIGHTS: Final[Mapping[Right, tuple[PrivilegeAction, ...]]] = {
     Right.SCHEMA: tuple(_SCHEMA.values()),
     Right.ADMINISTER: (_P.EXECUTE_ADMIN,),
 }
-# The procedures that need other privileges than their right says. SHOW is a procedure, too.
+# The privileges of the procedures for which the default from ``_RIGHTS`` does not apply. SHOW
+# commands are implemented as procedures, too.
 _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     **dict.fromkeys(("db.cdc.query", "rayft.changes.records"), (_P.READ_CHANGES,)),
     "@show ttl": (_P.TTL_MANAGEMENT,),
@@ -217,7 +218,8 @@ _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
         f"apoc.trigger.{name}": (_P.TRIGGER,)
         for name in ("add", "remove", "removeAll", "resume", "pause")
     },
-    # DROP GRAPH must not begin unless it may finish. DELETE must cover every entity.
+    # All privileges of DROP GRAPH are checked up front, so that it is not refused halfway. DELETE
+    # must cover every entity.
     "@drop schema": (_P.DROP_INDEX, _P.DROP_CONSTRAINT, _P.DELETE),
     "db.createIndex": (_P.CREATE_INDEX,),
     "db.createNodeKey": (_P.CREATE_CONSTRAINT,),

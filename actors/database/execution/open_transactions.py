@@ -44,7 +44,8 @@ class OpenTransactions:
         self._mutex = threading.Lock()
         self._open: dict[tuple[int, int], OpenTransaction] = {}
         self._cursors: dict[tuple[int, int], ResultCursor] = {}
-        # Why the last transactions and cursors were closed whose time was up, or that were evicted.
+        # The reasons for recent timeouts and evictions of transactions and cursors, kept for their
+        # clients' next requests.
         self._reasons: deque[tuple[tuple[int, int], Reason]] = deque(maxlen=limits.TRANSACTIONS_MAX)
 
     def open(self, context: RequestContext) -> OpenTransaction:
@@ -61,7 +62,8 @@ class OpenTransactions:
             transaction.position = context.position
             transaction.idempotency_key = request.idempotency_key
         key = context.gateway, request.id
-        if earlier := self._open.get(key):  # its gateway has given up on it, and sends it again
+        # The gateway has given up on an earlier attempt, and resent the request.
+        if earlier := self._open.get(key):
             self.close(earlier)
         with self._mutex:
             if len(self._open) >= limits.TRANSACTIONS_MAX and self._is_full_for(transaction):
@@ -178,7 +180,8 @@ class OpenTransactions:
                 del self._open[key]
                 for identity in transaction.cursors:
                     self._cursors.pop((transaction.gateway, identity), None)
-        # Their limits refer to the transaction, and a cycle would keep the root for longer.
+        # Break the reference cycle through these objects' limits, which would keep the
+        # transaction's snapshot in memory for longer.
         transaction.work = transaction.recording = transaction.context = None
         transaction.parameters_loan = None
         transaction.database.locks.release(transaction)

@@ -45,11 +45,13 @@ __all__ = ["LINES_PER_SECOND_MAX", "TEXTS_MAX", "QueryLog", "TextTotals"]
 # A tenth of them is evicted to make room.
 TEXTS_MAX: Final = 1_000
 _DROPPED: Final = TEXTS_MAX // 10
-# Each time that texts are dropped, the time of earlier calls counts less by this factor.
+# The decay factor of a query text's accumulated time, applied at each eviction. The texts with the
+# least time are evicted.
 _DECAY: Final = 0.9
 # The rate limit for each outcome. When all statements are slow, logging must not slow them further.
 LINES_PER_SECOND_MAX: Final = 50
-# A statement that runs this long may be scanning, and is worth the planning that advice takes.
+# The run time from which a statement is examined for index advice. Such a statement may be
+# scanning, which justifies the extra planning.
 _EXAMINED_SECONDS: Final = 0.002
 # The processor time of a read request, not counting its statement.
 _REQUEST_SECONDS: Final = 0.0001
@@ -64,7 +66,7 @@ class TextTotals(Totals, gc=False):
 
     indexes: tuple[AdvisedIndex, ...] = ()
     plan_identity: int = 0  # identifies the plan that ``plan`` and ``indexes`` belong to
-    weight: float = 0.0  # the decayed time as of ``weighed_seconds``
+    weight: float = 0.0  # the decayed total time, computed when ``seconds`` was ``weighed_seconds``
     weighed_seconds: float = 0.0
 
     def add_small(self, rows: int, seconds: float, wait_seconds: float) -> None:
@@ -104,7 +106,8 @@ class QueryLog:
         write: Callable[[dict[str, Any]], None],
         user_name: Callable[[Request], str],
     ) -> None:
-        self.read_seconds = 0.0  # about what small reads have taken, by which readers are sized
+        # The estimated time spent on small reads, which determines the number of reader processes.
+        self.read_seconds = 0.0
         self._slow_seconds = slow_seconds
         self._write = write
         self._user_name = user_name
@@ -113,7 +116,7 @@ class QueryLog:
         # The statements that have a cursor, by gateway and cursor.
         self._unread: dict[tuple[int, int], _LoggedCall] = {}
         self._second_began = 0.0
-        self._lines: dict[str, int] = {}  # in this second, by outcome
+        self._lines: dict[str, int] = {}  # the lines logged in the current second, by outcome
 
     def record(self, context: RequestContext, reply: Reply, now: float) -> None:
         """Count the reply to a request in its statement's totals."""
@@ -140,7 +143,8 @@ class QueryLog:
         elif reply.status in SUCCESSES or (
             reply.status is Status.FAILED and not is_redirect(reply)
         ):
-            self._add(_LoggedCall(context, query), context, reply, now)  # others are sent again
+            # Requests with other replies are sent again, and counted then.
+            self._add(_LoggedCall(context, query), context, reply, now)
 
     def totals_of(self, bound: Bound) -> TextTotals | None:
         """A statement's totals, for whoever runs it without a request; None if it has none yet."""
@@ -299,7 +303,7 @@ def _examine(entry: TextTotals, shape: Shape, root: Root | None) -> None:
             entry.plan = outline(plan)[:_PLAN_CHARS_MAX]
             entry.indexes = advised_indexes(shape, root)
     except Exception as error:  # the statement is answered all the same
-        for_client(error)  # logs a defect
+        for_client(error)  # called only to log an internal error
 
 
 def _root_of(context: RequestContext) -> Root | None:

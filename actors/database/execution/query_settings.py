@@ -32,7 +32,7 @@ READ_LEVELS = ("linearizable", "bookmark", "local")
 # The isolation levels of explicit transactions.
 SERIALIZABLE = "serializable"
 ISOLATION_LEVELS = ("snapshot", SERIALIZABLE)
-# The editions of Neo4j for which libraries can be made to take this database.
+# The Neo4j editions that this database can report to client libraries.
 EDITIONS = ("community", "enterprise")
 
 
@@ -41,7 +41,7 @@ EDITIONS = ("community", "enterprise")
 class QuerySettings:
     """The settings for queries, which should be the same on all servers."""
 
-    # No transaction runs longer; one whose client asks for less gets less.
+    # The maximum duration of a transaction. A client may ask for a shorter timeout.
     seconds_max: float = limits.QUERY_SECONDS_MAX
     # The memory that one statement may hold, apart from the rows being passed on.
     bytes_max: int = limits.QUERY_BYTES_MAX
@@ -59,18 +59,19 @@ class QuerySettings:
     slow_seconds: float = 1.0
     # The resident memory of a server (``memory_pool.py``); 0: its share of the machine.
     server_bytes_max: int = 0
-    # The hosts, each with its port, from which LOAD CSV may fetch files, and the size of one.
+    # The hosts (host:port) from which LOAD CSV may download, and the size limit of a download.
     import_hosts: tuple[str, ...] = ()
     download_bytes_max: int = 256 << 20
     # The edition that ``dbms.components()`` names. Nothing else depends on it.
     edition: str = EDITIONS[0]
     # The number of databases at which CREATE DATABASE is refused.
     databases_max: int = limits.DATABASES_MAX
-    # The reader actors of each server (``readers/``); None: as its cores and its load demand.
+    # The number of reader actors per server (``readers/``). With None, it depends on the server's
+    # cores and load.
     readers: int | None = None
     # Whether databases without the option nestedProperties store maps and nested lists.
     nested_properties: bool = False
-    # The dialect of Cypher in databases without that option.
+    # The Cypher dialect of databases that do not set the option dialect.
     dialect: str = NEO4J
     # The size limit of one statement's spill files. With 0, it fails at ``bytes_max`` instead.
     disk_bytes_max: int = limits.QUERY_DISK_BYTES_MAX
@@ -86,7 +87,7 @@ class QuerySettings:
         return self.nested_properties or self.is_memgraph(record.dialect)
 
     def in_force(self, record: DatabaseRecord) -> DatabaseRecord:
-        """A record with the options that it leaves to these settings, for SHOW DATABASES."""
+        """A copy of a record with server defaults in its unset options, for SHOW DATABASES."""
         dialect = MEMGRAPH if self.is_memgraph(record.dialect) else None
         return structs.replace(
             record, nested_properties=self.allows_nested(record), dialect=dialect

@@ -116,7 +116,9 @@ class _Download:
         finally:
             self._given_up = True
             if self._socket is not None:
-                with suppress(OSError):  # the plain socket's method wakes a thread that reads
+                # Bypass the TLS wrapper: the plain socket's shutdown wakes the thread that is
+                # reading.
+                with suppress(OSError):
                     socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
         if self._failure is not None:
             raise DownloadFailed(self._failure)

@@ -32,7 +32,7 @@ FAILED = "Neo.ClientError.Statement.ExternalResourceFailed"
 # The number of lines in a batch.
 LINES = 1_000
 LINE_CHARS_MAX = 2 * RECORD_CHARS_MAX
-# The number of characters that are split in one call, during which no other thread runs.
+# The number of characters that are parsed in one call. No other thread runs during that call.
 _PIECE_CHARS = 1 << 16
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]+):")
 _ENDINGS = {b"\x1f\x8b\x08": ".gz", b"PK\3": ".zip"}
@@ -107,10 +107,11 @@ def _split(
     name: str, text: IO[str], form: CsvForm, check: Callable[[], None]
 ) -> Iterator[tuple[list[int], list[list[str]]]]:
     """Parse CSV text, and yield batches of line numbers with those lines' fields."""
-    done = 0  # lines
+    done = 0  # the number of lines read so far
 
     def pieces() -> Iterator[str]:
-        # A small packed file may hold a line larger than memory, or empty lines without end.
+        # Read in bounded pieces: a small compressed file may expand to a line larger than memory,
+        # or to endless empty lines.
         while piece := text.read(_PIECE_CHARS):
             check()
             if len(rest := text.readline(LINE_CHARS_MAX)) == LINE_CHARS_MAX:
@@ -165,8 +166,8 @@ def _only_member(name: str, file: IO[bytes]) -> IO[bytes]:
 def _with_doubled_quotes(text: str, form: CsvForm) -> str:
     """Rewrite quotes that a backslash escapes, as MySQL writes them, as doubled quotes.
 
-    Only lines in which the backslash can be nothing else are changed: a field may end in one, as
-    the names of Windows' folders do.
+    A line is changed only if its backslash is certainly an escape, because a field may also end in
+    a backslash, as Windows folder names do.
     """
     if f"\\{form.quote}" not in text:
         return text

@@ -32,7 +32,8 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["ChangedEntities", "Reach"]
 
-# A statement with more values is simply run again.
+# The maximum number of anchor values taken from a list. A statement with more is not analyzed, but
+# replayed.
 _VALUES_MAX = 1_000
 # The maximum number of nodes that are changed or near a changed node.
 _NEAR_MAX = 20_000
@@ -51,7 +52,7 @@ class _NotAnalyzable(Exception):
 
 
 def _reads_of(prepared: Prepared) -> ReadSet | None:
-    """The read set of a statement that reads only by its clauses' own patterns; else None."""
+    """A statement's read set; None unless it reads only through its clauses' top-level patterns."""
     statement = prepared.shape.statement
     if not isinstance(statement, s.Query) or len(statement.parts) > 1:
         return None
@@ -68,9 +69,9 @@ def _paths(clause: s.Clause) -> Sequence[s.PathPattern]:
 
 
 class _Finder:
-    """Walks through a statement's clauses.
+    """Collects a statement's anchors: the constant values that identify its patterns' nodes.
 
-    Raises ``_NotAnalyzable`` at one that is not anchored.
+    Raises ``_NotAnalyzable`` at a pattern that has no anchor.
     """
 
     def __init__(self, parameters: Mapping[str, Any]) -> None:
@@ -186,7 +187,10 @@ def _is_plain(value: Any) -> bool:
 
 
 def _comparable(values: Iterable[Any]) -> set[Any]:
-    """The strings, and the numbers as floats. So values that Cypher finds equal are equal."""
+    """Normalize values so that those equal in Cypher are equal in Python.
+
+    Strings stay, numbers become floats, and other values are left out.
+    """
     return {
         v if isinstance(v, str) else float(v) for v in values if isinstance(v, str | int | float)
     }
@@ -194,7 +198,10 @@ def _comparable(values: Iterable[Any]) -> set[Any]:
 
 @dataclass(slots=True)
 class _AnchorGroup:
-    """The anchored statements with the same hops, by their numbers."""
+    """The anchors of all statements whose patterns have the same hop count and types.
+
+    Statements are identified by their position in the transaction, counted from 1.
+    """
 
     last: int = 0
     # For each property key and value, the last statement that has it as an anchor.
@@ -210,8 +217,8 @@ class Reach:
         self.groups: dict[
             tuple[int, _Types], _AnchorGroup
         ] = {}  # by the number and types of the hops
-        self.touched: set[int] = set()  # existing nodes that they have changed or connected
-        self._reads: dict[object, ReadSet | None] = {}  # by shape
+        self.touched: set[int] = set()  # existing nodes that the statements changed or connected
+        self._reads: dict[object, ReadSet | None] = {}  # a cache by statement shape
 
     def add_steps(self, steps: list[Step]) -> None:
         self.touched |= nodes_among(as_array(conflict_keys(WriteSet(steps))).tolist())
@@ -275,7 +282,9 @@ class ChangedEntities(NamedTuple):
         last = reach.last_unanchored
         for (hops, types), group in reach.groups.items():
             near = self._near(hops, types)
-            # Neither state has the transaction's own values and relationships.
+            # Neither state contains the transaction's own writes. So if it has touched a node near
+            # a change, the anchors prove nothing, and all statements of the group count as
+            # affected.
             if near is None or not reach.touched.isdisjoint(near.tolist()):
                 last = max(last, group.last)
                 continue

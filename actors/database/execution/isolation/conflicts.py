@@ -30,13 +30,14 @@ _GENERATIONS_MAX = 255
 
 
 class _Folded:
-    """For each key, the last *generation* of folded keys that had it.
+    """A compact record of old conflict keys, with one byte for each key.
 
-    Only the pages that are written take memory. A key may seem newer than it is, never older.
+    Keys are added in batches called *generations*, and the byte is the last generation that had the
+    key. Only the pages that are written take memory. A key may seem newer than it is, never older.
     """
 
     def __init__(self) -> None:
-        self.versions = [0]  # the last one of each generation
+        self.versions = [0]  # the last database version of each generation
         self._tables: dict[int, NDArray[np.uint8]] = {}  # by the kind of key
 
     def add(self, version: int, parts: Iterable[IntArray]) -> None:
@@ -65,7 +66,8 @@ class ConflictLog:
     def __init__(self) -> None:
         self._recorded: deque[tuple[int, ConflictKeys]] = deque()  # by ascending version
         self._size = 0
-        self._latest: dict[int, int] = {}  # the last version of each key that came in a set
+        # The last version that wrote each key, for keys recorded as sets rather than arrays.
+        self._latest: dict[int, int] = {}
         self._arrays: tuple[tuple[int, IntArray], ...] = ()
         self._newest = 0  # the last version that has written anything
         self._horizon = 0  # writes up to this version are forgotten

@@ -18,7 +18,8 @@ class KeySet:
 
     def __init__(self, *parts: ConflictKeys) -> None:
         self._small: set[int] = set()
-        self._arrays: tuple[IntArray, ...] = ()  # each is less than half of the one before it
+        # Each array is less than half as long as the previous one.
+        self._arrays: tuple[IntArray, ...] = ()
         for keys in parts:
             if isinstance(keys, set):
                 self._small |= keys

@@ -3,15 +3,16 @@
 Locks only avoid failures. COMMIT checks for conflicts regardless of locks (``conflicts.py``).
 
 A statement asks for all its keys at once, and gets all or none. So transactions of one statement
-never deadlock. No thread waits: a waiter leaves a function, which is called when it has the locks.
+never deadlock. No thread waits: a waiter registers a callback, which is called when it has the
+locks.
 
 *Fairness.* A statement also waits behind older waiters that want one of its keys, unless somebody
 waits for a lock of its own transaction. So every cycle consists of waits for locks that are held.
 
 *Deadlocks.* Such a cycle can only be closed by a statement that begins to wait, which is refused.
 
-*Autocommit writes* are executed one after the other, so they need no locks against each other. One
-holds locks only from the end of a wait until its next turn.
+*Autocommit writes* are executed one after the other, so they need no locks against each other. Such
+a write holds locks only if it had to wait, from the end of that wait until it is executed again.
 """
 
 from __future__ import annotations
@@ -60,12 +61,12 @@ class _TransactionLocks(Struct, eq=False):
     """The locks of one transaction."""
 
     owner: Owner
-    statement: int = -1  # the last one that has asked
+    statement: int = -1  # the number of the last statement that requested locks
     ticket: int = 0  # that statement's place in the queue, which it keeps when it runs again
     kept: KeySet = _NO_KEYS  # the locks of earlier statements
     wanted: KeySet = _NO_KEYS  # the last statement's keys, which are held unless it waits
-    opposed: KeySet = _NO_KEYS  # the opposites of ``wanted``
-    resume: Resume | None = None  # while it waits
+    opposed: KeySet = _NO_KEYS  # the keys that conflict with ``wanted``
+    resume: Resume | None = None  # the callback, set only while the transaction waits
     behind: _TransactionLocks | None = None  # the entry that blocks this one
     blocks_since: float = inf
 
@@ -104,7 +105,7 @@ class WriteLocks:
         return owner in self._entries
 
     def acquire(self, owner: Owner, keys: KeySet, resume: Resume) -> bool:
-        """Lock ``keys`` for the owner's present statement, in place of those of its last run.
+        """Lock ``keys`` for the owner's current statement, replacing the locks of its last run.
 
         Returns False if the statement must wait. ``resume`` is then called once, in any thread.
         Raises ``GraphError`` for a deadlock; the caller must then ``release`` the owner.
@@ -163,7 +164,8 @@ class WriteLocks:
 
     def release(self, owner: Owner) -> None:
         """Give up all locks of an owner. If it waits for some, it is resumed without them."""
-        if owner not in self._entries:  # whoever acquires locks looks for an abort afterwards
+        # Safe without the mutex: a thread that acquires locks checks for an abort afterwards.
+        if owner not in self._entries:
             return
         with self.mutex:
             entry = self._entries.pop(owner, None)
@@ -204,7 +206,11 @@ class WriteLocks:
                 yield other
 
     def _first_obstacle(self, entry: _TransactionLocks) -> _TransactionLocks | None:
-        """The entry that blocks ``entry``. A waiter is preferred, so that a release wakes few."""
+        """The entry that blocks ``entry``, or None.
+
+        An older waiter is preferred to a lock holder, so that a release has to recheck only a few
+        waiters.
+        """
         queue = self._queue
         if queue and not self._is_awaited(entry):
             for other in reversed(queue):

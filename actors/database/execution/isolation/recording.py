@@ -1,8 +1,8 @@
 """Records the statements of a transaction and their answers, so that it can move to a newer state.
 
 The statements run once more there, with the same times, random numbers and new ids. If the client
-would have got the same rows and counters, it would have asked the same. So the second run is the
-transaction as if it had begun on the newer state, and takes the place of the first one.
+would have got the same rows and counters, it would have sent the same statements. So the second run
+is the transaction as if it had begun on the newer state, and takes the place of the first one.
 
 That covers whatever a query can depend on, nodes that were not there included, and a change that
 made no difference to the client costs no retry. A long transaction runs again only up to the last
@@ -12,8 +12,8 @@ change, however long the transaction is.
 
 Until a move, a statement is kept as the bytes of its request and of its reply.
 
-A serializable transaction must always be able to run again. At the snapshot level, one that has an
-``obstacle`` stays on its state instead.
+A serializable transaction must always be able to run again. At the snapshot level, a transaction
+that cannot be replayed (see ``obstacle``) keeps its original snapshot instead.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ COLUMN_ROWS_MAX = 10_000
 _UNJOINED_MAX = 4_096
 
 _OUTSIDE = "it has used LOAD CSV, a user's function or a gds procedure, which must not run twice"
-# The ids that a statement has got, as (whether of nodes, first id, count).
+# The id ranges allocated to a statement, as (is for nodes, first id, count).
 _Ranges = Sequence[tuple[bool, int, int]]
 
 
@@ -87,7 +87,7 @@ class _RecordedStatement(Struct):
     generated: bool = False
     counters: Counters | None = None
     told: Reply | SentRows | None = None  # its reply, if that has all rows and is small
-    # Where the statement's steps and merged steps end in the write set.
+    # The lengths of the write set's ``steps`` and ``merged`` lists after this statement.
     ends: tuple[int, int] = (0, 0)
 
     def parameters(self) -> dict[str, Any]:
@@ -109,7 +109,7 @@ class Answered(Struct, array_like=True):
 
     request: Statement
     now_ns: int | None
-    seed: str  # in hexadecimal digits; empty if it has drawn none
+    seed: str  # the random seed in hexadecimal; empty if the statement used no random numbers
     generated: bool
     count: int  # this and the next two fields are as in ``SentRows``
     has_more: bool | None
@@ -136,7 +136,7 @@ class _Inputs(Struct):
 
     _source: IdAllocator
     _runtime: Runtime
-    _statement: Any = None  # the one that runs
+    _statement: Any = None  # the running statement
     _reused: int = 0
     taken: list[tuple[bool, int, int]] = []
 
@@ -172,7 +172,8 @@ class WrittenKeys(Struct):
     root: Root
     work: Transaction
     _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # the keys of each statement
-    ends: tuple[int, int] = (0, 0)  # where the steps and merged steps with these keys end
+    # How many of the write set's ``steps`` and ``merged`` steps these keys cover.
+    ends: tuple[int, int] = (0, 0)
     # The ids of the nodes that the first ``_merged_steps`` steps of MERGEs have created.
     _merged_nodes: KeySet | None = None
     _merged_steps: int = 0
@@ -181,7 +182,7 @@ class WrittenKeys(Struct):
     _touched_steps: int = 0
 
     def add_statement(self, whole: WriteSet) -> tuple[ConflictKeys, ConflictKeys]:
-        """Add and return both kinds of keys of the steps that ``whole`` has gained."""
+        """Add and return the entity keys and unique keys of the new steps in ``whole``."""
         new, (start, merged_start) = whole, self.ends
         if start:
             new = WriteSet(whole.steps[start:], whole.merged[merged_start:])
@@ -198,16 +199,20 @@ class WrittenKeys(Struct):
         return entities, unique
 
     def go_on(self, root: Root, work: Transaction, ends: tuple[int, int]) -> WrittenKeys:
-        """Go on in a newer state, without the last statement if that lies beyond ``ends``."""
+        """Return a copy for a transaction that has moved to the newer state ``root``.
+
+        The last statement's keys are dropped if its steps lie beyond ``ends``.
+        """
         keys = self._keys if ends == self.ends else self._keys[:-1]
         return replace(self, root=root, work=work, ends=ends, _keys=keys)
 
     def _with_rekeyed(
         self, unique: ConflictKeys, rekeying: WriteSet, steps: list[Step], start: int
     ) -> ConflictKeys:
-        """Add the unique keys of entities that the steps before ``start`` have written, too.
+        """Add the unique keys of entities that both this and an earlier statement have written.
 
-        ``root`` lacks their labels or other values, so they are read from the transaction's graph.
+        ``root`` lacks the labels and values that the steps before ``start`` gave these entities, so
+        the keys are computed from the transaction's own graph.
         """
         touched = self._touched = self._touched or KeySet()
         touched.update(_ids_of(steps[self._touched_steps : start]))
@@ -217,7 +222,7 @@ class WrittenKeys(Struct):
         return KeySet(unique, unique_keys(stored_root(self.work.root), rekeying)).joined()
 
     def _with_merges(self, entities: ConflictKeys, merged: list[Step], start: int) -> ConflictKeys:
-        """Add the keys of MERGEs to nodes that the MERGE of an earlier statement has created."""
+        """Add conflict keys for merged relationships that end at a node from an earlier MERGE."""
         nodes = self._merged_nodes = self._merged_nodes or KeySet()
         for step in merged[self._merged_steps : start]:
             if isinstance(step, NewNode):
@@ -236,9 +241,9 @@ class WrittenKeys(Struct):
         return keys.joined()
 
     def joined(self) -> tuple[ConflictKeys, ConflictKeys]:
-        """Both kinds of keys of all statements."""
+        """The entity keys and the unique keys of all statements."""
         keys = self._keys
-        if len(keys) > 2:  # the last one stays apart for ``go_on``
+        if len(keys) > 2:  # keep the last statement's keys separate, since ``go_on`` may drop them
             keys = self._keys = [_joined(keys[:-1]), keys[-1]]
         return keys[0] if len(keys) == 1 else _joined(keys)
 
@@ -249,12 +254,14 @@ class Recording:
     ``work`` runs them on the transaction's present state.
     """
 
-    _last: _RecordedStatement  # the one that has run, and is not answered yet
+    _last: _RecordedStatement  # the statement that has run, but is not answered yet
     _obstacle = ""
     _is_replaying = False
     _bytes = 0
-    _reach: Reach | None = None  # the reach of the statements that had run before the last move
-    _saved: tuple[Root, int] | None = None  # its graph after that move, and the steps in it
+    # The read scope of the statements that ran before the last move to a newer state.
+    _reach: Reach | None = None
+    # The transaction's graph after that move, and the number of write steps that it contains.
+    _saved: tuple[Root, int] | None = None
 
     def __init__(
         self,
@@ -268,7 +275,7 @@ class Recording:
         self._context = context
         self._inputs = _Inputs(allocator, context.runtime)
         self._statements: list[_RecordedStatement] = []
-        self._cursors: list[int] = []  # the places of those whose rows a cursor has sent
+        self._cursors: list[int] = []  # the indexes of the statements whose rows a cursor sends
         self.work = self._begin(root, began)
         self.written = WrittenKeys(root, self.work)
 
@@ -305,7 +312,7 @@ class Recording:
         return result
 
     def keep(self, whole: Reply | None = None) -> SentRows | None:
-        """Keep the last statement, which is about to be answered. Raises ``LimitError``.
+        """Record the last statement, which is about to be answered. Raises ``LimitError``.
 
         Unless its ``whole`` reply is given, the caller adds the rows to the returned object.
         """
@@ -340,7 +347,10 @@ class Recording:
         return all(one.prepared.shape.analysed.only_gds_writes for one in self._statements)
 
     def answered(self, unanswered: Statement | None) -> list[Answered]:
-        """The kept statements, which have only read, without one whose first rows have failed."""
+        """Export the recorded read-only statements, so that a server can take them over.
+
+        ``unanswered`` is left out: it failed while producing its first rows.
+        """
         return [
             Answered(
                 one.request,
@@ -372,9 +382,9 @@ class Recording:
         self._move(self.written.root, only_if_small=False, runs_all=True)
 
     def note_outside_effect(self) -> None:
-        """Note that a statement is about to do what must not be repeated.
+        """Record that a statement is about to have an outside effect, which must not be repeated.
 
-        Raises ``ConflictError`` if this is a repetition.
+        Raises ``ConflictError`` if this happens during a replay.
         """
         if not self.serializable:
             self._obstacle = _OUTSIDE
@@ -392,7 +402,7 @@ class Recording:
         return self._obstacle
 
     def check_movable(self) -> None:
-        """Raise ``ConflictError`` if there is an obstacle."""
+        """Raise ``ConflictError`` if the statements cannot be replayed on a newer state."""
         if obstacle := self.obstacle:
             raise ConflictError(
                 "Another transaction changed the same nodes, relationships or unique keys since "
@@ -434,7 +444,7 @@ class Recording:
                 written.add_statement(work.write_set)
             successor = result if statement.rows().is_open else None
             runs.append((statement, successor, self._inputs.taken, written.ends))
-        self.check_movable()  # a procedure may have caught the error
+        self.check_movable()  # check again: a procedure may have swallowed the ConflictError
         for statement, successor, ids, ends in runs:
             statement.rows().successor, statement.ids, statement.ends = successor, ids, ends
         if merged is None:
@@ -467,7 +477,9 @@ class Recording:
         before = whole.steps[: self._steps_of(count)]
         if whole.projections or whole.triggers or whole.has_schema or len(before) != len(again):
             return None
-        # Python finds 1 and 1.0 equal. And a merge overlooks a write that has changed nothing.
+        # Compare the encoded steps, because Python treats 1 and 1.0 as equal. Also give up if they
+        # write a changed entity, because the merge would overlook a write that left a value as it
+        # was.
         if before and (
             encode(WriteSet(before)) != encode(WriteSet(again))
             or _ids_of(before).meets(KeySet(changes.nodes, changes.relationships))
@@ -481,7 +493,8 @@ class Recording:
             if own.dangling or (planned := merge(old, own, new)).conflict_count:
                 return None
             merged = planned.applied_to(own)
-        except GraphError:  # the statement that is to blame meets it again
+        except GraphError:
+            # Fall back to a full replay, in which the responsible statement hits this error again.
             return None
         merged.changes, merged.projections = new.changes, new.projections
         merged.triggers = new.triggers

@@ -47,7 +47,9 @@ class Next(Enum):
 
 
 class Refresher:
-    """Locks what statements have written, and moves their transactions on. Thread-safe.
+    """Locks statements' writes, and moves conflicting transactions to a newer state.
+
+    Thread-safe.
 
     Args:
         restart: begins a transaction anew on the newest view.
@@ -63,7 +65,10 @@ class Refresher:
     def advance(
         self, context: RequestContext, recording: Recording, resume: Task, short: bool
     ) -> Next:
-        """Take ``context.unanswered`` as far as it can go now. Raises ``GraphError``."""
+        """Lock a statement's writes, check for conflicts, and return the executor's next action.
+
+        Raises ``GraphError``.
+        """
         transaction, write, database = context.transaction, context.unanswered, context.database
         assert transaction is not None and transaction.view is not None and write is not None
         if short and not (type(write.entities) is set and type(write.unique) is set):
@@ -86,7 +91,8 @@ class Refresher:
         if context.moves >= MOVES_MAX:
             raise write_conflict()
         if not transaction.statements:
-            # A first statement with outside effects is repeated for a few entities only.
+            # A first statement with outside effects (such as LOAD CSV) may run again only if it
+            # wrote few entities, and the conflict is on one of them.
             keys = write.entities
             if not (type(keys) is set and database.conflicts.conflict(view.version, keys)):
                 recording.check_movable()
@@ -112,13 +118,14 @@ def _lock(transaction: OpenTransaction, write: Unanswered, resume: Task) -> bool
     is_granted = locks.acquire(transaction, keys, resume)
     if not is_granted:
         transaction.on(Event.WAIT)
-    if transaction.aborted is not None:  # perhaps before it had the locks
+    # The abort may have come before the locks were taken, and so has not released them.
+    if transaction.aborted is not None:
         locks.release(transaction)
     return is_granted
 
 
 def _is_overtaken(transaction: OpenTransaction, write: Unanswered, view: View) -> bool:
-    """Whether a write that ``view`` lacks has one of the statement's keys."""
+    """Whether a write that is newer than ``view`` conflicts with the statement's keys."""
     database, since = transaction.database, view.version
     if len(write.entities) and database.conflicts.conflict(since, write.entities):
         return True

@@ -33,10 +33,10 @@ class SentRows(Struct):
     has_more: bool | None = None  # whether rows follow these, if the client knows that
     is_open: bool = True  # the client may fetch more
     is_comparable: bool = True
-    # The same result in a newer state, without the rows that were sent. Its cursor continues with
-    # it.
+    # After a replay on a newer state: the new result, without the rows that were already sent. The
+    # cursor continues from this result.
     successor: Result | None = None
-    foreign_digest: bytes = b""  # if another process has sent the rows
+    foreign_digest: bytes = b""  # the digest from another process, if that process sent the rows
     _records: bytes = b""
     _digest: blake2b | None = None
 
